@@ -75,6 +75,8 @@ def commands_page() -> str:
     common = common_options(every)
     lines = [
         "# Commands", "", "Made from the help of the commands by `tools/generate_reference.py`.",
+        "REPO is a repository: a directory or bucket with backups. An *identity* is a secret key that decrypts them, and a",
+        "*recipient* is its public key. The [glossary](glossary.md) explains the other terms.",
         "", f"## {COMMON}", "", "Many commands take these options. Each command names the groups that it takes.",
     ]  # fmt: skip
     for title, records in common.items():

@@ -20,16 +20,16 @@ EVENTS_WRONG = declare(
     Side.CLUSTER,
     "etcd, or a proxy in front of etcd, left out a change or sent a change twice. backstay discarded this answer "
     "and asks again.",
-    "list the members themselves in --endpoints, not a proxy; update etcd if it is older than 3.5.22, because "
-    "older releases lose events",
+    "list the members themselves in --endpoints, not a proxy; update etcd if it is older than 3.5.22, because older releases "
+    "can lose or repeat events",
     retryable=True,
 )
 ARCHIVE_STOPPED = declare(
     "archive-stopped",
     ExitStatus.SOURCE_UNREACHABLE,
     Side.YOU,
-    "The archive of changes has a gap. You cannot restore etcd to a time within the gap. The archive continues after the next "
-    "backup, which backstay makes automatically.",
+    "backstay could not store some of etcd's changes, so its archive of changes has a gap. You cannot restore etcd to a time "
+    "within the gap. The archive needs a new backup to continue from, and backstay makes that backup automatically.",
     "wait a minute, because backstay tries to make this backup every minute; if the message repeats, run "
     "`backstay backup REPO` on this host to see the error",
     retryable=True,

@@ -8,7 +8,7 @@ SNAPSHOT_TOO_SMALL = declare(
     "snapshot-too-small",
     ExitStatus.VERIFICATION_FAILED,
     Side.CLUSTER,
-    "The new snapshot is valid but smaller than --min-size: the cluster may be empty, or it may be the wrong cluster.",
+    "The new snapshot is valid but smaller than --min-size: the cluster may have lost its data, or it may be the wrong cluster.",
     "list the keys of the cluster with `backstay keys live`; if the cluster is really that small, lower --min-size. "
     "The new snapshot was deleted, and all older snapshots were kept",
 )
@@ -16,14 +16,16 @@ RECIPIENT_INVALID = declare(
     "recipient-invalid",
     ExitStatus.USAGE,
     Side.YOU,
-    "backstay cannot encrypt to this recipient: the text is mistyped, or gpg has no key or several keys for the recipient.",
+    "backstay cannot encrypt to this recipient (public key): it is mistyped, or it names no key or several keys in the keyring "
+    "of gpg.",
     "give an `age1...` or `ssh-ed25519 ...` public key, or a fingerprint that `gpg --list-keys` shows",
 )
 GPG_MISSING = declare(
     "gpg-missing",
     ExitStatus.USAGE,
     Side.YOU,
-    "The recipient is not an age key, so backstay needs the program `gpg`, which is not on the PATH.",
+    "The recipient (the public key for the backup) is not an age key, so backstay needs the program `gpg`, which is not on the "
+    "PATH.",
     "install gnupg, or give an age public key (`age1...`) as the recipient, which needs no other program",
 )
 ENCRYPTION_FAILED = declare(

@@ -200,7 +200,8 @@ ETCD_PROGRAM_NEW = declare(
     "etcd-program-new",
     ExitStatus.USAGE,
     Side.YOU,
-    "etcd 3.7 or newer cannot start with this data directory, because the log contains entries of etcd 3.5 or older.",
-    "specify an etcd 3.6 program with --etcd FILE, or create a directory with a new log: "
+    "etcd 3.7 or newer cannot start with this data directory: its write-ahead log has entries that etcd 3.5 or older wrote in "
+    "the v2 format.",
+    "specify an etcd 3.6 program with --etcd FILE, or copy the data of this directory (OLD) into a directory with a new log: "
     "`backstay snapshot restore OLD --data-dir NEW`",
 )

@@ -42,7 +42,8 @@ LOG_INVALID = declare(
     "log-invalid",
     ExitStatus.VERIFICATION_FAILED,
     Side.STORAGE,
-    "The write-ahead log of the data directory is damaged. A crash does not cause such damage; a faulty disk can.",
+    "The write-ahead log of the data directory is missing or damaged. A crash leaves at most an unfinished last write, which "
+    "does not cause this error; a faulty disk can.",
     "do not delete the directory; restore the newest snapshot that passes `backstay snapshot verify FILE` into a new "
     "directory",
 )
@@ -58,8 +59,8 @@ ROLL_FORWARD_UNPROVEN = declare(
     "roll-forward-unproven",
     ExitStatus.VERIFICATION_FAILED,
     Side.STORAGE,
-    "backstay cannot prove that the write-ahead log continues the backup. Without the proof, the result could be a mixture of two "
-    "clusters.",
+    "--roll-forward adds the later writes from etcd's write-ahead log to a backup. backstay cannot prove that this log "
+    "continues this backup, so the result could mix the data of two clusters.",
     "try a newer backup, or restore the backup alone, without --roll-forward",
 )
 DIRECTORY_IN_USE = declare(
@@ -73,24 +74,24 @@ DIRECTORY_SEVERAL_MEMBERS = declare(
     "directory-several-members",
     ExitStatus.REFUSED,
     Side.YOU,
-    "The data directory is from a cluster of several members, but `backstay serve` runs as a single member. It cannot ask "
-    "the other members which of the last writes in the log are valid.",
+    "The data directory is from a cluster of several members, but `backstay serve` runs as a single member. So it cannot ask "
+    "the other members which of the last entries in the write-ahead log were committed.",
     "start etcd itself on the directory; or restore a snapshot of the cluster into a new directory with one member",
 )
 JOURNAL_STOPPED = declare(
     "journal-stopped",
     ExitStatus.STORAGE,
     Side.STORAGE,
-    "The server could not write its log. All writes that it confirmed to clients are safe. It confirms no more writes until "
-    "you restart it, because a part of the failed write may be on the disk.",
+    "`backstay serve` could not write to its write-ahead log. All writes that it confirmed to clients are safe. It confirms no "
+    "more writes until you restart it, because a part of the failed write may be on the disk.",
     "free disk space or replace the disk, then restart the server",
 )
 CHECKPOINT_FAILED = declare(
     "checkpoint-failed",
     ExitStatus.STORAGE,
     Side.STORAGE,
-    "The server could not write a new database file from its log. No data is lost: the server continues with the old "
-    "database file and a longer log.",
+    "`backstay serve` could not copy the writes from its write-ahead log into a new database file. No data is lost: the server "
+    "continues with the old database file and a longer log.",
     "free disk space, or check the disk; the server tries again by itself",
     retryable=True,
 )

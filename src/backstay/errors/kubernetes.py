@@ -16,8 +16,9 @@ ENCRYPTION_KEYS_LOST = declare(
     "encryption-keys-lost",
     ExitStatus.REFUSED,
     Side.YOU,
-    "The new EncryptionConfiguration lacks encryption keys of stored objects, so the API server could not read these objects.",
-    "add --encryption-config with the file that the API server uses now: the new file then gets the keys of that file too",
+    "The EncryptionConfiguration that backstay would write lacks keys with which stored objects are encrypted. With that file, "
+    "the API server could not read these objects.",
+    "add --encryption-config with the file that the API server uses now: backstay then copies its keys into the new file",
 )
 KMS_PLUGIN_FAILED = declare(
     "kms-plugin-failed",
@@ -74,18 +75,19 @@ OTHER_CLUSTER = declare(
     "other-cluster",
     ExitStatus.REFUSED,
     Side.YOU,
-    "The backup is from another cluster: its namespace kube-system has another uid. "
-    "The addresses and volumes in the backup do not exist in this cluster.",
-    "name the right cluster with --context; or add --into-other-cluster, which restores without addresses and volumes",
+    "The backup is from another cluster: its namespace kube-system has another uid. The Service addresses and "
+    "PersistentVolumes in the backup belong to that other cluster.",
+    "name the right cluster with --context; or add --into-other-cluster, which restores the objects without their Service "
+    "addresses and PersistentVolumes",
 )
 NAMESPACE_ENDING = declare(
     "namespace-ending",
     ExitStatus.TRANSIENT,
     Side.CLUSTER,
     "The namespace is still being deleted, and the API server refuses new objects in the namespace until the deletion ends.",
-    "wait until the deletion ends, or remove the finalizers that delay it; then run the same command again. If you wait, the "
-    "controllers of these finalizers clean up: they may delete cloud disks or Argo CD applications. If you remove the "
-    "finalizers, that cleanup is skipped",
+    "wait until the deletion ends, then run the same command again. Meanwhile, controllers may delete what belongs to the "
+    "objects, such as cloud disks or the resources of Argo CD applications. To skip that cleanup and end the deletion, remove "
+    "the finalizers of the objects",
     retryable=True,
 )
 RESTORE_INCOMPLETE = declare(

@@ -23,14 +23,15 @@ SOURCE_UNCLEAR = declare(
     "source-unclear",
     ExitStatus.USAGE,
     Side.YOU,
-    "This host has the data of two different clusters, and both have objects. backstay does not guess which one you want.",
+    "The data directory and the backups that `backstay recover` found come from two different clusters. Neither cluster is "
+    "empty, so backstay does not guess which one you want.",
     "specify the source with `backstay recover --from SOURCE`; `backstay kube diff A B` compares the two",
 )
 CLUSTER_HEALTHY = declare(
     "cluster-healthy",
     ExitStatus.REFUSED,
     Side.YOU,
-    "The cluster is healthy. A recovery would replace its data with older data.",
+    "The cluster is healthy. A recovery could replace its data with older data.",
     "to replace the data anyway, add --cluster-name NAME, where NAME is the --name of the etcd on this host",
 )
 RECOVERY_UNFINISHED = declare(
@@ -81,8 +82,8 @@ MANIFEST_LOST = declare(
     "manifest-lost",
     ExitStatus.ERROR,
     Side.YOU,
-    "The recovery moves the manifests of static pods to another directory and back. One manifest is missing, or exists in both "
-    "directories.",
+    "To stop static pods, the recovery moves their manifests to another directory, and later moves them back. One manifest is "
+    "now in neither directory, or in both.",
     "put the manifest back at the path that the message names, then continue with `backstay recover --resume`, or undo the "
     "recovery with `backstay recover --rollback`",
 )
@@ -106,19 +107,19 @@ MEMBERS_UNACCOUNTED = declare(
     "This host cannot create a new cluster yet: etcd on another host could start again and continue the old cluster. Then there "
     "would be two clusters with different data.",
     "on the other host, stop etcd with `sudo backstay recover --stand-by --for NAME`. NAME is the --name of the etcd that you "
-    "are recovering. Then repeat your command here, and add the --seen option that was printed there. If the other host is "
+    "are recovering. That command prints a --seen option: add it to your command here, and try again. If the other host is "
     "lost for good, add --gone HOST instead",
 )
 HOST_BOUND = declare(
     "host-bound",
     ExitStatus.REFUSED,
     Side.YOU,
-    "`backstay recover --stand-by --for` was run on this host, so that another host can create the new cluster. If etcd started "
-    "here too, there could be two clusters with different data.",
+    "This host is waiting for another host to create the new cluster, because somebody ran `backstay recover --stand-by --for` "
+    "here. If etcd started here too, there could be two clusters with different data.",
     "finish the recovery on the other host; its report ends with the command to run here. If the other host has not created "
-    "the cluster yet, the two hosts can swap roles. (1) On the other host, run `sudo backstay recover --stand-by --for NAME`, "
-    "with the name of your etcd member as NAME. (2) Here, repeat your command, and add the --seen option that step 1 printed. "
-    "If the other host is lost for good, repeat your command with --gone HOST",
+    "the cluster yet, you can create it here instead: (1) On the other host, run `sudo backstay recover --stand-by --for "
+    "NAME`, with the name of your etcd member as NAME. (2) Here, repeat your command, and add the --seen option that step 1 "
+    "printed. If the other host is lost for good, repeat your command with --gone HOST",
 )
 DIRECTORY_OUTDONE = declare(
     "directory-outdone",
@@ -133,9 +134,10 @@ FOUNDER_UNKNOWN = declare(
     "founder-unknown",
     ExitStatus.REFUSED,
     Side.YOU,
-    "The members at the URL of --join may belong to the old cluster, but this host must join the recovered cluster.",
-    "run `backstay recover --join URL --founder ID`, where ID is the id of a member of the right cluster. After a recovery, "
-    "the report of the first host ends with this command",
+    "backstay cannot tell whether the URL of --join leads to the recovered cluster, or to members of the old cluster that "
+    "still run. This host must not join the old cluster.",
+    "run `backstay recover --join URL --founder ID`, where ID is the id of a member of the recovered cluster. On the host that "
+    "you recovered first, `recover` has printed this command at the end of its report",
 )
 JOIN_REFUSED = declare(
     "join-refused",
@@ -164,8 +166,9 @@ ROLLBACK_REFUSED = declare(
     "rollback-refused",
     ExitStatus.REFUSED,
     Side.YOU,
-    "backstay refused the rollback, for one of two reasons. (1) Only this host would return to its old data, while other hosts "
-    "continue with the recovered cluster. (2) This host has two earlier states, and you have to choose one.",
+    "backstay refused to undo a recovery. There are two possible reasons. (1) The other hosts continue with a cluster that "
+    "this host's old data does not belong to. (2) This host can return to two different states; the error then shows the "
+    "command for each.",
     "to return to the old data on all hosts, run `sudo backstay recover --stand-by` on every host, and after that "
     "`sudo backstay recover --rollback` on every host",
 )

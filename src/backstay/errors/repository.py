@@ -23,7 +23,7 @@ REPOSITORY_UNSAFE = declare(
     "repository-unsafe",
     ExitStatus.REFUSED,
     Side.STORAGE,
-    "The storage lets any program overwrite existing objects, so two hosts could destroy each other's backups.",
+    "The storage cannot refuse a write to a file that already exists, so two hosts could overwrite each other's backups.",
     "use another storage; or, if only one host will ever write to this storage, add --single-writer",
 )
 REPOSITORY_NEWER = declare(
@@ -79,8 +79,8 @@ SIGNATURE_WRONG = declare(
     "signature-wrong",
     ExitStatus.TAMPERED,
     Side.STORAGE,
-    "A file of the repository has no valid signature by a trusted host: somebody forged or changed the file, or the "
-    "host was revoked.",
+    "A file of the repository has no valid signature by a trusted host: somebody forged or changed the file, or the host that "
+    "signed it is no longer trusted (`backstay revoke`).",
     "do not restore from this repository; find out who can write to its storage, and use another copy of "
     "the repository",
 )
@@ -96,9 +96,11 @@ REPOSITORY_ROLLED_BACK = declare(
     "repository-rolled-back",
     ExitStatus.TAMPERED,
     Side.STORAGE,
-    "Somebody removed or replaced backups: the repository lacks backups that this host has seen earlier, or has another root key.",
+    "The repository lacks backups or other files that this host saw there earlier. Somebody has deleted them, or has replaced "
+    "the repository with an older copy or with another repository.",
     "find out who changed the storage. If the change was intended, let this host forget the repository: in its --state-dir, "
-    "delete the subdirectory for this repository. Then run `backstay admit REPO --root-key FILE`",
+    "delete the subdirectory for this repository. Then run `backstay admit REPO --root-key FILE`, where FILE is the recovery "
+    "kit",
 )
 KEY_UNAVAILABLE = declare(
     "key-unavailable",
@@ -120,8 +122,8 @@ SIGNING_KEY_INVALID = declare(
     ExitStatus.KEY_OR_PERMISSION,
     Side.YOU,
     "The key with which this host signs backups is missing or cannot be read, or the repository does not trust the key.",
-    "if this host has a trusted key in another directory, name the directory with --state-dir; otherwise run `backstay "
-    "admit REPO --root-key FILE` on this host",
+    "if this host has a trusted key in another directory, name the directory with --state-dir; otherwise create a new key on "
+    "this host with `backstay admit REPO --root-key FILE`, where FILE is the recovery kit",
 )
 POINT_NOT_FOUND = declare(
     "point-not-found",
@@ -197,7 +199,8 @@ WRITER_REVOKED = declare(
     ExitStatus.KEY_OR_PERMISSION,
     Side.YOU,
     "The repository no longer trusts the signing key of this host, so backups that this host adds would be ignored.",
-    "find out why the key was revoked; then run `backstay admit REPO --root-key FILE` on this host, which creates a new key",
+    "find out why the key was revoked; then create a new key on this host with `backstay admit REPO --root-key FILE`, where "
+    "FILE is the recovery kit",
 )
 COPY_DIVERGED = declare(
     "copy-diverged",
@@ -235,8 +238,8 @@ RETENTION_REFUSED = declare(
     "retention-refused",
     ExitStatus.REFUSED,
     Side.YOU,
-    "The plan looks like a mistake or an attack: it would delete too many backups or very new ones, or the newest "
-    "backup looks wrong.",
+    "The plan for deleting old backups looks like a mistake or an attack. For example, it would delete too many backups or "
+    "very new ones, or the newest backup is unverified or has lost most of its keys.",
     "check the plan with `backstay retention plan REPO`; if the plan is correct, add --allow CHECK for each safety check that "
     "the error names in parentheses",
 )
@@ -244,8 +247,10 @@ RETENTION_CHANGED = declare(
     "retention-changed",
     ExitStatus.REFUSED,
     Side.YOU,
-    "The plan has changed since you read it: backups, protections or retention rules are different now.",
-    "read the new plan with `backstay retention plan REPO` and the same options, then apply the plan with --plan HASH",
+    "The plan for deleting old backups has changed since you read it: backups were added, deleted or protected, or the "
+    "retention rules are different now.",
+    "read the new plan with `backstay retention plan REPO` and the same options, then repeat your command with the new hash in "
+    "--plan",
 )
 POINT_NOT_EXPIRED = declare(
     "point-not-expired",
@@ -259,8 +264,8 @@ LEASE_HELD = declare(
     "lease-held",
     ExitStatus.LEASE_HELD,
     Side.YOU,
-    "Another host has locked this repository to delete or merge old backups. If that host has crashed, its lock expires after "
-    "a minute.",
+    "Another host has locked this repository to delete old backups or to merge their files. If that host has crashed, its lock "
+    "expires after a minute.",
     "wait a minute and try again; if no other host is working, remove the lock with `backstay retention break-lease REPO 12`; "
     "instead of 12, write the lease number that the error shows",
 )
@@ -268,13 +273,15 @@ LEASE_LOST = declare(
     "lease-lost",
     ExitStatus.LEASE_HELD,
     Side.YOU,
-    "Another host took the maintenance lock, so this command stopped. After that, the command deleted nothing.",
+    "This command had locked the repository to delete old backups or to merge their files, but another host took over the "
+    "lock. So the command stopped, and deleted nothing more.",
     "run the command again when the other host has finished: the next run does the rest of the work",
 )
 HOSTS_NOT_UPGRADED = declare(
     "hosts-not-upgraded",
     ExitStatus.REFUSED,
     Side.YOU,
-    "`backstay maintainers` changes the repository, and older releases of backstay cannot use it afterwards.",
+    "`backstay maintainers` limits which hosts may delete backups. Older releases of backstay cannot use a repository that has "
+    "such a limit.",
     "upgrade backstay on all hosts that write to the repository, copy it, or restore from it; then add --hosts-upgraded",
 )

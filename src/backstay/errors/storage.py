@@ -39,7 +39,8 @@ STORAGE_ARCHIVED = declare(
     "storage-archived",
     ExitStatus.STORAGE,
     Side.YOU,
-    "The storage has moved files of the repository to an archive class, such as Glacier, in which they cannot be read.",
+    "The storage has moved files of the repository to an archive class, such as Glacier Deep Archive, in which they cannot be "
+    "read directly.",
     "change the lifecycle rules of the bucket, so that they skip the repository. Then use the tools of the storage to move the "
     "files back to a standard class; that can take hours",
 )
@@ -65,9 +66,9 @@ STORAGE_FULL = declare(
     ExitStatus.STORAGE,
     Side.STORAGE,
     "The storage has no space left, or a quota is used up. No incomplete backup was left.",
-    "raise the quota, or delete old backups: `backstay retention plan REPO` lists them, "
-    "`backstay retention apply REPO --plan HASH` marks them, and a day later `backstay retention sweep REPO` deletes them; "
-    "these commands also work when the storage is full",
+    "raise the quota, or delete old backups: `backstay retention plan REPO` lists them, `backstay retention apply REPO --plan "
+    "HASH` marks them for deletion, and a day later `backstay retention sweep REPO` deletes them; these commands also work "
+    "when the storage is full",
 )
 STORAGE_ABSENT = declare(
     "storage-absent",
@@ -122,16 +123,16 @@ BLOB_NAME_INVALID = declare(
     "blob-name-invalid",
     ExitStatus.USAGE,
     Side.YOU,
-    "Some storages do not support this object name. It is an absolute path, is too long, has unusual characters, or has a part "
-    "that begins with a dot.",
+    "backstay refuses this object name, because some storages do not support it. The name is an absolute path, is too long, "
+    "has unusual characters, or has a part that begins with a dot.",
     "use letters, digits and `._+=@,-`, with `/` between the parts",
 )
 BLOB_TOO_LARGE = declare(
     "blob-too-large",
     ExitStatus.STORAGE,
     Side.BACKSTAY,
-    "The object is too large. Either backstay cannot read it, or the storage cannot write it and still guarantee that no "
-    "existing object is overwritten.",
+    "An object in the storage is larger than backstay expects. Or a new object is too large for an upload that refuses to "
+    "overwrite an existing object.",
     "in your own program, write smaller objects or allow overwriting; if a command of backstay fails with this error, "
     "report a defect",
 )
@@ -154,7 +155,7 @@ BLOB_LOCKED = declare(
     "blob-locked",
     ExitStatus.REFUSED,
     Side.STORAGE,
-    "The storage protects the object until a date. Nobody can delete the object before that date.",
+    "The storage protects the object until a date (object lock), so backstay cannot delete it before that date.",
     "wait until that date; then `backstay retention sweep REPO` deletes the object",
 )
 LOCK_UNSUPPORTED = declare(

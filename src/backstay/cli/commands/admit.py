@@ -29,15 +29,16 @@ from backstay.resolve.repositories import read_root_key, remember_trust
     "--writer", default="", metavar="LABEL", help="The name of this host in the repository; unless given, the hostname."
 )
 @switch_option(
-    "--maintainer", help="Create a separate key for maintenance; `run --identity` and `retention` sign with it."
+    "--maintainer",
+    help="Create a separate key for testing and deleting backups; `run --identity` and `retention` sign with it.",
 )
 def admit(call: RepositoryCall, *, root_key: Path, writer: str, maintainer: bool) -> None:
-    """Create a key for this host, keep it in --state-dir, and make REPO trust it. The root key is used once and not
-    stored.
+    """Create a signing key for this host, keep it in --state-dir, and make REPO trust it. That needs the root key from the
+    recovery kit, which this host does not store.
 
-    Each host signs its backups with its own key, so that you can revoke one host (`backstay revoke`) and keep the
-    others. A revoked host gets a new key. After you have named maintainers with `backstay maintainers`, a key without
-    --maintainer can only add backups.
+    Each host signs its backups with its own key, so that you can revoke one host (`backstay revoke`) and keep the others. On a
+    revoked host, this command creates a new key. If `backstay maintainers` has limited who may delete backups, the new key can
+    only add backups, unless you add --maintainer.
     """
     root = read_root_key(root_key)
     label = require_label(writer or (socket.gethostname() or "this host") + ("-maintainer" if maintainer else ""))
@@ -47,8 +48,8 @@ def admit(call: RepositoryCall, *, root_key: Path, writer: str, maintainer: bool
         plan = plan_admission(opened, state, label, may_number=not writer, is_maintainer=maintainer, entropy=os.urandom)
         if plan.writer.label != label:
             call.reporting.note(
-                f"the repository already trusts another key with the name `{label}`; if that key is lost, revoke it: "
-                f"`{suggest(OWN, 'backstay revoke REPO {} --root-key KIT', label)}`"
+                f"the repository already trusts another key with the name `{label}`; if that key is lost, revoke it (KIT is the "
+                f"file with the recovery kit): `{suggest(OWN, 'backstay revoke REPO {} --root-key KIT', label)}`"
             )
         if not call.dry_run:
             put_key(opened, state, root, plan, now=call.now(), entropy=os.urandom)

@@ -71,12 +71,13 @@ def command(
     restore any second since the first backup; only the last ten seconds or so may be missing.
 
     The command begins with a backup, unless this host has already made one. It only reads etcd. Keep making backups with
-    `backstay run` or `backstay backup` on the same host: after each backup, a restore has less to read. After a crash or an
-    outage, the command continues where it stopped, if etcd still has the revisions since then. Otherwise it makes a new backup.
+    `backstay run` or `backstay backup` on the same host: a restore replays all changes since the last backup, so frequent backups
+    keep it fast. After a crash or an outage, the command continues where it stopped, if etcd still has the revisions since then.
+    Otherwise it makes a new backup.
 
-    Changes that REPO does not have yet wait in --state-dir, up to 2 GiB. Without REPO, the command uses backstay.toml: it
-    archives every cluster whose tier has an archive, or only the one in --cluster. `backstay run` also writes the archive of
-    its cluster.
+    While REPO is unreachable, up to 2 GiB of changes wait in --state-dir. Without REPO, the command uses backstay.toml: it
+    archives every cluster whose tier (section [tiers.NAME]) sets `archive`, or only the one in --cluster. `backstay run` also
+    writes the archive of its cluster.
 
     If you can afford to lose the changes since the last backup, `backstay run` without an archive is enough.
     """
@@ -135,7 +136,7 @@ def _keep_configured(
         raise errors.USAGE.error(
             f"the archive is not enabled for {', '.join(configured.name for configured in chosen) or 'any cluster'}",
             where=str(file),
-            next_step=f'in {file}, add archive = "7d" to the section [tiers.NAME] of the tier that the cluster uses',
+            next_step=f'in {file}, add archive = "7d" to the section [tiers.NAME], where NAME is the `tier` of the cluster',
         )
     names = [configured.name for configured in archived]
     if call.dry_run:
@@ -169,7 +170,9 @@ class _Reports:
 
     def first_backup(self, point: str) -> None:
         """Report the backup with which the archive begins."""
-        self._call.reporting.note(f"the archive of {self._cluster} begins with a backup, so backstay made one: {point}")
+        self._call.reporting.note(
+            f"the archive of the changes of {self._cluster} needs a backup to start from, so backstay made one: {point}"
+        )
 
     def backup(self, point: str) -> None:
         """Report a new backup, which was needed because the archive could not continue."""
@@ -190,7 +193,7 @@ class _Reports:
         if status.problem is None:
             if self._reported:
                 self._call.reporting.note(
-                    f"the archive stores the changes of {self._cluster} again, so the last reported problem is over"
+                    f"the last reported problem is over: the archive stores the changes of {self._cluster} again"
                 )
             self._reported.clear()
         elif str(status.problem) not in self._reported:

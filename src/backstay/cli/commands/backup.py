@@ -91,7 +91,8 @@ _WARNING_CODES = (create_backup.SLOT_MISSING.code, create_backup.BACKUP_NOT_REME
     "companions",
     multiple=True,
     metavar="LAYOUT|PATH",
-    help=f"Also store the certificates and settings of a LAYOUT ({', '.join(LAYOUTS)}), or the files at PATH; may be repeated.",
+    help=f"Also store the certificates and settings of this kind of installation ({', '.join(LAYOUTS)}), or the files at PATH; "
+    "may be repeated.",
 )
 @click.option(
     "--companion-recipient",
@@ -124,13 +125,13 @@ def command(
     """Add a backup of an etcd to REPO. Only what is new since the last backup is stored, but each backup restores
     everything.
 
-    The source is verified first, and refused if it is damaged. This host remembers its last backup in --state-dir; if that
-    record is lost, the next backup stores everything again. No identity is needed. The exit status is 3 if the backup was made
-    with a warning, for example because a key service did not answer.
+    The source is verified first, and refused if it is damaged. This host remembers its last backup in --state-dir; if that record
+    is lost, the next backup stores everything again. No identity (secret key) is needed. The exit status is 3 if the backup was
+    made with a warning, for example because Vault or AWS KMS did not answer.
 
-    --with-companions also stores the files that a restore of the control plane needs: certificates, static manifests,
-    the EncryptionConfiguration, kubeconfigs and tokens. With --companion-recipient, only that recipient can read these files,
-    so the person who restores the data does not get the keys of the cluster.
+    --with-companions also stores the files that a restore of the control plane needs: certificates, static manifests, the
+    EncryptionConfiguration, kubeconfigs and tokens. --companion-recipient encrypts these files for another public key. Then a
+    person can restore etcd's data without getting the cluster's private keys.
 
     For backups on a schedule, use `backstay run`; for a plain file, `backstay snapshot save`.
     """

@@ -21,13 +21,12 @@ from backstay.snapshot.verify import Level
     backstay check s3://bucket/etcd --read-data
     """
 )
-@switch_option("--read-data", help="Read every object and compare its SHA-256, not only its size.")
+@switch_option("--read-data", help="Read every file and compare its SHA-256, not only its size.")
 def check(call: RepositoryCall, *, read_data: bool) -> int:
-    """Check that REPO is complete: each backup is signed and follows from the one before, and each object that it
-    names exists. No key is needed.
+    """Check that REPO is complete: each backup is signed, none is missing from the sequence, and all files of each backup exist.
+    No key is needed.
 
-    The exit status is 4 when an object is missing or changed, and 6 when a signature or the order of backups is
-    wrong.
+    The exit status is 4 when a file is missing or changed, and 6 when a signature or the order of backups is wrong.
 
     To prove that the backups decrypt and restore, use `backstay verify`.
     """

@@ -37,8 +37,8 @@ def command(call: Call, *, directory: Path | None, compact: bool, connection: Co
 
     A member answers no requests while its database is rewritten, which takes about a second for 100 MB. So all members must be
     healthy. Followers come first and the leader last, each after the previous one serves again. Finally, the alarm NOSPACE is
-    cleared. With DIR, the command rewrites the database of a member that does not run. It refuses to start while another
-    maintenance is running.
+    cleared. With DIR, the command rewrites the database of a member that does not run. A lock in etcd keeps two such commands
+    from running at once, except during the alarm NOSPACE.
     """
     if directory is not None:
         _of_directory(directory, dry_run=call.dry_run, output=call.output)

@@ -76,7 +76,7 @@ NAMES = {check.name: check for check in ALL}
 @click.option(
     "--before-upgrade", metavar="RELEASE", default="", help="List what prevents an upgrade to this release of etcd."
 )
-@click.option("--verbose", is_flag=True, help="Also list all findings, and the places that were searched.")
+@click.option("--verbose", is_flag=True, help="Also list all findings, and what doctor examined.")
 @click.option("--fix", is_flag=True, help="Show the repair of the cause, and carry it out after you confirm.")
 @click.option("--cause", default="", help="With --fix: make the repair only if doctor finds this cause.")
 @click.option("--undo", is_flag=True, help="Take the last repair back.")
@@ -104,9 +104,9 @@ def command(
 
     The command works even if the API server and etcd are down, and changes nothing without --fix or --undo.
 
-    --fix saves what it will change, carries out the repair, and compares etcd's keys with those from before. If etcd is then in
-    a worse state, --fix undoes the repair. With --yes and without --cause, --fix only frees space after the alarm NOSPACE, and
-    corrects the modes of data and keys.
+    --fix saves what it will change, carries out the repair, and compares etcd's keys with those from before. If etcd is then in a
+    worse state, --fix undoes the repair. With --yes and without --cause, --fix only frees space after the alarm NOSPACE, and
+    corrects the file permissions of etcd's data and private keys.
 
     The exit status is 0 when nothing is wrong, 3 with warnings, and 4 with errors; after --fix, it is that of a new diagnosis.
 
@@ -196,11 +196,13 @@ def _fix_plan(executor: Executor, facts: Facts, diagnosis: Diagnosis, cause: str
     if (repair := repair_for(diagnosis, facts, cause=cause, is_unattended=call.yes)) is not None:
         return _Plan(repair, partial(Executor.fix, repair=repair, facts=facts))
     if cause and cause != diagnosis.cause:
-        call.reporting.warn(f"nothing was changed, because the cause is `{diagnosis.cause}`, and not `{cause}`")
+        call.reporting.warn(
+            f"nothing was changed, because doctor found the cause `{diagnosis.cause}`, but --cause names `{cause}`"
+        )
     elif diagnosis.repair is not None:
         call.reporting.warn(
-            "nothing was changed: --yes alone does not allow this repair; add --cause, as in the line NEXT of the "
-            "report"
+            "nothing was changed: --yes alone does not allow this repair; also name the problem with --cause, as the line NEXT "
+            "in doctor's report shows"
         )
     else:
         call.reporting.note("--fix has nothing to repair here")

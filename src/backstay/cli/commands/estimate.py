@@ -61,9 +61,9 @@ def command(
     """Estimate the storage that backups of a cluster need, and what it costs. A.db and B.db are two of its snapshots,
     taken --every apart.
 
-    Both are backed up into a temporary repository, so the bytes are measured. The total follows from a formula, which
-    is printed. The estimates for the built-in tiers use the same two snapshots. A key that changes several times between two
-    backups is counted once.
+    The command backs up both into a temporary repository, and measures the size of each backup. It computes the total with a
+    formula, which it prints. It also estimates the total for each built-in backup policy (tier). A key that changes several times
+    between two backups is counted once.
     """
     apart, kept = _period("--every", every), _period("--keep", keep)
     environment = call.environment

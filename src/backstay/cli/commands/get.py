@@ -68,7 +68,7 @@ class ValueForm(Enum):
     type=click.Path(path_type=Path, dir_okay=False),
     multiple=True,
     metavar="FILE",
-    help="The file with the encryption keys of an encrypted store, to decrypt the value; may be repeated.",
+    help="The key file with which `backstay serve` encrypted the value; may be repeated.",
 )
 @click.argument("source")
 @click.argument("wanted", metavar="KEY")

@@ -136,9 +136,9 @@ def list_holds(call: RepositoryCall, *, ended: bool) -> None:
 )
 @click.argument("hold", metavar="HOLD")
 def remove(call: RepositoryCall, *, hold: str, reason: str) -> None:
-    """End the protection HOLD of a backup of REPO. The repository keeps a record of it, and of who ended it.
+    """End the protection of a backup of REPO. HOLD is an id from `backstay hold list`. The repository records who ended it.
 
-    The backup stays protected from deletion for one more day, or for the --grace of the sweep.
+    `retention sweep` still keeps the backup for one more day, or for as long as its --grace says.
     """
     now = call.now()
     if not reason.strip() or len(reason) > LONGEST_REASON:

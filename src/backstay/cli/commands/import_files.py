@@ -79,11 +79,10 @@ def command(
 ) -> int:
     """Import the backup files in DIR into REPO, oldest first, each with the time at which it was made.
 
-    DIR may be the address of a folder in a bucket. Folders in DIR are searched too.
-    Times come from the names of files and folders, else from the file itself. Files
-    may be packed by gzip, zstd, xz, bzip2, zip or tar, and encrypted by age (--identity) or gpg. Each file is
-    verified. A damaged one is reported and left out, and the exit status is 3. It is also 3 if DIR has files, but no
-    backup. Files that were imported before are skipped, so you can repeat the command.
+    DIR may be the address of a folder in a bucket. Folders in DIR are searched too. Times come from the names of files and
+    folders, else from the file itself. Files may be packed by gzip, zstd, xz, bzip2, zip or tar, and encrypted by age
+    (--identity) or gpg. Each file is verified. A damaged one is reported and left out, and the exit status is 3. It is also 3 if
+    none of the files in DIR is a backup. Files that were imported before are skipped, so you can repeat the command.
     """
     clock, progress = call.clock, call.reporting.watch()
     options = ImportOptions(require_cluster(cluster), (), zone_of(zone), DateOrder(date_order) if date_order else None)

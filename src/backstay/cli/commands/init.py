@@ -61,7 +61,8 @@ from backstay.resolve.new_repository import identity_text, make_repository
 )
 @switch_option("--plaintext", help="Do not encrypt. Anyone who can read the storage can read every Secret.")
 @switch_option(
-    "--single-writer", help="Confirm that only one host will ever write; needed for storages that overwrite objects."
+    "--single-writer",
+    help="Confirm that only one host will ever write; needed for storages that cannot refuse to overwrite a file.",
 )
 def command(
     call: RepositoryCall,

@@ -42,11 +42,11 @@ from backstay.resolve.repositories import Access
     help="Report a problem if the last `backstay recipient test` of the offline key was more than DAYS days ago.",
 )
 def command(call: RepositoryCall, *, at: str, cluster: str, proven_within: int) -> int:
-    """List what a restore of the newest backup of REPO would lack: an identity that opens it, certificates, the
-    EncryptionConfiguration if values need it, tokens, other copies, the release of etcd.
+    """List what you would lack to restore the newest backup of REPO. The command looks for an identity that decrypts it,
+    certificates, tokens, the EncryptionConfiguration, other copies of the backup, and the release of etcd.
 
-    If you give REPO by its name in backstay.toml, its copies are checked too. Nothing is changed. The exit status is
-    4 when data would be lost, and 3 when the restore would only be harder.
+    If you give REPO by its name in backstay.toml, the other repositories of the cluster are checked too. Nothing is changed. The
+    exit status is 4 if a restore could not bring back all data, and 3 if it would only be harder.
     """
     with call.progress() as progress, call.opened() as opened:
         points = read_catalogue(opened).require_sound().of_cluster(cluster)

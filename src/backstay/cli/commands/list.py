@@ -47,8 +47,8 @@ from backstay.text.values import size_text
 def list_backups(call: RepositoryCall, *, cluster: str, expired: bool, archive: bool) -> int:
     """List the backups in REPO, oldest first. Other commands take an id from this list as BACKUP.
 
-    Without an identity you see times and sizes, but no revisions and no number of keys. The exit status is 6 when the
-    signed list of backups is broken; the backups that can be trusted are listed first.
+    Without --identity you see times and sizes, but no revisions and no number of keys. If the signed list of backups is broken,
+    the command lists the backups that it can still trust, and then fails with exit status 6.
     """
     with call.opened() as opened:
         catalogue = read_catalogue(opened)

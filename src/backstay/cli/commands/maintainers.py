@@ -38,15 +38,16 @@ from backstay.resolve.repositories import read_root_key, remember_trust
 )
 @click.argument("writers", metavar="WRITER", nargs=-1)
 def maintainers(call: RepositoryCall, *, writers: tuple[str, ...], root_key: Path | None, hosts_upgraded: bool) -> None:
-    """Allow only these WRITERs, by label or key, to maintain REPO: to mark and delete old backups, and to end
-    protections. All other hosts can only add backups.
+    """Allow only the hosts WRITER (names or keys) to maintain REPO: to delete old backups, and to run `hold remove`. All other
+    hosts can only add backups.
 
     After that, backstay does not let the key of any other host delete backups, even if the key is stolen. Earlier deletions
     stay valid. Without a WRITER, the command lists the rights of each host. Until you name a maintainer, every host may
     maintain REPO.
 
-    Hosts with an older release of backstay cannot use REPO afterwards. The first time, the command names them and
-    changes nothing until you add --hosts-upgraded. Also upgrade the hosts that copy REPO or only restore from it.
+    Hosts with an older release of backstay cannot use REPO afterwards. So the first time, the command lists all hosts that write
+    to REPO, and changes nothing until you confirm with --hosts-upgraded that they are upgraded. Also upgrade the hosts that copy
+    REPO or only restore from it.
     """
     with call.opened() as opened:
         trusted = [writer for writer in opened.trust.writers if writer.revoked is None]

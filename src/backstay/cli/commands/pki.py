@@ -66,8 +66,8 @@ class PkiReport:
 def init(call: Call, *, directory: Path, hosts: str, days: int, ca_days: int, key_algorithm: str, renew: bool) -> int:
     """Create what is missing in DIR (pki unless given): a CA, and certificates for servers, peers and clients.
 
-    An existing CA signs the missing certificates, and existing pairs stay. Certificates that have expired, or will expire soon,
-    are replaced only with --renew. Only the owner can read the keys.
+    An existing CA signs the missing certificates. Existing certificates and keys stay. Certificates that have expired, or will
+    expire soon, are replaced only with --renew. Only the owner can read the keys.
     """
     named = tuple(part for part in hosts.split(",") if part.strip())
     options = PkiOptions(directory.absolute(), named, days, ca_days, Algorithm(key_algorithm), renew)

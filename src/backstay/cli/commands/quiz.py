@@ -30,7 +30,10 @@ from backstay.lab.state.progress import write_progress
     """
 )
 @click.option(
-    "--section", type=click.IntRange(2, 11), metavar="N", help="Only questions of this section of the course."
+    "--section",
+    type=click.IntRange(2, 11),
+    metavar="N",
+    help="Only questions about this section of the etcd course (docs/course.md).",
 )
 @click.option(
     "--count", type=click.IntRange(min=1), default=10, show_default=True, metavar="N", help="The number of questions."

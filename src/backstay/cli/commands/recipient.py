@@ -37,8 +37,8 @@ from backstay.resolve.repositories import read_root_key, remember_trust
     """
 )
 def list_recipients(call: RepositoryCall) -> None:
-    """List the recipients who can read the backups of REPO, and when each of them last passed `recipient test`. Each recipient
-    can open every backup.
+    """List the recipients of REPO: the public keys whose owners can read its backups. The list also shows when each key last
+    passed `recipient test`.
     """
     with call.opened() as opened:
         recipients = opened.trust.recipients
@@ -108,7 +108,7 @@ def _kind(recipient: TrustedRecipient) -> str:
 def add(call: RepositoryCall, *, label: str, public: str, root_key: Path, offline: bool, only_new: bool) -> int:
     """Allow another recipient to read the backups of REPO, old ones too. No data is rewritten.
 
-    A recipient is a key of age, of Vault's Transit engine (vault:https://HOST/MOUNT/KEY), or of AWS KMS
+    RECIPIENT is a public key of age, or a key of Vault's Transit engine (vault:https://HOST/MOUNT/KEY), or of AWS KMS
     (aws-kms:ARN). If a key service does not answer, nothing is changed. The exit status is 3 if the new recipient did not get
     access to all older backups; run `recipient rewrap` to finish.
     """
@@ -163,8 +163,8 @@ def add(call: RepositoryCall, *, label: str, public: str, root_key: Path, offlin
 )
 @click.argument("label")
 def remove(call: RepositoryCall, *, label: str, root_key: Path, remove_slots_too: bool) -> None:
-    """Remove a recipient, by label or id, from REPO. It cannot read backups that are made from tomorrow on;
-    `recipient rewrap` also ends its access to older ones.
+    """Remove a recipient, by label or id, from REPO. It cannot read the backups that start afterwards. To end its access to older
+    backups too, add --remove-slots, or run `recipient rewrap` later.
 
     Two recipients must remain, one of them offline.
     """
@@ -211,9 +211,10 @@ def rewrap_older(call: RepositoryCall, *, keep_old: bool) -> int:
     """Apply the present list of recipients of REPO to older backups: new recipients can open them, removed ones
     cannot.
 
-    This writes one small file for each day of backups and each recipient; no data is read or rewritten. The file of a removed
-    recipient is deleted only if another recipient can still open these backups, and not while the storage locks the file. A
-    removed recipient can still open the backups that it copied earlier. The exit status is 3 when something could not be done.
+    The backups of each day have their own key, and each recipient has a small file with an encrypted copy of that key. The
+    command only adds and deletes these files. It keeps the file of a removed recipient if no other recipient has that key, or if
+    the storage locks the file. A removed recipient can still open the backups that it copied earlier. The exit status is 3 when
+    something could not be done.
     """
     with call.progress() as progress, call.opened() as opened:
         plan = plan_rewrap(opened, opened.trust.recipients, remove_stale=not keep_old)
@@ -275,10 +276,10 @@ def _rewrapped_text(plan: RewrapPlan, done: Rewrapped | None) -> str:
     help="Also give this host a new signing key; the old one stays valid only for what it has stored so far.",
 )
 def rotate(call: RepositoryCall, *, root_key: Path, writer_key: bool) -> None:
-    """Change the encryption key of REPO with the next backup of each host. Otherwise it changes once a day.
+    """Make each host encrypt its next backup in REPO with a new key. Without this command, a host changes its key once a day.
 
-    A host keeps today's key in its state directory for a day. After the change, a thief of that key cannot read new backups.
-    Older backups stay as they are. No identity is needed.
+    A host keeps today's key in its state directory, so use this command if somebody may have stolen that directory. The stolen
+    key cannot decrypt later backups. Older backups stay as they are. No identity is needed.
     """
     root = read_root_key(root_key)
     with call.opened() as opened:

@@ -37,7 +37,7 @@ from backstay.resolve.repositories import Access, asked_identities, read_root_ke
     help="Sign the result with the root key in FILE; needed if REPO does not trust this host.",
 )
 def command(call: RepositoryCall, *, root_key: Path | None) -> int:
-    """Test that the given identities open the backups of REPO, for example that the paper in the safe still works.
+    """Test that the given identities open the backups of REPO, for example that the printed recovery kit still works.
 
     The command opens one backup with each key. The result is stored in REPO with its date, and `recipient list` and `kit` show
     it; --dry-run stores nothing. The exit status is 7 if a key cannot decrypt the backup.

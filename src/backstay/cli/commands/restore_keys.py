@@ -58,7 +58,7 @@ _REASONS = {
     multiple=True,
     type=click.Path(path_type=Path, dir_okay=False),
     metavar="FILE",
-    help="The key file of the encrypted store that SOURCE is from; repeatable.",
+    help="The key file with which `backstay serve` encrypted the values in SOURCE; repeatable.",
 )
 @click.argument("source")
 @click.argument("keys", metavar="[KEY]...", nargs=-1)
@@ -119,7 +119,8 @@ def command(
     named = {*map(key_bytes, keys), *replaced}
     if left := [key_text(step.key) for step in steps if step.action is KeyAction.LEAVE and step.key in named]:
         raise errors.RESTORE_REFUSED.error(
-            f"{counted(len(left), 'key was', 'keys were')} not restored, because the lease has ended",
+            f"{counted(len(left), 'key was', 'keys were')} not restored, because the etcd lease of each has expired or was "
+            "revoked",
             why="not restored: " + ", ".join(left[:_MOST_NAMED]),
             next_step="the program that held the lease normally writes such a key again; `backstay get SOURCE KEY` shows the "
             "old value",

@@ -37,15 +37,15 @@ _POINT = re.compile(r"([0-9a-f]{16})-([1-9][0-9]{0,15})")
     "since",
     multiple=True,
     metavar="BACKUP",
-    help="The id of the first backup that is no longer trusted. Repeat it for each series of backups (the part of the id "
-    "before `-`).",
+    help="The id of the first backup that is no longer trusted. Ids have the form SERIES-NUMBER; if the host wrote several "
+    "series, repeat the option for each.",
 )
 @click.argument("writer")
 def revoke(call: RepositoryCall, *, writer: str, since: tuple[str, ...], root_key: Path) -> None:
-    """Stop trusting WRITER, a host by its label or key. Its earlier backups and archived changes stay valid.
-    With --from BACKUP, only its backups before BACKUP stay valid, together with the archived changes that they include. Its
-    later backups are no longer listed or restored, but their files stay as evidence. Backups of other hosts stay. Run it with
-    --dry-run first: that lists the backups and the times that would be lost.
+    """Stop trusting the host WRITER; give its name in the repository, or its key. What the host has stored so far stays valid,
+    unless you add --from BACKUP. Then BACKUP and the host's later backups are no longer listed or restored, nor are the changes
+    that it archived after its last valid backup. Their files stay as evidence. Backups of other hosts stay valid. Use --dry-run
+    first: it lists the backups and the periods that you could no longer restore.
     """
     root = read_root_key(root_key)
     with call.opened() as opened:

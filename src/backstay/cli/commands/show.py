@@ -24,8 +24,8 @@ from backstay.text.values import size_text
 @at_option
 @cluster_option
 def show(call: RepositoryCall, *, at: str, cluster: str) -> None:
-    """Show one backup of REPO: what it holds, where it comes from, the files that were stored with it, and the
-    objects that it needs.
+    """Show one backup of REPO: what it holds, where it comes from, the certificates and settings that were stored with it, and
+    the files of REPO that it needs.
     """
     with call.opened() as opened:
         points = read_catalogue(opened).require_sound().of_cluster(cluster)

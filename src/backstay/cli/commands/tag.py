@@ -27,8 +27,8 @@ from backstay.repository.points.selection import choose_point
 def add_tag(call: RepositoryCall, *, point: str, tag: str, cluster: str) -> None:
     """Add the word TAG to a backup, so that `--at TAG` finds it. POINT names the backup, in any form that `--at` accepts.
 
-    Everybody who can list the storage can read the word. If several backups have the same tag, `--at` takes the newest. A
-    tag does not protect a backup from deletion: use `backstay hold add`.
+    Tags are not encrypted: everybody with access to the storage can read them. If several backups have the same tag, `--at` takes
+    the newest. A tag does not protect a backup from deletion: use `backstay hold add`.
     """
     require_tag(tag)
     with call.opened() as opened:

@@ -113,13 +113,13 @@ def verify_backups(
     user: str,
     members: int,
 ) -> int:
-    """Verify backups of REPO up to a level: listed, intact, authentic, coherent, rebuilt, drilled. Each level
-    includes the ones before.
+    """Verify backups of REPO up to a level. Each level includes the ones before.
 
-    Levels up to `intact` need no identity. `rebuilt` restores the backup, compares every byte, and keeps nothing.
-    `drilled` also starts a real etcd on it. --all begins with the backups whose last verification is the oldest. The exit
-    status is 4 if a backup does not reach the level, and 3 if a test was skipped because an identity or the etcd program was
-    missing.
+    `listed`: the backup's files exist. `intact`: they are undamaged. `authentic`: they are signed and can be decrypted.
+    `coherent`: no revision is missing. `rebuilt`: a restore, which is not kept, gives the recorded hashes. `drilled`: a real etcd
+    starts on it. The first two levels need no --identity. --all begins with the backups whose last verification is the oldest.
+    The exit status is 4 if a backup does not reach the level, and 3 if a test was skipped because an identity or the etcd program
+    was missing.
 
     For a snapshot file, use `backstay snapshot verify`; for a quick look without a key, `backstay check`.
     """

@@ -30,7 +30,10 @@ SOURCE = "Source"
 
 def adopt_log_parameter() -> Option:
     """The option --adopt-log."""
-    help_text = "For a data directory: also use log entries that are not marked as committed, as `recover` always does."
+    help_text = (
+        "For a data directory: also apply entries of its write-ahead log that are not marked as committed. `recover` always "
+        "does this."
+    )
     return SwitchOption(["--adopt-log"], default=False, section=SOURCE, help=help_text)
 
 

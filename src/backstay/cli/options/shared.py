@@ -233,7 +233,7 @@ def connection_parameters(*, hidden: bool = False) -> list[click.Parameter]:
         add(["--password"], "password", metavar="TEXT", help="The password; --user then has only the name."),
         add(["--auth-jwt-token"], "auth_jwt_token", metavar="TEXT", help="A JWT instead of a user."),
         switch(["--insecure-skip-tls-verify"], "insecure_skip_tls_verify", help="Do not verify the server."),
-        switch(["--insecure-transport"], "insecure_transport", help="Allow plain text; the default."),
+        switch(["--insecure-transport"], "insecure_transport", help="Allow connections without TLS; the default."),
         duration(["--dial-timeout"], "dial_timeout", help="How long to wait for a connection."),
         duration(["--command-timeout"], "command_timeout", help="How long to wait for an answer."),
         duration(["--keepalive-time"], "keepalive_time", help="How often to probe an idle connection."),
@@ -244,7 +244,12 @@ def connection_parameters(*, hidden: bool = False) -> list[click.Parameter]:
             metavar="DOMAIN",
             help="Find the members in DNS, by SRV records.",
         ),
-        add(["--discovery-srv-name"], "discovery_srv_name", metavar="NAME", help="The suffix of these records."),
+        add(
+            ["--discovery-srv-name"],
+            "discovery_srv_name",
+            metavar="NAME",
+            help="The suffix in the names of these SRV records.",
+        ),
         switch(
             ["--insecure-discovery"], "insecure_discovery", help="Accept members without TLS from DNS; the default."
         ),

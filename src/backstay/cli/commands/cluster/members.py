@@ -62,7 +62,7 @@ def status(call: Call, *, directory: Path | None, name: str | None, connection: 
     """Show the role, revision, raft index, lag, size and health of every member.
 
     The exit status is 0 when all members are healthy, 3 when the cluster serves without some of them, 12 when it does not serve,
-    and 7 when the store has users and you gave none. Of the connection options, only --user and --password are used.
+    and 7 when authentication is enabled and you gave no --user. Of the connection options, only --user and --password are used.
     """
     cluster = load_cluster(cluster_directory(directory, name))
     settings = ask_password(connection)
@@ -190,8 +190,8 @@ def empty(call: Call, *, member: str, directory: Path | None, name: str | None) 
 def down(call: Call, *, directory: Path | None, name: str | None, purge: bool) -> None:
     """Stop every member with SIGTERM and wait; `backstay cluster up` starts them again.
 
-    Only processes of the cluster get the signal, recognised by id, start time and boot. --purge deletes only files that the cluster
-    created: a data directory that you gave with --from stays.
+    The command checks the start time of each process, so it never signals another program that got the same PID. --purge deletes
+    only files that the cluster created: a data directory that you gave with --from stays.
     """
     plan = plan_down(load_cluster(cluster_directory(directory, name)), purge=purge)
     if call.dry_run:

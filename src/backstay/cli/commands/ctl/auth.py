@@ -98,7 +98,7 @@ _LISTED = (EtcdFormat.SIMPLE, EtcdFormat.JSON, EtcdFormat.PROTOBUF, EtcdFormat.Y
 @flag(
     "--interactive",
     default=True,
-    help="Ask for the password on the terminal; otherwise it is read from standard input.",
+    help="Ask for the password on the terminal (the default). With --interactive=false, read it from standard input.",
 )
 @text("--new-user-password", help="The password; the argument then has only the name.")
 @flag("--no-password", help="Create a user that can only use a certificate.")
@@ -182,7 +182,7 @@ def list_users(*, ctl: Ctl, words: tuple[str, ...]) -> None:
 @flag(
     "--interactive",
     default=True,
-    help="Ask for the password on the terminal; otherwise it is read from standard input.",
+    help="Ask for the password on the terminal (the default). With --interactive=false, read it from standard input.",
 )
 def change_password(*, ctl: Ctl, words: tuple[str, ...], interactive: bool) -> None:
     """Give a user a new password."""

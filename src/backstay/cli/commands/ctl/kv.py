@@ -67,8 +67,8 @@ _TARGETS = {
 @flag("--print-value-only", help="Write the values alone; only with `-w simple`.")
 @text("--consistency", default="l", help="l: linearizable, s: serializable, one member's own view.", metavar="l|s")
 @flag("--stream", help="Let etcd 3.7 send the answer in several parts.")
-@number("--min-mod-rev", help="Leave out keys that were changed before this revision.")
-@number("--max-mod-rev", help="Leave out keys that were changed after this revision.")
+@number("--min-mod-rev", help="Leave out keys whose last change was before this revision.")
+@number("--max-mod-rev", help="Leave out keys whose last change was after this revision.")
 @number("--min-create-rev", help="Leave out keys that were created before this revision.")
 @number("--max-create-rev", help="Leave out keys that were created after this revision.")
 def get(*, ctl: Ctl, words: tuple[str, ...], print_value_only: bool, stream: bool, **flags: Any) -> None:
@@ -118,7 +118,11 @@ def put(*, ctl: Ctl, words: tuple[str, ...], **flags: Any) -> None:
 @flag("--prefix", help="Every key that begins with KEY.")
 @flag("--from-key", help="Every key from KEY on, in the order of bytes.")
 @flag("--prev-kv", help="Print the deleted keys.")
-@flag("--range", "is_range", help="Do not wait two seconds before a range is deleted.")
+@flag(
+    "--range",
+    "is_range",
+    help="Confirm that you mean to delete a range. Without this option, the command first waits two seconds.",
+)
 def delete(*, ctl: Ctl, words: tuple[str, ...], is_range: bool, **flags: Any) -> None:
     """Delete KEY, or the keys of a range."""
     request = del_request(words, **flags)

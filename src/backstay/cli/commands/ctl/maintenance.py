@@ -93,7 +93,9 @@ def status(*, ctl: Ctl, words: tuple[str, ...], cluster: bool) -> int:
 @flag("--cluster", help=CLUSTER_HELP)
 @number("--rev", help="Hash the history up to this revision; 0 is the newest.")
 def hashkv(*, ctl: Ctl, words: tuple[str, ...], cluster: bool, rev: int) -> None:
-    """Print the hash of each endpoint's keys. Members with the same data have the same hash."""
+    """Print the hash of each endpoint's keys. Members with the same data have the same hash, at the same revision and after
+    the same compaction.
+    """
     answers, failed = _of_each(
         ctl,
         cluster or ctl.asks_cluster,
@@ -212,7 +214,7 @@ def disarm(*, ctl: Ctl, words: tuple[str, ...]) -> None:
 @ctl_command(examples="backstay ctl downgrade validate 3.6")
 @arguments("VERSION")
 def validate_downgrade(*, ctl: Ctl, words: tuple[str, ...]) -> None:
-    """Check whether the cluster can be downgraded to VERSION, the previous release."""
+    """Check whether the cluster can be downgraded to VERSION, the previous minor release."""
     _downgrade(ctl, rpc.DowngradeRequest.VALIDATE, "validate", _version(words))
 
 

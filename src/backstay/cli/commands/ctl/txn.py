@@ -145,8 +145,8 @@ Part = TypeVar("Part")
 def command(*, ctl: Ctl, words: tuple[str, ...], interactive: bool) -> None:
     """Read comparisons and requests from standard input, and apply them as one transaction.
 
-    Three blocks, each ended by an empty line: comparisons such as `mod("key") > "0"`; requests (get, put, del) if
-    all of them are true; and requests if one is not.
+    The input has three blocks, each ended by an empty line. The first has comparisons, such as `mod("key") > "0"`. The second has
+    the requests (get, put, del) that run if all comparisons are true. The third has the requests that run otherwise.
     """
     if words:
         bad_arguments("txn command does not accept argument")

@@ -64,7 +64,7 @@ IMAGE = "backstay:latest"
     "--schedule",
     default="",
     metavar="CRON",
-    help="When to check whether a backup is due, in the format of cron; by default computed from the tier of the cluster.",
+    help="When to check whether a backup is due, in the format of cron; by default computed from backstay.toml.",
 )
 @click.option(
     "--state-dir",
@@ -135,9 +135,9 @@ def cronjob(
     """Print a CronJob that backs up the cluster from inside, with its ServiceAccount and ConfigMap, for `kubectl apply -f -`.
 
     CLUSTER is a cluster in backstay.toml; the whole file goes into the ConfigMap. The pod runs on the nodes of etcd. It reads the
-    certificates from the host, and keeps its state and local copies there. The command creates no Secret: the first lines of the
-    output show how to create it. Nothing is applied. If the tier of the cluster has an archive, the output also has a
-    Deployment that writes the archive.
+    certificates from the host, and keeps its state and local copies there. The output has no Secret; its first lines show how to
+    create the Secrets that the pod needs. Nothing is applied. If backstay.toml sets `archive` for the cluster, the output also
+    has a Deployment that stores every change.
     """
     deployment = deployment_of(chosen_file(config), cluster, state=state_dir, metrics=metrics_dir)
     options = PodOptions(
@@ -184,7 +184,7 @@ def _schedule(text: str) -> str:
             f"`{text}` is not a valid cron schedule",
             where="--schedule",
             why=str(problem),
-            next_step="leave out --schedule: then the CronJob starts as often as the tier of the cluster needs it",
+            next_step="leave out --schedule: then backstay computes the schedule from backstay.toml",
         ) from problem
 
 
@@ -192,20 +192,21 @@ def _tell_schedule(schedule: str, deployment: Deployment, reporting: Reporting) 
     """Say what a schedule means: many read `*/35` as every 35 minutes, or expect a backup at every start."""
     if deployment.schedule:
         reporting.warn(
-            f"the tier starts backups {deployment.schedule}. --schedule only sets when the CronJob checks for a due backup, so "
-            "backups and retries can be late. To avoid this, leave --schedule out"
+            f"according to backstay.toml, backups start {deployment.schedule}. --schedule does not change these times; it only "
+            "sets when the CronJob checks whether a backup is due. So backups and retries can be late. To avoid this, leave "
+            "--schedule out"
         )
         return
     if times := first_times(schedule):
         reporting.note(
             f"the CronJob starts at {times} in the time zone of the controller manager, which is usually UTC. It makes a backup "
             f"only if the last one is at least {span_text(deployment.interval)} old. For backups at fixed times, set `schedule` "
-            "in the tier in backstay.toml"
+            "in the section [tiers.NAME] of backstay.toml"
         )
     if (pause := longest_pause(schedule, deployment.interval)) > deployment.rpo:
         reporting.warn(
-            f"with the schedule `{schedule}`, {span_text(pause)} can pass between two backups, but the tier of the cluster "
-            f"promises to lose at most {span_text(deployment.rpo)}; without --schedule, the CronJob starts often enough"
+            f"with the schedule `{schedule}`, {span_text(pause)} can pass between two backups, but backstay.toml allows the "
+            f"loss of at most {span_text(deployment.rpo)} of changes; without --schedule, the CronJob starts often enough"
         )
 
 

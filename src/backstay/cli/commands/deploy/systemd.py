@@ -83,11 +83,11 @@ def systemd(
     """Print a systemd service and timer that back up CLUSTER of backstay.toml. With --start, install and start them.
 
     The credentials for object stores come from /etc/backstay/backstay-CLUSTER.env, which only root can read. If this file does
-    not exist, --start writes it from the variables of this shell. If the tier of the cluster has an archive, a second service
-    writes the archive.
+    not exist, --start writes it from the variables of this shell. If backstay.toml sets `archive` for the cluster, a second
+    service stores every change.
 
-    --start also links /etc/backstay/backstay.toml to the configuration, unless that file exists, so that every command finds it.
-    With --start, the exit status is 3 if the first backup has a warning, or did not reach every repository.
+    If /etc/backstay/backstay.toml does not exist, --start creates it as a link to your configuration, so that every command finds
+    it. With --start, the exit status is 3 if the first backup has a warning, or did not reach every repository.
     """
     deployment = deployment_of(chosen_file(config), cluster, state=state_dir, metrics=metrics_dir)
     words = (program,) if program else program_of(sys.argv, sys.executable)

@@ -62,11 +62,12 @@ def command(
     resources: tuple[str, ...],
     kube: KubeSettings,
 ) -> int | None:
-    """Audit SOURCE: encryption at rest, stored versions, orphans, foreign keys, forged names, certificates that expire.
+    """Check SOURCE for unencrypted Secrets, outdated API versions, objects whose owner is missing, keys of other programs,
+    objects stored under a wrong key, and expiring certificates.
 
-    Older revisions are checked too, because every copy of the file has them. The exit status is 4 for errors and 3 for
-    warnings. --remedy only writes a file, which also gets the keys of --encryption-config. It fails if stored values need other
-    keys.
+    Older revisions are checked too, because anybody with a snapshot can read them. The exit status is 4 for errors and 3 for
+    warnings. --remedy writes a new EncryptionConfiguration, and does not change the cluster. The new file also gets the old keys
+    from --encryption-config; --remedy fails if stored values need a key that is not there.
     """
     from backstay.cli.output.findings import exit_status, findings_plain, findings_table
     from backstay.kube.audit import Terms

@@ -67,7 +67,11 @@ class DiffFormat(Enum):
     type=click.IntRange(min=1),
     help="The newer revision, to compare two revisions of A; the latest unless given.",
 )
-@click.option("--ignore-noise", is_flag=True, help="Leave out status, managedFields, events, heartbeats and the like.")
+@click.option(
+    "--ignore-noise",
+    is_flag=True,
+    help="Leave out what changes all the time, such as status, managedFields, events and heartbeats.",
+)
 @click.option("--show-secrets", is_flag=True, help="Print the values of Secrets too.")
 @click.option("--exit-code", is_flag=True, help="Exit with status 1 if there are differences.")
 @click.option(

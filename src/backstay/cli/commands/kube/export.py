@@ -87,9 +87,10 @@ def command(
 ) -> int | None:
     """Write the objects of SOURCE as YAML for `kubectl apply`, in the order of their dependencies.
 
-    Objects that a cluster creates by itself are left out, unless you name them: children of controllers, events, leases, tokens and
-    defaults of the server. stderr lists them with the reasons. Apply the stream twice, or the directories one by one, because
-    definitions of resources must exist before their objects. The exit status is 3 if SOURCE has objects but none was exported.
+    Objects that a cluster creates by itself are left out, unless you name them: objects that controllers own, events, leases,
+    tokens and the API server's default objects. stderr lists them with the reasons. CustomResourceDefinitions must exist before
+    their objects, so apply the output twice, or apply its directories one by one. The exit status is 3 if SOURCE has objects but
+    none was exported.
 
     To bring deleted objects back into the same cluster, use `backstay kube restore`.
     """

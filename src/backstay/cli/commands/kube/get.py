@@ -64,8 +64,9 @@ def command(
 ) -> int | None:
     """Show objects of SOURCE as `kubectl get` does.
 
-    TYPE is written as for kubectl: pods, po, deployments.apps, all, or several with commas. A KEY may be shorter than in
-    etcd: /registry/services/default/web. The values of Secrets are left out unless --show-secrets is given.
+    TYPE is written as for kubectl: pods, po, deployments.apps, all, or several with commas. KEY is a key of etcd; a short form
+    such as /registry/services/default/web (without `specs/`) works too. The values of Secrets are left out unless --show-secrets
+    is given.
 
     For the stored bytes of a key, use `backstay get`.
     """

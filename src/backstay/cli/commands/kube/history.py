@@ -52,9 +52,9 @@ def history(
 ) -> None:
     """Show every revision of one object that SOURCE still stores, oldest first; for a repository, also those of earlier backups.
 
-    The authors come from `metadata.managedFields`. etcd stores no time for a deletion, so it is estimated from the Leases and
-    Events before and after it. If compaction has removed older revisions, the first line has `found` instead of `created`. You
-    can also name a deleted object.
+    The authors come from `metadata.managedFields`. etcd does not store when an object was deleted, so backstay estimates that
+    from the timestamps of Leases and Events at nearby revisions. If compaction has removed the first revision, the first line
+    says `found` instead of `created`. You can also name a deleted object.
     """
     from backstay.kube.history.revisions import chapters
     from backstay.kube.objects.revision_times import moments_around

@@ -58,12 +58,12 @@ def lost(
     types: tuple[str, ...],
     kube: KubeSettings,
 ) -> int | None:
-    """Show objects that were deleted, changed or created, and the volumes of deleted claims.
+    """Show objects that were deleted, changed or created between --from and --to, and the volumes of deleted claims.
 
-    An object that is being deleted counts as deleted. If --from is a repository, the old state is its last state before a
-    deletion, unless you add --at. The exit status is 3 if objects were deleted, changed, or created again with different
-    content. New objects do not count. The exit status is 2 if no object in either source matches the types and namespace that
-    you gave. `backstay kube restore` brings objects back.
+    An object that is being deleted counts as deleted. If --from is a repository, the command uses the last state before objects
+    were deleted, unless you add --at. The exit status is 3 if objects were deleted, changed, or created again with different
+    content; new objects alone do not cause it. The exit status is 2 if no object in either source matches the types and namespace
+    that you gave. `backstay kube restore` brings objects back.
 
     To see every difference, also in objects that controllers create, use `backstay kube diff`.
     """

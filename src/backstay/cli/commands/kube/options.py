@@ -167,10 +167,11 @@ def kube_options(function: CommandBody) -> CommandBody:
         Option(["--revision", "--rev"], type=click.IntRange(min=0), default=0, section=KUBERNETES,
                help="Read the objects as of this revision of etcd; 0 is the newest."),
         Option(["--encryption-config"], type=file, metavar="FILE", section=KUBERNETES, multiple=True,
-               help="The API server's --encryption-provider-config, or the key file of an encrypted store, to open encrypted "
-                    "values; may be repeated."),
+               help="The API server's --encryption-provider-config, or the key file of `backstay serve`, to decrypt values; "
+               "may be repeated."),
         Option(["--kms-keys"], type=file, metavar="FILE", section=KUBERNETES,
-               help="YAML with keys for values that a KMS plugin encrypted: `keys` by key id, or `unwrapped` by wrapped key."),
+               help="A YAML file with keys, to read encrypted values without the KMS plugin. Its map `keys` has the plugin's "
+               "keys by id; `unwrapped` maps encrypted data keys to decrypted ones."),
         Option(["--kms-socket"], default="", metavar="SOCKET", section=KUBERNETES,
                help="The socket of the KMS plugin, if it differs from the socket in --encryption-config."),
         Option(["--kubernetes-version"], default="", metavar="1.34", section=KUBERNETES,

@@ -61,7 +61,7 @@ _CLAIMS = "persistentvolumeclaims"
 @click.option(
     "--into-other-cluster",
     is_flag=True,
-    help="Allow a restore into a cluster that the backup is not from; addresses and volumes are left out.",
+    help="Allow a restore into a cluster that the backup is not from; Service addresses and PersistentVolumes are left out.",
 )
 @click.argument("source")
 @click.argument("words", metavar="[TYPE]... | TYPE/NAME...", nargs=-1)
@@ -82,11 +82,11 @@ def command(
 ) -> int | None:
     """Restore deleted objects from SOURCE into the running cluster, through its API server.
 
-    Objects keep their status, owners, addresses, field managers and surviving volumes. The exit status is 0 only if every
-    object exists in the end and works; this includes objects that controllers create again. An existing object that differs
-    from the backup is not changed, and the exit status is 3; to replace such an object, name it with --overwrite. In a
-    repository, the command uses the last state before the objects were deleted, unless you add --at. If it is interrupted, run
-    it again. Nothing is written to etcd directly.
+    Objects keep their status, owners, Service addresses and field managers. Claims get their volumes back if these still exist.
+    The exit status is 0 only if every object exists in the end and works; this includes objects that controllers create again. An
+    existing object that differs from the backup is not changed, and the exit status is 3; to replace such an object, name it with
+    --overwrite. In a repository, the command uses the last state before the objects were deleted, unless you add --at. If it is
+    interrupted, run it again. Nothing is written to etcd directly.
 
     If the API server is down, use `backstay recover`; for keys without Kubernetes, `backstay restore-keys`.
     """

@@ -124,7 +124,7 @@ def _next_line(progress: Progress, current: Current | None, left: Mapping[str, A
 def check(call: Call) -> int:
     """Check which goals of the lab you have reached, and what is missing for the next one.
 
-    The judge checks only the cluster, not your commands, so you can use any tool. The exit status is 0 when the lab is solved,
+    The command checks only the cluster, not what you typed, so you can use any tool. The exit status is 0 when the lab is solved,
     and 3 when it is not.
     """
     practice = output.practice()
@@ -239,9 +239,9 @@ def clean(call: Call) -> None:
 
 @own_command(examples="backstay lab report > exam.md\nbackstay lab report -o json")
 def report(call: Call) -> None:
-    """Print the timeline of the lab in Markdown: first look, answer, each fact, each hint.
+    """Print the timeline of the lab in Markdown: your steps, such as answers, reached goals and hints, each with its time.
 
-    For a GameDay one person starts a lab with --blind, others repair it, and all read the report.
+    For a team exercise (GameDay), one person starts a lab with --blind, others repair it, and all read the report.
     """
     current = output.practice().current()
     if current is None:
@@ -287,7 +287,9 @@ def _as_markdown(current: Current) -> str:
 )
 @click.argument("name")
 def prove_lab(call: Call, *, name: str, tools: str, etcd: Path | None) -> None:
-    """Run the reference solution of NAME, with the judge before and after it. Your own progress does not change."""
+    """Test the lab NAME: check that it is unsolved at first, and that its reference solution solves it. Your own progress does
+    not change.
+    """
     lab = load(name)
     program = None
     if tools == ETCD or lab.needs_etcd:

@@ -114,8 +114,9 @@ _PATH = click.Path(path_type=Path, readable=False)
     "--for",
     "whom",
     metavar="NAME",
-    help="With --stand-by: the host that recovers the cluster. With --from: show the recovery commands for hosts with this "
-    f"distribution ({', '.join(distribution.value for distribution in Distribution)}). On such a host, --for is not needed.",
+    help="With --stand-by: the etcd --name of the host that recovers the cluster. With --from: print the restore commands of "
+    f"this distribution ({', '.join(distribution.value for distribution in Distribution)}); not needed if this host runs "
+    "that distribution.",
 )
 @click.option("--plan", "plan_only", is_flag=True, help="The same as --dry-run.")
 @click.option(
@@ -166,9 +167,9 @@ def command(
 ) -> int | None:
     """Restore the control plane of this host, whose etcd is a static pod (kubeadm) or a systemd unit.
 
-    Without options, it finds the best source: the member's own directory, a backup with the later writes from the member's log, a
-    repository or archive of backstay.toml, or a snapshot file. The plan shows what would be lost. --from and --at choose exactly
-    one state instead. On a new host, --from REPO also installs the certificates and manifests of the backup.
+    Without options, it chooses the best of these sources: etcd's data directory, a backup plus the later writes from etcd's
+    write-ahead log, a repository in backstay.toml, or a snapshot file. The plan shows what would be lost. To choose the source
+    yourself, use --from or --at. On a new host, --from REPO also installs the certificates and manifests of the backup.
 
     The command stops the API server, the controllers and etcd, and restores the data into a new directory beside the old data.
     If this host has an etcd program, the command verifies the restored data with it. Then the command moves the old data aside,
@@ -266,7 +267,9 @@ def _distribution(name: str) -> Distribution:
     except ValueError as problem:
         known = ", ".join(distribution.value for distribution in Distribution)
         raise errors.USAGE.error(
-            f"`{name}` is not a supported distribution", where="--for", why=f"with --from, --for must be one of {known}"
+            f"`{name}` is not a supported Kubernetes distribution",
+            where="--for",
+            why=f"with --from, --for must be one of {known}",
         ) from problem
 
 

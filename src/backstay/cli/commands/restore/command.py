@@ -104,8 +104,8 @@ def command(
     """Restore a backup of REPO to a snapshot file, or to a data directory on which etcd starts. If --to ends with a slash, the
     result is a data directory.
 
-    Without --at, it restores the newest state: the last backup and the changes that the archive has after it. The
-    exit status is 3 if a gap in the archive hides newer changes.
+    Without --at, it restores the newest state: the last backup, and the later changes if REPO has an archive of them. The exit
+    status is 3 if a gap in the archive hides newer changes.
 
     --at chooses another state: `yesterday`, a time, an id from `backstay list`, a revision between two backups, or
     `before-delete:KEY`. If exactly that state is not stored, the command names the nearest ones and restores
@@ -115,13 +115,14 @@ def command(
     state. The exit status is 3 if the object's namespace is already Terminating, or if backstay cannot tell because the value
     is encrypted.
 
-    If a data directory gets Kubernetes data, the revision is raised, so that controllers list all objects again.
+    If a data directory gets Kubernetes data, the revision is raised and older revisions are compacted, so that controllers drop
+    their caches and list all objects again.
 
     --companions DIR also restores the files that `backup --with-companions` stored, each at its path below DIR.
 
-    --plan writes nothing: it shows how long a restore takes, the objects in the backup, each volume with its handle,
-    and what no backup of etcd holds. If the signed list of backups is broken (exit status 6), a backup that `list`
-    still names can be restored by its full id.
+    --plan writes nothing: it shows how long a restore takes, the objects in the backup, each PersistentVolume with the id of its
+    disk, and what a backup of etcd cannot bring back. If the signed list of backups is broken (exit status 6), a backup that
+    `list` still names can be restored by its full id.
 
     This changes no running etcd. For that, use `backstay recover`; for deleted objects, `backstay kube restore`.
     """
@@ -188,8 +189,8 @@ def _choose(call: RepositoryCall, repository: Repository, at: str | None, cluste
     catalogue = read_candidates(repository, LATEST if at is None else at, cluster)
     if at is not None and catalogue.damage and catalogue.is_named(at):
         call.reporting.warn(
-            f"the repository is damaged: {catalogue.damage[0]}; the restore continues, because backstay "
-            "verifies this backup separately"
+            f"the repository is damaged: {catalogue.damage[0]}; the restore continues, because backstay verifies the backup "
+            "that you named without relying on the others"
         )
     else:
         catalogue.require_sound()

@@ -34,10 +34,9 @@ def apply_plan(call: RepositoryCall, *, retention: RetentionOptions, wanted: str
     """Mark for deletion the backups that a plan does not keep. HASH is the hash that `retention plan` printed; give the same
     options again.
 
-    The plan is computed again and refused with status 9 if it has changed. The first 8 digits of the hash are enough.
-    Nothing is deleted yet: `retention sweep` deletes the marked backups, by default a day later at the earliest. Until then,
-    `retention undelete` can remove the marks. If REPO is in backstay.toml, you cannot mark backups that the rules of its tier
-    keep.
+    The plan is computed again and refused with status 9 if it has changed. The first 8 digits of the hash are enough. Nothing is
+    deleted yet: `retention sweep` deletes the marked backups, by default a day later at the earliest. Until then, `retention
+    undelete` can remove the marks. If REPO is in backstay.toml, you cannot mark backups that the rules in that file keep.
     """
     now, wanted = call.now(), wanted.strip().lower()
     if not _HASH.fullmatch(wanted):

@@ -16,8 +16,8 @@ from backstay.repository.retention.maintenance_lock import break_lease
 )
 @click.argument("number", metavar="NUMBER", type=click.IntRange(1))
 def take_lease(call: RepositoryCall, *, number: int) -> None:
-    """Take the maintenance lock from another host. NUMBER is in the message of the command that was refused; the
-    repository keeps a record of this.
+    """Remove the lock that another host holds while it deletes backups or merges their files. NUMBER is in the error of the
+    command that found REPO locked. The repository records the removal.
 
     If that host still runs, it stops before it deletes anything more. You need not do this for a dead host: its lock ends
     after a minute.

@@ -20,10 +20,11 @@ from backstay.text.values import size_text
 )
 @cluster_option
 def merge_runs(call: RepositoryCall, *, cluster: str) -> int:
-    """Save space in REPO by merging old data files that later backups still need.
+    """Save space in REPO: replace several old data files with one smaller file.
 
-    Each remaining backup restores exactly as before, with its history. The merged file is read back and compared
-    before it is used, and a later sweep deletes the old ones. The command needs an identity.
+    Most backups store only changes, so they still need the data files of deleted backups. The command merges these files, and
+    verifies the result. Every backup restores exactly as before. A later `retention sweep` deletes the old files. The command
+    needs an identity.
     """
     with call.progress() as progress, call.opened() as opened:
         if call.dry_run:

@@ -42,11 +42,11 @@ WHY_REFUSED = {
 def plan(call: RepositoryCall, *, retention: RetentionOptions, now: str) -> int:
     """Show which backups of REPO a policy keeps, with every reason, and which it drops. Nothing is changed.
 
-    A rule such as `15m:7d` keeps the last backup of every 15 minutes for 7 days, counted from the newest backup.
-    Protected backups, the newest backups, and the newest thoroughly verified backups always stay. A backup that is older than
-    --all-within can still be restored, but loses its history: the revisions since the backup before it. If a backup or its
-    history is dropped, the archived changes just before and after this backup are dropped too; with an identity, the plan lists
-    them. The exit status is 9 when the plan looks like a mistake and is refused.
+    A rule such as `15m:7d` keeps the last backup of every 15 minutes for 7 days, counted from the newest backup. Protected
+    backups, the newest backups, and the most thoroughly verified backup always stay. A backup also has a history: the revisions
+    between the previous backup and itself. Kept backups that are older than --all-within lose this history, but still restore
+    every key. If a backup or its history is dropped, the archive of changes loses the periods just before and after this backup;
+    with --identity, the plan lists them. The exit status is 9 when the plan looks like a mistake and is refused.
     """
     time = given_time(now, "--now") if now else call.now()
     with call.opened() as opened:

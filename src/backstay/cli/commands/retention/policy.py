@@ -117,13 +117,14 @@ def policy_options(function: CommandBody) -> CommandBody:
                help="Keep one backup per interval EVERY, for the period FOR: 1d:7d keeps seven daily backups. May be repeated; "
                "default: backstay.toml, else 15m:7d 1h:30d 1d:90d 1mo:1y."),
         Option(["--all-within"], metavar="PERIOD", section=POLICY,
-               help="Keep all backups younger than PERIOD, with every revision; default: 7d, or a shorter time in backstay.toml."),
+               help="Keep all backups younger than PERIOD, and the revisions between them; default: 7d, or less if the rules "
+               "in backstay.toml are shorter."),
         Option(["--minimum-points"], type=click.IntRange(1), section=POLICY,
                help=f"Keep at least this many backups; {DEFAULT.minimum_points} unless given."),
         Option(["--zone"], metavar="NAME", section=POLICY,
                help="The time zone in which days, weeks and months begin; UTC unless given."),
         Option(["--allow"], multiple=True, type=click.Choice([guard.value for guard in Guard]), section=POLICY,
-               help="Ignore this safety check; may be repeated."),
+               help="Ignore this safety check; a refused plan names the checks that failed. May be repeated."),
         Option(["--requires-copy"], default="", metavar="REPO", section=POLICY,
                help="Delete a backup only if the repository REPO has a copy of it that was verified as `intact`."),
         Option(["--cluster"], default="", metavar="NAME", section=POLICY, help="Only backups of this cluster."),

@@ -21,8 +21,8 @@ def report_merges(merges: Proven, reporting: Reporting) -> ExitStatus:
     if merges.unread:
         count = len(merges.unread)
         reporting.warn(
-            f"{count} of the merged files could not be decrypted and verified, so their original files are kept too; to delete "
-            "the original files, add --identity FILE"
+            f"{count} of the files that `retention merge` wrote could not be decrypted and verified, so the older files that "
+            "they replace are not deleted; to verify and delete, add --identity FILE"
         )
     for found in merges.findings:
         reporting.warn(f"{found}; {found.remedy}", code=found.code)
@@ -51,17 +51,17 @@ def report_merges(merges: Proven, reporting: Reporting) -> ExitStatus:
     "--only-declared", help="For a copy of a repository: delete only what `retention sweep` deleted in the original."
 )
 def sweep_marked(call: RepositoryCall, *, grace: str, allow_many: bool, only_declared: bool) -> int:
-    """Delete from REPO what nobody needs: backups that were marked a day ago, files that were merged, and leftovers
-    of interrupted backups.
+    """Delete from REPO what nobody needs: backups that were marked for deletion at least a day ago, files that `retention merge`
+    has replaced, and leftovers of interrupted backups.
 
-    The command first records what it will delete in a signed document. It keeps locked files, and all files that a remaining
-    backup, a protection or a running restore needs.
+    The command first records what it will delete in a signed document. It keeps locked files, and all files that a remaining or
+    protected backup, or a running restore, needs.
 
-    Somebody may have marked backups with a stolen key. So if REPO is in backstay.toml, the command deletes only backups that
-    the tier does not keep. If REPO is not in that file, the command refuses (exit status 9) to delete more than a fifth of all
-    backups at once.
+    Somebody may have marked backups with a stolen key. So if REPO is in backstay.toml, the command deletes a marked backup only
+    if the rules in that file do not keep it. If REPO is not in that file, the command refuses (exit status 9) to delete more than
+    a fifth of all backups at once.
 
-    No identity is needed, unless another host has merged files. The exit status is 11 while another host maintains
+    --identity is needed only to verify files that another host has merged. The exit status is 11 while another host has locked
     the repository, and 6 when a merged file differs from the files that it replaces.
     """
     length = parse_period(grace, "--grace")

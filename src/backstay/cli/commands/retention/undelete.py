@@ -37,8 +37,8 @@ def undelete_backups(call: RepositoryCall, *, points: tuple[str, ...], everythin
     """Keep backups that were marked for deletion, by their ids (`backstay list --expired`), as long as no sweep has
     deleted them.
 
-    The command also keeps older revisions that a plan has dropped, and backups that a sweep has announced but not yet deleted.
-    The next plan may drop them again; `backstay hold add` protects a backup from every plan.
+    This also works if only the older revisions in a backup were marked, or if a sweep has begun but has not deleted the backup
+    yet. The next `retention apply` may mark them again; `backstay hold add` protects a backup from every plan.
     """
     if not reason.strip() or len(reason) > LONGEST_REASON:
         raise errors.USAGE.error(f"the text of --reason must have 1 to {LONGEST_REASON} characters")

@@ -157,13 +157,15 @@ class _Reports:
 
     def first_backup(self, point: str) -> None:
         """Report the backup with which the archive begins."""
-        self._reporting.note(f"the archive of {self._cluster} (copy {self.copy}) begins with the backup {point}")
+        self._reporting.note(
+            f"the archive of {self._cluster} in the repository {self.copy} begins with the backup {point}"
+        )
 
     def backup(self, point: str) -> None:
         """Report a new backup, which was needed because the archive could not continue."""
         self._holes += 1
         self._reporting.note(
-            f"the archive of {self._cluster} (copy {self.copy}) now continues from the new backup {point}"
+            f"the archive of {self._cluster} in the repository {self.copy} now continues from the new backup {point}"
         )
 
     def status(self, status: FollowerStatus) -> None:
@@ -178,7 +180,9 @@ class _Reports:
             self._reported.clear()
         elif problem not in self._reported:
             self._reported.add(problem)
-            self._reporting.warn(f"the archive of {self._cluster} (copy {self.copy}) has a problem: {problem}")
+            self._reporting.warn(
+                f"the archive of {self._cluster} in the repository {self.copy} has a problem: {problem}"
+            )
         now, (put_at, known) = self._clock.monotonic(), self._put
         if now - put_at >= _REPORT_SECONDS or bool(problem) != bool(known):
             self._put = (now, problem)

@@ -159,10 +159,10 @@ def command(
     """Back up a cluster of backstay.toml whenever a backup is due. The command keeps running and checks every minute; with
     --once it checks once and ends, for a timer.
 
-    Without an identity it works as an agent: it reads etcd once, saves to every repository that is due, verifies the new
-    backups, and marks old ones for deletion. With `maintain = true` in backstay.toml, it also restores a new backup as a
-    test each day, and deletes what was marked a day ago. If the tier has an `archive`, it stores every change within
-    seconds, unless --once is given. With --identity it makes no backups: it only tests and deletes the backups of other hosts.
+    Without --identity, it reads etcd once, saves a backup to every repository where one is due, verifies the new backups, and
+    marks old ones for deletion. With `maintain = true` in backstay.toml, it also restores a new backup as a test each day, and
+    deletes what was marked a day ago. If backstay.toml sets `archive`, it stores every change within seconds, unless --once is
+    given. With --identity it makes no backups: it only tests and deletes the backups of other hosts.
 
     The exit status is 3 when only some repositories got their backup, 8 when none did, 12 when etcd could not be read, and
     75 while another run of the cluster is active.
@@ -203,8 +203,8 @@ def _run(
         if is_maintainer and (tests or is_requested):
             option = "--test" if tests else "--now"
             raise errors.USAGE.error(
-                f"{option} cannot be used with an identity (private key): with an identity, `run` only tests and deletes "
-                "backups",
+                f"{option} cannot be used with an identity (private key): with an identity, `run` makes no backups, but only "
+                "tests existing backups and deletes expired ones",
                 where=option,
                 next_step="leave out --identity, and unset BACKSTAY_IDENTITY and BACKSTAY_PASSPHRASE",
             )
@@ -293,7 +293,10 @@ def _tell_role(access: Access, reporting: Reporting) -> None:
     """Tell that a run makes no backup because of a variable, which may have been set for another command."""
     names = ("BACKSTAY_IDENTITY", "BACKSTAY_PASSPHRASE")
     if not access.identity_files and (given := next((name for name in names if access.environment.get(name)), "")):
-        reporting.note(f"{given} is set, so `run` only tests and deletes backups, and makes no new ones")
+        reporting.note(
+            f"{given} is set, so `run` makes no backups: with a key that decrypts backups, it only tests existing backups and "
+            "deletes expired ones"
+        )
 
 
 def _opener(

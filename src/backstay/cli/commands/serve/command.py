@@ -108,12 +108,13 @@ def command(
     It accepts etcd's flags and ETCD_* variables, or its --config-file. The data directory has etcd's own format: real etcd 3.4
     to 3.7 starts on it, and this command starts on the directory of an etcd with a single member. Clients see etcd 3.7.3.
 
-    With --from, the server is read-only. A backup of a repository is first rebuilt and verified, in an unnamed file that
-    disappears with the process.
+    With --from, the server is read-only. A backup of a repository is first rebuilt and verified, in a temporary file that
+    disappears when the server ends.
 
     With --encryption-config, values are encrypted on disk, in backups and in snapshots; clients notice nothing.
 
-    SIGTERM and SIGINT finish running calls and stop; SIGHUP reads the certificates and keys again. -o is the format of --dry-run.
+    SIGTERM and SIGINT finish running calls and stop; SIGHUP reads the certificates and keys again. -o only sets the output format
+    of --dry-run.
 
     For a real etcd, also with several members, use `backstay cluster up`.
     """

@@ -148,16 +148,18 @@ def command(
 ) -> None:
     """Create data directories of a new cluster from SOURCE: a snapshot, also compressed, a bare db file, or a data directory.
 
-    The database is rebuilt from the records of SOURCE, and compared with SOURCE; only then does the directory get its final
-    name. Nothing is overwritten. Every release of etcd from 3.4 to 3.7 starts on the result. Restore all members from the same
-    source with the same options. The report has the HashKV that the started server must return.
+    The database is rebuilt from the records of SOURCE, and compared with SOURCE; only then does the directory get its final name.
+    Nothing is overwritten. Every release of etcd from 3.4 to 3.7 starts on the result. Restore all members from the same source
+    with the same options. The report shows the hash of the keys (HashKV), which you can compare with `etcdctl endpoint hashkv`
+    after etcd has started.
 
     For a backup in a repository, use `backstay restore`; to restart a control plane on it, `backstay recover`.
     """
     if mark_compacted != bool(bump_revision):
         raise errors.USAGE.error(
             "--mark-compacted required if --revision-bump > 0",
-            next_step="give --bump-revision and --mark-compacted together, or neither",
+            next_step="give --bump-revision (which the line above calls --revision-bump) and --mark-compacted together, or "
+            "neither",
         )
     if keep_revision and bump_revision:
         raise errors.USAGE.error(

@@ -63,7 +63,8 @@ _FOREVER = timedelta(days=366_000)
 )
 @switch_option(
     "--remove-unrecorded",
-    help="Also delete old backups by other scripts, which have no .json file, if their names have the same form.",
+    help="Also delete old backups by other scripts, which have no .json file, if they are named like the backups of this "
+    "command.",
 )
 @click.option("--min-size", default="0", metavar="SIZE", help="Refuse a snapshot smaller than this, such as 1MiB.")
 @click.option(
@@ -95,12 +96,12 @@ def command(
     verify_copy: bool,
     connection: ConnectionSettings,
 ) -> int:
-    """Save a verified backup as an ordinary file with its date in the name and a .json beside it, and delete old ones.
+    """Save a verified snapshot with its date in the name, describe it in a .json file beside it, and delete old snapshots.
 
-    Names are in UTC. The command deletes a backup only if three conditions are met: the backup is older than --keep, the new
-    backup is stored in the same place, and newer verified backups remain. It deletes only its own backups, which have a .json
-    file. With --remove-unrecorded, it also deletes backups of other scripts, if their names have the same form. It never
-    touches other files.
+    Names are in UTC. The command deletes a backup only if three conditions are met: it is older than --keep, the new backup was
+    stored successfully in that directory or bucket, and newer verified backups remain. The command recognises its own backups by
+    their .json file. It deletes backups of other scripts only with --remove-unrecorded, and only if they are named like its own.
+    It never touches other files.
 
     For a single file, use `backstay snapshot save`; to store only the changes, `backstay backup`.
     """

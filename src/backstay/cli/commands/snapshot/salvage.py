@@ -42,7 +42,10 @@ _SHOWN = 20
     metavar="NEW",
     help="The new file for the readable data.",
 )
-@switch_option("--without-doubtful", help="Leave out keys that may have been deleted or changed later.")
+@switch_option(
+    "--without-doubtful",
+    help="Leave out keys whose value may be outdated, because a later change or deletion may be in the lost part.",
+)
 @unpacking_options
 @click.argument("damaged", type=click.Path(readable=False), metavar="DAMAGED")
 @downloading("damaged")

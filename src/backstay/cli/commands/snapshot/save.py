@@ -64,7 +64,7 @@ _FORMATS = {EtcdFormat.JSON: Format.JSON, EtcdFormat.YAML: Format.YAML}
 @reporting_options
 @dry_run_option
 @switch_option(
-    "--skip-other-members", help="Compare the hash of the keys (HashKV) only with the member that was copied."
+    "--skip-other-members", help="Compare the hash of the keys (HashKV) only with the member that sent the snapshot."
 )
 @click.option(
     "--stream-timeout",
@@ -100,9 +100,10 @@ def command(
 ) -> None:
     """Save a snapshot of a running etcd as FILE, or in DIR/ as etcd-backup-YYYYmmdd-HHMMSS.db (local time).
 
-    With several endpoints, the command copies a healthy follower. The file gets its name only after the SHA-256, the pages and the
-    revisions are verified, and HashKV is compared with the members; otherwise no file remains. An existing file is replaced only
-    with --replace, after the new one is verified. Without --endpoints, the etcd of this host is found automatically.
+    With several endpoints, the command takes the snapshot from a healthy follower. It verifies the SHA-256, the pages and the
+    revisions of the snapshot, and compares the hash of its keys (HashKV) with that of the members. If a check fails, no file
+    remains. An existing file is replaced only with --replace, after the new one is verified. Without --endpoints, the etcd of
+    this host is found automatically.
 
     For encrypted backups on a schedule, use `backstay config init`; for one in a repository, `backstay backup`.
     """
