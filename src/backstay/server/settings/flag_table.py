@@ -76,7 +76,7 @@ _MEMBER = (
         "quota-backend-bytes",
         _SIGNED,
         "0",
-        "Above this size in bytes, only deletes are accepted; 0: 2 GiB, -1: no limit.",
+        "Above this size in bytes, puts are refused; 0: 2 GiB, -1: no limit.",
     ),
     Flag("backend-bbolt-freelist-type", _TEXT, "map", "bbolt's free list.", _ACCEPTED, _NO_BBOLT),
     Flag("backend-batch-interval", _DURATION, "", "bbolt's commit interval.", _ACCEPTED, _NO_BBOLT),
