@@ -143,7 +143,7 @@ class AttackedRepository(MaintainedRepository):
         # A false point that the host's key signed is one for everybody; it may stand for another one of its day.
         there = read_catalogue(self.opened(readable=False))
         false = [each for each in every_point(there, stored_runs(self.opened())) if each.where in self.forger.forged]
-        judged = judge([*before.values(), *false], stored, [], self.policy, now, kept=Kept(held=active))
+        judged = judge(there, [*before.values(), *false], stored, [], self.policy, now, kept=Kept(held=active))
         needed = {name for name in before if name in active or (self.knows_policy and name in judged.wanted)}
         policy = self.policy if self.knows_policy else None
         try:

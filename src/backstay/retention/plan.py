@@ -116,12 +116,13 @@ def make_plan(
     stored = {blob.name: blob for blob in repository.store.list(object_names.MANIFESTS)}
     verified = newest_by_point(facts)
     levels = {name: rank(point.level) for name, (_, point) in verified.items()}
-    heads = _two_newest(manifests)
+    heads, parents = _two_newest(manifests), catalogue.parents_among(manifests)
     points = [
         point_of(
             manifest,
             stored.get(manifest.where),
             levels.get(manifest.id, -1),
+            parents,
             readable(manifest) if manifest.id in heads else None,
         )
         for manifest in manifests
@@ -190,8 +191,13 @@ def policy_text(policy: Policy) -> str:
     )
 
 
-def point_of(manifest: Manifest, stored: Blob | None, level: int, facts: PointFacts | None = None) -> Point:
-    """Convert a point for policies. `stored` is the object of its manifest, and `level` is the rank of its best verification."""
+def point_of(
+    manifest: Manifest, stored: Blob | None, level: int, parents: Mapping[str, str], facts: PointFacts | None = None
+) -> Point:
+    """Convert a point for policies. `stored` is the object of its manifest, and `level` is the rank of its best verification.
+
+    `parents` comes from `Catalogue.parents_among`: the backup that names the parent of a lineage is usually deleted early.
+    """
     return Point(
         manifest.lineage,
         manifest.sequence,
@@ -200,7 +206,7 @@ def point_of(manifest: Manifest, stored: Blob | None, level: int, facts: PointFa
         None if stored is None else stored.modified,
         level,
         None if facts is None else facts.keys,
-        "" if manifest.parent is None else manifest.parent.lineage,
+        parents.get(manifest.lineage, ""),
     )
 
 

@@ -62,6 +62,7 @@ def leaving_points(repository: Repository, catalogue: Catalogue) -> tuple[Manife
 
 
 def judge(
+    catalogue: Catalogue,
     every: Sequence[Manifest],
     stored: Mapping[str, Blob],
     facts: Sequence[Fact],
@@ -71,10 +72,11 @@ def judge(
     cluster: str = "",
     kept: Kept | None = None,
 ) -> Judgement:
-    """Apply `policy` to the points of `cluster` (empty for all). Points of other clusters stay."""
+    """Apply `policy` to the points of `cluster` (empty for all) among `every`. Points of other clusters stay."""
+    parents = catalogue.parents_among(every)
     levels = {name: rank(point.level) for name, (_, point) in newest_by_point(facts).items()}
     points = [
-        point_of(manifest, stored.get(manifest.where), levels.get(manifest.id, -1))
+        point_of(manifest, stored.get(manifest.where), levels.get(manifest.id, -1), parents)
         for manifest in every
         if cluster in ("", manifest.cluster)
     ]
@@ -100,7 +102,7 @@ def disputed_points(
     if not going:
         return ()
     stored = {blob.name: blob for blob in repository.store.list(object_names.MANIFESTS)}
-    judged = judge((*catalogue.points, *going), stored, facts, policy, now, cluster=cluster)
+    judged = judge(catalogue, (*catalogue.points, *going), stored, facts, policy, now, cluster=cluster)
     return tuple(manifest for manifest in going if manifest.id in judged.wanted)
 
 
@@ -137,7 +139,7 @@ def overdue_points(
     if any(isinstance(commit.change, Sweep) and commit.change.points and commit.time >= then for commit in commits):
         return ()
     old = [point for point in own if point.time <= then]
-    wanted = judge(old, {}, facts, policy, then).wanted
+    wanted = judge(catalogue, old, {}, facts, policy, then).wanted
     if not (dropped := [point for point in old if point.id not in wanted]):
         return ()
     held = {point for hold in read_holds(repository) if hold.forbids_deletion(then, after) for point in hold.points}

@@ -85,6 +85,8 @@ class Circumstances:
     """The public key of the maintainer; empty for a copy of a repository, because a sweep commits nothing to a copy."""
     batches: Collection[str] = ()
     """The names of all batches of the archive. `unneeded_batches` decides about them, not this module."""
+    continuing: Collection[str] = ()
+    """The lineages that continue another lineage which still has points."""
 
     @cached_property
     def sizes(self) -> Mapping[str, int]:
@@ -142,6 +144,9 @@ def plan_lineage(lineage: Lineage, around: Circumstances) -> LineageSweep:
     }
     # The first manifest that names a run also lists the run's key slots. Without this list, nobody would notice a damaged slot.
     wanted |= set(_first_named(needed, by_number).values())
+    # Without the link to its parent, a policy would take the parent for another cluster, and keep its last point for ever.
+    if lineage.id in around.continuing and lineage.branching is not None:
+        wanted.add(lineage.branching.sequence)
     floor, is_new, above = _floor(lineage, min(wanted, default=lineage.last), by_number, around)
     numbers = ((blob.name, object_names.parse_manifest_name(blob.name)) for blob in stored)
     below = sorted(name for name, position in numbers if position is not None and position[1] < above)

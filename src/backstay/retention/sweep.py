@@ -116,11 +116,11 @@ def plan_sweep(
     every = every_point(catalogue, around.sizes)
     if policy is not None:
         kept = Kept(around.held, around.pinned, copied)
-        judged = judge(every, around.stored, read_facts(repository), policy, now, cluster=cluster, kept=kept)
+        judged = judge(catalogue, every, around.stored, read_facts(repository), policy, now, cluster=cluster, kept=kept)
         around = replace(around, protected=judged.wanted, protected_history=judged.with_history)
     merges = prove_rows(repository, catalogue.lineages, around.sizes, proven)
     batches = frozenset(batch.name for batch in batches_in(around.stored.values(), catalogue.named_runs))
-    around = replace(around, proven=merges.rows, batches=batches)
+    around = replace(around, proven=merges.rows, batches=batches, continuing=catalogue.parents_among(every))
     lineages = tuple(plan_lineage(lineage, around) for lineage in catalogue.lineages if lineage.last)
     return SweepPlan(
         lineages,

@@ -15,7 +15,7 @@ runs take the place of the runs that they replace. So readers need not handle ma
 from __future__ import annotations
 
 import itertools
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from functools import cached_property
@@ -23,7 +23,7 @@ from functools import cached_property
 from backstay import errors
 from backstay.repository import object_names
 from backstay.repository.lineage.maintenance_changes import Floor, Sweep
-from backstay.repository.lineage.manifest import BACKUP, Manifest, PointFacts, decode_manifest, open_facts
+from backstay.repository.lineage.manifest import BACKUP, Manifest, Parent, PointFacts, decode_manifest, open_facts
 from backstay.repository.lineage.point_states import PointStates, point_states_of
 from backstay.repository.repository import Repository, sha256_text
 
@@ -56,6 +56,16 @@ class Lineage:
         return max((manifest.sequence for manifest in (*self.manifests, *self.ignored)), default=0)
 
     @cached_property
+    def branching(self) -> Manifest | None:
+        """The first backup, if the lineage has branched off from another one. Only this manifest has a `parent`."""
+        return next((manifest for manifest in self.manifests if manifest.parent is not None), None)
+
+    @property
+    def parent(self) -> Parent | None:
+        """The point from which the lineage has branched off."""
+        return None if self.branching is None else self.branching.parent
+
+    @cached_property
     def states(self) -> PointStates:
         """The state of its points after all maintenance commits."""
         return point_states_of(self.manifests, self.ignored)
@@ -75,6 +85,20 @@ class Catalogue:
     def last_of(self, lineage: str) -> int:
         """The highest sequence of a lineage; 0 if there are no manifests."""
         return next((candidate.last for candidate in self.lineages if candidate.id == lineage), 0)
+
+    def parents_among(self, points: Iterable[Manifest]) -> Mapping[str, str]:
+        """For each lineage, the nearest one before it that has any of `points`. Lineages without such an ancestor are absent."""
+        present = {point.lineage for point in points}
+        parents = {lineage.id: lineage.parent.lineage for lineage in self.lineages if lineage.parent is not None}
+        found = {}
+        for lineage, parent in parents.items():
+            at, passed = parent, {lineage}  # a thief can sign a circle
+            while at not in present and at in parents and at not in passed:
+                passed.add(at)
+                at = parents[at]
+            if at in present:
+                found[lineage] = at
+        return found
 
     def of_cluster(self, cluster: str) -> tuple[Manifest, ...]:
         """The backups of `cluster`, or all if it is empty. Raises `POINT_NOT_FOUND` if only other clusters have backups."""
@@ -126,8 +150,7 @@ class Catalogue:
         waiting = {lineage.id: lineage for lineage in self.lineages}
 
         def rank(lineage: Lineage) -> None:
-            latest, depth = _NEVER, 0
-            parent = next((manifest.parent for manifest in lineage.manifests if manifest.parent is not None), None)
+            latest, depth, parent = _NEVER, 0, lineage.parent
             if parent is not None and parent.lineage in waiting:
                 rank(waiting.pop(parent.lineage))
             if parent is not None and (above := found.get(f"{parent.lineage}-{parent.sequence}")):

@@ -1,0 +1,42 @@
+"""After a restore of the cluster, the backups from before it expire by the policy, like all others."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+from pathlib import Path
+
+from backstay.policy.retention.policy import DAY, Count, Policy
+from backstay.repository.notes.verification_results import Fact, PointFact
+from backstay.retention.mark import apply
+from backstay.retention.plan import make_plan
+from backstay.retention.sweep import sweep
+from tests.support.maintained_repository import MaintainedRepository
+from tests.support.sample_repository import small_history
+
+POLICY = Policy((), all_within=DAY, lineage_grace=3 * DAY, counts=(Count("daily", 3), Count("weekly", 4)))
+
+
+def prune(repo: MaintainedRepository) -> None:
+    repository, catalogue = repo.opened(readable=False), repo.catalogue()
+    newest = catalogue.points[-1]
+    fact = Fact(repo.now, "test", (PointFact(newest.lineage, newest.sequence, "coherent", "coherent"),))
+    plan = make_plan(repository, catalogue, [fact], (), POLICY, now=repo.now, readable=lambda _: None, gradual=True)
+    apply(repository, plan, repo.writer, now=repo.now)
+    sweep(repository, repo.writer, clock=repo.clock, policy=POLICY)
+
+
+def test_no_backup_from_before_a_restore_outlives_the_policy(tmp_path: Path) -> None:
+    """Only the first backup after a restore names the history that it continues, and that backup is deleted within days."""
+    repo, cluster = MaintainedRepository(spill=tmp_path), small_history()
+    for day in range(42):
+        if day in (9, 11):
+            cluster = small_history()
+        cluster.put(b"day", b"%d" % day)
+        repo.back_up(cluster)
+        prune(repo)
+        repo.now += DAY - timedelta(minutes=15)
+    catalogue = repo.catalogue()
+    assert len(catalogue.lineages) == 3
+    assert repo.now - catalogue.points[0].time < POLICY.window
+    assert all(lineage.branching is None for lineage in catalogue.lineages), "the link goes when nothing needs it"
+    repo.assert_all_restore()
