@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import asyncio
+import os
 import random
 import socket
 import threading
 from base64 import b64encode
 from collections.abc import Callable, Iterator
+from contextlib import closing
 from datetime import UTC, datetime, timedelta
-from itertools import count
+from itertools import count, product
 from pathlib import Path
 
 import asyncssh
@@ -18,6 +20,7 @@ import pytest
 from backstay import errors
 from backstay.blobs import Answer, BlobStore, Content, open_store, read_all
 from backstay.blobs.capability_probe import probe
+from backstay.blobs.interface import list_after
 from backstay.blobs.local import LocalStore
 from backstay.blobs.location import create_sftp_directory, parse_location
 from backstay.blobs.s3.object_lock import MODES
@@ -142,6 +145,33 @@ def test_gcs_keeps_the_contract_against_the_documented_api(new_gcs: Callable[[],
 
 def test_sftp_keeps_the_contract(new_sftp: Callable[[], BlobStore]) -> None:
     check_blob_store(new_sftp)
+
+
+@pytest.mark.parametrize("kind", ["directory", "s3", "gcs", "sftp"])
+def test_a_listing_can_begin_after_any_name(kind: str, tmp_path: Path, request: pytest.FixtureRequest) -> None:
+    names = ["a", "b.x", "b/c-d", "b/c/d", "b/c/e", "b/c0", "b/e", "c/a"]
+    with closing(LocalStore(tmp_path) if kind == "directory" else request.getfixturevalue(f"new_{kind}")()) as store:
+        for name in names:
+            store.put(name, b"x")
+        for prefix, after in product(("", "b/", "b/c/"), ("", "b/c/c", "b/c/d", "b/e", "z")):
+            found = [blob.name for blob in list_after(WRAPPERS["retrying"](store), prefix, after)]
+            assert found == [name for name in names if name.startswith(prefix) and name > after], (prefix, after)
+
+
+@pytest.mark.parametrize("kind", ["directory", "sftp"])
+def test_the_folder_of_a_past_day_goes_with_its_last_file(kind: str, tmp_path: Path, sftp_server: SftpServer) -> None:
+    root = tmp_path if kind == "directory" else sftp_server.directory("past-days")
+    location = str(root) if kind == "directory" else sftp_server.location(root)
+    old, new = ("top/a", "days/1/a", "days/1/b", "days/2/a", "days/2/stays"), "days/3/a"
+    with closing(open_store(location, sftp_server.environment)) as store:
+        for name in (*old, new):
+            store.put(name, b"x")
+        for name in old:
+            os.utime(root / name, (1e9, 1e9))
+        for name in (*old[:-1], new):
+            store.delete(name)
+    left = {path.relative_to(root).as_posix() for path in root.rglob("*")}
+    assert left == {"top", "days", "days/2", "days/2/stays", "days/3"}
 
 
 def test_s3_keeps_the_contract_in_a_bucket_that_locks(locking_server: LockingS3Server) -> None:

@@ -97,7 +97,7 @@ class AzureBlobStore(ObjectBlobStore):
         super().__init__(
             AZURE,
             _container(options, retries=0),
-            _container(options, retries=PART_ATTEMPTS),
+            lambda: _container(options, retries=PART_ATTEMPTS),
             name=options.container,
             prefix=options.prefix,
             location=f"az://{options.container}/{options.prefix}{at}",

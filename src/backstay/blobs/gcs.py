@@ -80,7 +80,7 @@ class GcsBlobStore(ObjectBlobStore):
         super().__init__(
             GCS,
             _bucket(options, retries=0),
-            _bucket(options, retries=PART_ATTEMPTS),
+            lambda: _bucket(options, retries=PART_ATTEMPTS),
             name=options.bucket,
             prefix=options.prefix,
             location=f"gs://{options.bucket}/{options.prefix}{at}",

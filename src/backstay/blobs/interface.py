@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
-from datetime import datetime
+from datetime import UTC, datetime, timedelta
 from enum import Enum
 from pathlib import Path
 from typing import NamedTuple, Protocol, TypeAlias, runtime_checkable
@@ -26,7 +26,8 @@ CHUNK_BYTES = 1 << 20
 
 LONGEST_NAME = 512
 LONGEST_PART = 200
-_PART = re.compile(r"[A-Za-z0-9_][A-Za-z0-9._+=@,-]*")
+_PART = rf"[A-Za-z0-9_][A-Za-z0-9._+=@,-]{{0,{LONGEST_PART - 1}}}"
+_NAME = re.compile(rf"{_PART}(?:/{_PART})*")
 
 Bytes: TypeAlias = bytes | bytearray | memoryview
 Content: TypeAlias = Bytes | Iterator[bytes] | Callable[[], Iterator[bytes]]
@@ -178,6 +179,22 @@ class StagingStore(Protocol):
         ...
 
 
+@runtime_checkable
+class SeekingStore(Protocol):
+    """A store that can begin a listing in the middle, which is faster than a complete one."""
+
+    def list_after(self, prefix: str, after: str) -> Sequence[Blob]:
+        """The blobs of `list(prefix)` whose names are greater than `after`."""
+        ...
+
+
+def list_after(store: BlobStore, prefix: str, after: str) -> Sequence[Blob]:
+    """The blobs of `store.list(prefix)` whose names are greater than `after`."""
+    if isinstance(store, SeekingStore):
+        return store.list_after(prefix, after)
+    return [blob for blob in store.list(prefix) if blob.name > after]
+
+
 def check_name(name: str, *, is_foreign: bool = False) -> str:
     """Return `name` if every store supports it. Raises `BLOB_NAME_INVALID`.
 
@@ -192,11 +209,7 @@ def is_name(name: str, *, is_foreign: bool = False) -> bool:
     """Whether `check_name` accepts `name`. Listings leave out all other names."""
     if is_foreign:
         return name.isprintable() and not {"", ".", ".."}.intersection(name.split("/"))
-    return 0 < len(name) <= LONGEST_NAME and all(map(_valid_part, name.split("/")))
-
-
-def _valid_part(part: str) -> bool:
-    return len(part) <= LONGEST_PART and _PART.fullmatch(part) is not None
+    return len(name) <= LONGEST_NAME and _NAME.fullmatch(name) is not None
 
 
 def check_range(offset: int, length: int | None) -> None:
@@ -252,6 +265,14 @@ def read_all(store: BlobStore, name: str, *, limit_bytes: int) -> bytes:
             next_step="find out which program wrote this object: backstay writes only smaller objects with this name",
         )
     return content
+
+
+def is_in_finished_folder(blob: Blob) -> bool:
+    """Whether a store of files removes the folder of a deleted blob, if it is empty. Otherwise each day would slow all listings.
+
+    A folder at the top, or with a recent blob, stays: a writer may have just found it, and be about to create a file in it.
+    """
+    return blob.name.count("/") > 1 and datetime.now(UTC) - blob.modified > timedelta(days=1)
 
 
 def sorted_by_name(blobs: Iterable[Blob]) -> Sequence[Blob]:

@@ -34,6 +34,7 @@ from backstay.blobs.interface import (
     check_name,
     check_range,
     exists,
+    is_in_finished_folder,
     is_name,
     locked,
     not_found,
@@ -133,9 +134,12 @@ class LocalStore:
         return _blob(name, status)
 
     def list(self, prefix: str = "") -> Sequence[Blob]:
+        return self.list_after(prefix, "")
+
+    def list_after(self, prefix: str, after: str) -> Sequence[Blob]:
         with self._translated(""):
             self._require_root()
-            return sorted_by_name(self._walk(self._root, "", prefix))
+            return sorted_by_name(self._walk(str(self._root), "", prefix, after))
 
     def delete(self, name: str) -> None:
         path = self._path(name)
@@ -145,13 +149,18 @@ class LocalStore:
             if until is not None and datetime.now(UTC) < until and path.is_file():
                 raise locked(self, name, until)
             try:
+                blob = _blob(name, path.lstat())
                 path.unlink()
                 self._sidecar(path).unlink(missing_ok=True)
             except OSError as problem:
                 if problem.errno not in _NOTHING_THERE and not path.is_dir():
                     raise
                 return
-            self._disk.sync_directory(path.parent)
+            with contextlib.suppress(FileNotFoundError):  # another process has removed the folder
+                self._disk.sync_directory(path.parent)
+        if is_in_finished_folder(blob):
+            with contextlib.suppress(OSError):  # it is not empty
+                path.parent.rmdir()
 
     def lock(self, name: str, until: datetime) -> None:
         path = self._path(name)
@@ -235,17 +244,20 @@ class LocalStore:
             raise not_found(self, name)
         return descriptor
 
-    def _walk(self, directory: Path, above: str, prefix: str) -> Iterator[Blob]:
+    def _walk(self, directory: str, above: str, prefix: str, after: str) -> Iterator[Blob]:
         with os.scandir(directory) as entries:
             for entry in entries:
                 name = above + entry.name
-                if not is_name(name):
-                    continue
                 if entry.is_dir(follow_symlinks=False):
                     below = f"{name}/"
-                    if below.startswith(prefix) or prefix.startswith(below):
-                        yield from self._walk(directory / entry.name, below, prefix)
-                elif name.startswith(prefix) and entry.is_file(follow_symlinks=False):
+                    if (below.startswith(prefix) or prefix.startswith(below)) and is_name(name):
+                        try:
+                            yield from self._walk(entry.path, below, prefix, after)
+                        except FileNotFoundError:  # an empty folder was removed, unless the whole store is gone
+                            self._require_root()
+                elif (
+                    name > after and name.startswith(prefix) and is_name(name) and entry.is_file(follow_symlinks=False)
+                ):
                     with contextlib.suppress(FileNotFoundError):  # deleted since the directory was read
                         yield _blob(name, entry.stat(follow_symlinks=False))
 

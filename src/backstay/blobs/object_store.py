@@ -12,7 +12,7 @@ module repeats only the upload of a single part; `RetryingStore` repeats all oth
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from datetime import datetime, timedelta
 from itertools import chain
 from typing import TYPE_CHECKING, Any, TypeAlias
@@ -59,15 +59,19 @@ _WHOLE = timedelta(hours=12)
 class ObjectBlobStore:
     """Objects below a prefix of one bucket. A driver passes the bucket, and the terms and error codes of its service.
 
-    `patient_bucket` is the same bucket with a client that repeats requests; only parts are sent through it.
+    `patient_bucket` opens the same bucket with a client that repeats requests. Only uploads in parts need it, and each new client
+    reads all certificate authorities of the machine.
     `synced` is `Features.synced_on_return`, which only the owner of the service can promise.
     """
+
+    lists_from_offset = False
+    """Whether the service is asked to begin a listing in the middle. Otherwise the first names are skipped here."""
 
     def __init__(
         self,
         service: ServiceCodes,
         bucket: Bucket,
-        patient_bucket: Bucket,
+        patient_bucket: Callable[[], Bucket],
         *,
         name: str,
         prefix: str,
@@ -147,7 +151,7 @@ class ObjectBlobStore:
 
         try:
             obstore.put(
-                self._patient_bucket,
+                self._patient_bucket(),
                 path,
                 counted(),
                 use_multipart=True,
@@ -194,14 +198,18 @@ class ObjectBlobStore:
         return self._blob(name, found)
 
     def list(self, prefix: str = "") -> Sequence[Blob]:
+        return self.list_after(prefix, "")
+
+    def list_after(self, prefix: str, after: str) -> Sequence[Blob]:
         # The request lists a whole folder, so the loop leaves out names that do not begin with `prefix`.
         folder = self._above + prefix[: prefix.rfind("/") + 1]
         blobs: list[Blob] = []
-        for path, size, modified in self._objects(folder.rstrip("/")):
+        for path, size, modified in self._objects(folder.rstrip("/"), self._above + after if after else ""):
             name = path.removeprefix(self._above)
             if (
                 not path.startswith(self._above)
                 or not name.startswith(prefix)
+                or name <= after
                 or not is_name(name, is_foreign=self.has_foreign_names)
             ):
                 continue
@@ -210,10 +218,11 @@ class ObjectBlobStore:
                 blobs.append(Blob(name, size, modified))
         return sorted_by_name(blobs)
 
-    def _objects(self, folder: str) -> Iterator[tuple[str, int, datetime]]:
-        """(path, size, time) of all objects in a folder of the bucket."""
+    def _objects(self, folder: str, after: str) -> Iterator[tuple[str, int, datetime]]:
+        """(path, size, time) of the objects in a folder of the bucket. Those up to the path `after` may be left out."""
+        offset = after if after and self.lists_from_offset else None
         try:
-            for page in obstore.list(self._bucket, folder or None):
+            for page in obstore.list(self._bucket, folder or None, offset=offset):
                 for found in page:
                     yield found["path"], found["size"], found["last_modified"]
         except (BaseError, FileNotFoundError) as problem:

@@ -108,6 +108,8 @@ class S3Options:
 class S3BlobStore(ObjectBlobStore):
     """Objects below a prefix of one bucket."""
 
+    lists_from_offset = True
+
     def __init__(self, options: S3Options) -> None:
         at = f" at {options.endpoint}" if options.endpoint else ""
         self._relay: Relay | None = None
@@ -117,7 +119,7 @@ class S3BlobStore(ObjectBlobStore):
         super().__init__(
             S3 if options.endpoint else AWS,
             _bucket(options, through, retries=0),
-            _bucket(options, through, retries=PART_ATTEMPTS),
+            lambda: _bucket(options, through, retries=PART_ATTEMPTS),
             name=options.bucket,
             prefix=options.prefix,
             location=f"s3://{options.bucket}/{options.prefix}{at}",
@@ -157,10 +159,10 @@ class S3BlobStore(ObjectBlobStore):
         except errors.BlobNotFound:
             return None
 
-    def _objects(self, folder: str) -> Iterator[tuple[str, int, datetime]]:
+    def _objects(self, folder: str, after: str) -> Iterator[tuple[str, int, datetime]]:
         """List with obstore, or with our own requests if another program's object has a name that obstore refuses."""
         try:
-            yield from list(super()._objects(folder))
+            yield from list(super()._objects(folder, after))
         except errors.StorageNameUnreadable:
             yield from listed(self._requests, folder)
 

@@ -30,6 +30,7 @@ from backstay.blobs.interface import (
     check_name,
     check_range,
     exists,
+    is_in_finished_folder,
     is_name,
     not_found,
     pieces,
@@ -105,7 +106,7 @@ class SftpStore:
         return sorted_by_name(self._connection.run(self._walk(self._root, "", prefix), ""))
 
     def delete(self, name: str) -> None:
-        self._connection.run(self._remove(self._path(name)), name)
+        self._connection.run(self._remove(name), name)
 
     def lock(self, name: str, until: datetime) -> None:
         raise unlockable(self)
@@ -187,15 +188,20 @@ class SftpStore:
         client = await self._connection.client()
         return await client.lstat(path)
 
-    async def _remove(self, path: str) -> None:
-        client = await self._connection.client()
+    async def _remove(self, name: str) -> None:
+        path, client = self._path(name), await self._connection.client()
         try:
+            blob = _blob(name, await client.lstat(path))
             await client.remove(path)
         except NOTHING_THERE:
             return
         except asyncssh.SFTPFailure:
             if not await client.isdir(path):
                 raise
+            return
+        if is_in_finished_folder(blob):
+            with contextlib.suppress(asyncssh.SFTPError):  # it is not empty
+                await client.rmdir(str(PurePosixPath(path).parent))
 
     async def _walk(self, directory: PurePosixPath, above: str, prefix: str) -> Sequence[Blob]:
         client = await self._connection.client()
@@ -208,7 +214,10 @@ class SftpStore:
             if stat.S_ISDIR(mode):
                 below = f"{name}/"
                 if below.startswith(prefix) or prefix.startswith(below):
-                    blobs += await self._walk(self._root / name, below, prefix)
+                    try:
+                        blobs += await self._walk(self._root / name, below, prefix)
+                    except NOTHING_THERE:  # an empty folder was removed, unless the whole store is gone
+                        await client.stat(str(self._root))
             elif name.startswith(prefix) and stat.S_ISREG(mode):
                 blobs.append(_blob(name, entry.attrs))
         return blobs

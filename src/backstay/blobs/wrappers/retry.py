@@ -17,7 +17,7 @@ from itertools import zip_longest
 from typing import NamedTuple, TypeVar
 
 from backstay import errors
-from backstay.blobs.interface import CHUNK_BYTES, Blob, BlobStore, Chunks, Content, can_repeat, pieces
+from backstay.blobs.interface import CHUNK_BYTES, Blob, BlobStore, Chunks, Content, can_repeat, list_after, pieces
 from backstay.blobs.wrappers.base import ForwardingStore
 from backstay.runtime.clock import Clock
 from backstay.runtime.quick_dataclass import dataclass
@@ -133,6 +133,9 @@ class RetryingStore(ForwardingStore):
 
     def list(self, prefix: str = "") -> Sequence[Blob]:
         return self._with_retries(lambda: self._inner.list(prefix))
+
+    def list_after(self, prefix: str, after: str) -> Sequence[Blob]:
+        return self._with_retries(lambda: list_after(self._inner, prefix, after))
 
     def delete(self, name: str) -> None:
         self._with_retries(lambda: self._inner.delete(name))
