@@ -14,6 +14,7 @@ import pytest
 
 from backstay.agent import repository_destination
 from backstay.cli.app import run
+from backstay.repository.repository import Repository
 from backstay.runtime.clock import SystemClock
 from backstay.testing import Etcd
 from tests.support.alert_servers import web_hook
@@ -84,6 +85,24 @@ def host(
         )
         found.alerts.clear()
         yield found
+
+
+def test_a_run_fetches_each_old_document_once_and_the_next_run_finds_its_damage(
+    host: Host, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    host.nights(4)
+    near, fetched, fetch = host.root / "near", list[str](), Repository.fetch
+
+    def noting(repository: Repository, name: str) -> bytes:
+        fetched.append(name)
+        return fetch(repository, name)
+
+    monkeypatch.setattr(Repository, "fetch", noting)
+    old = [*sorted(near.glob("manifests/*/*"))[:3], *near.glob("facts/*/*")]
+    host.nights(1)
+    assert {fetched.count(path.relative_to(near).as_posix()) for path in old} == {1}
+    old[0].write_bytes(old[0].read_bytes().replace(b"backup", b"backuq"))
+    host.nights(1, status=6)
 
 
 def test_the_host_drills_and_deletes_and_cannot_read_yesterday(host: Host) -> None:

@@ -51,7 +51,7 @@ from backstay.repository.notes.verification_results import (
 from backstay.repository.points.incremental import BaseRule
 from backstay.repository.points.name_conflicts import NAME_SHARED, conflicting_clusters
 from backstay.repository.points.store_keys import newest_store_keys
-from backstay.repository.repository import Entropy, Repository
+from backstay.repository.repository import Documents, Entropy, Repository
 from backstay.restore.verify import Drill, RepositoryVerification, verify
 from backstay.retention.object_lock import extend, lock
 from backstay.retention.other_copies import Opened, held_elsewhere
@@ -105,11 +105,14 @@ class RepositoryCopy:
     promised: timedelta = timedelta(0)
     maintains: bool = False
     has_archive: bool = False
+    documents: Documents | None = None
+    """The manifests and notes that this run has read so far. Each step lists them again, but fetches only the new ones."""
 
     @contextmanager
     def open(self) -> Iterator[OpenRepositoryCopy]:
         """Open the repository. Raises the errors of opening a repository."""
         with self.opened() as repository:
+            repository.documents = self.documents
             state = self.state_of(repository)
             yield OpenRepositoryCopy(self, repository, state)
 

@@ -10,6 +10,7 @@ import hashlib
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from datetime import datetime
 from functools import partial
+from typing import Any, TypeAlias, TypeVar
 
 from backstay import errors
 from backstay.blobs.interface import BlobStore, read_all
@@ -28,6 +29,10 @@ from backstay.text.plural import counted
 
 Entropy = Callable[[int], bytes]
 """Returns the requested number of random bytes."""
+
+Documents: TypeAlias = dict[str, Any]
+"""Decoded manifests and notes, by the name of their object."""
+Document = TypeVar("Document")
 
 FEWEST_RECIPIENTS = 2
 
@@ -59,6 +64,8 @@ class Repository:
         self.trust = trust
         self.services = services
         self.checked = CheckedManifests()
+        self.documents: Documents | None = None
+        """If it is set, `read_documents` reads each document only once. Set it only for one short piece of work."""
         self._identities = tuple(identities)
         self._keys: dict[EpochId, EpochKey] = {}
         self._sought = 0
@@ -144,6 +151,21 @@ class Repository:
     def fetch_all(self, wanted: Iterable[str]) -> Iterator[Callable[[], bytes]]:
         """Read the small objects `wanted` ahead, in order. Each result is a function that returns or raises the same as `fetch`."""
         return ahead((partial(self.fetch, name) for name in wanted), self.store.features().reads_at_once)
+
+    def read_documents(
+        self, listed: Sequence[str], decode: Callable[[str, bytes], Document]
+    ) -> Iterator[Callable[[], Document]]:
+        """As `fetch_all`, for objects that never change. `decode` gets the name and the content; its errors are not remembered."""
+        known = {} if self.documents is None else self.documents
+        unread = dict.fromkeys(name for name in listed if name not in known)
+        fetched = self.fetch_all(unread)
+
+        def read(name: str, content: Callable[[], bytes]) -> Document:
+            known[name] = document = decode(name, content())
+            return document
+
+        for name in listed:
+            yield partial(read, name, next(fetched)) if name in unread else partial(known.__getitem__, name)
 
     def _slots(self, epoch: EpochId) -> list[tuple[str, bytes]]:
         found = []

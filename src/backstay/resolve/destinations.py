@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager
+from dataclasses import field
 from pathlib import Path
 from typing import TypeAlias
 
@@ -20,7 +21,7 @@ from backstay.crypto import read_recipients
 from backstay.crypto.signatures import SigningKey
 from backstay.durable import LocalDisk
 from backstay.policy.three_two_one import CopyStorage
-from backstay.repository.repository import Repository
+from backstay.repository.repository import Documents, Repository
 from backstay.resolve.identities import with_recipient_files
 from backstay.resolve.repositories import Access, opened_repository, opened_store
 from backstay.rotate.compress_encrypt import Sealing
@@ -46,6 +47,8 @@ class Wiring:
     reporter: Reporter
     tools: Tools
     keys: tuple[SigningKey, ...] = ()
+    documents: dict[str, Documents] = field(default_factory=dict)
+    """What the run has read, by the location of the repository. The next run reads and checks everything again."""
 
     def copies(self, cluster: Cluster, promise: Promised) -> list[ConfiguredCopy]:
         """Every copy of `cluster`, in the order of the configuration."""
@@ -101,6 +104,7 @@ class Wiring:
             promise.keep,
             promise.maintains,
             promise.has_archive,
+            self.documents.setdefault(entry.location, {}),
         )
 
     @contextmanager

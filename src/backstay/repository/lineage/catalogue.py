@@ -18,9 +18,10 @@ import itertools
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from functools import cached_property
+from functools import cached_property, partial
 
 from backstay import errors
+from backstay.blobs.interface import list_after
 from backstay.repository import object_names
 from backstay.repository.lineage.maintenance_changes import Floor, Sweep
 from backstay.repository.lineage.manifest import BACKUP, Manifest, Parent, PointFacts, decode_manifest, open_facts
@@ -237,11 +238,12 @@ def _read_chain(
     first = sequences[0] if sequences else 1
     read: dict[int, str] = {}
     try:
-        fetched = repository.fetch_all(object_names.manifest(lineage, sequence) for sequence in sequences)
-        for (index, sequence), content in zip(enumerate(sequences, first), fetched, strict=True):
+        names = [object_names.manifest(lineage, sequence) for sequence in sequences]
+        fetched = repository.read_documents(names, partial(_decode, repository))
+        for (index, sequence), decoded in zip(enumerate(sequences, first), fetched, strict=True):
             if sequence != index:
                 raise _absent(lineage, index)
-            before = _decode_checked(repository, lineage, sequence, before, content())
+            before = _require_follows(repository, before, decoded())
             read[sequence] = before.sha256
             try:
                 is_accepted = is_authorized(repository, before)
@@ -292,17 +294,20 @@ def read_manifest(repository: Repository, lineage: str, sequence: int, before: M
 
     Raises the reason why the manifest cannot be trusted. Manifest number 1 has no predecessor.
     """
-    return _decode_checked(
-        repository, lineage, sequence, before, repository.fetch(object_names.manifest(lineage, sequence))
-    )
+    name = object_names.manifest(lineage, sequence)
+    return _require_follows(repository, before, _decode(repository, name, repository.fetch(name)))
 
 
-def _decode_checked(
-    repository: Repository, lineage: str, sequence: int, before: Manifest | None, data: bytes
-) -> Manifest:
+def _decode(repository: Repository, name: str, data: bytes) -> Manifest:
+    _, lineage, sequence = name.split("/")
     sha256, checked = sha256_text(data), repository.checked
-    manifest = decode_manifest(data, lineage, sequence, repository.id, sha256, is_checked=checked.has(sha256))
+    manifest = decode_manifest(data, lineage, int(sequence), repository.id, sha256, is_checked=checked.has(sha256))
     checked.add(sha256)
+    return manifest
+
+
+def _require_follows(repository: Repository, before: Manifest | None, manifest: Manifest) -> Manifest:
+    """Return `manifest`, if the repository knows its writer and it follows `before`."""
     if repository.trust.writer(manifest.writer) is None:
         repository.look_for_trust(manifest.trust)  # the writer may have been admitted a moment ago
     if repository.trust.writer(manifest.writer) is None:
@@ -311,7 +316,7 @@ def _decode_checked(
             where=manifest.where,
             why=f"the key is {manifest.writer}",
         )
-    wanted = "" if sequence == 1 else before.sha256 if before is not None else manifest.previous
+    wanted = "" if manifest.sequence == 1 else before.sha256 if before is not None else manifest.previous
     if manifest.previous != wanted:
         raise errors.CHAIN_BROKEN.error(
             f"in the signed list of backups, `{manifest.where}` does not follow the entry before it",
@@ -320,12 +325,16 @@ def _decode_checked(
     return manifest
 
 
-def head_number(repository: Repository, lineage: str) -> int:
-    """The highest sequence among the stored manifests of a lineage; 0 if there are no manifests."""
-    positions = (
-        object_names.parse_manifest_name(blob.name)
-        for blob in repository.store.list(f"{object_names.MANIFESTS}{lineage}/")
-    )
+def head_number(repository: Repository, lineage: str, known: int = 0) -> int:
+    """The highest sequence among the stored manifests of a lineage; 0 if there are no manifests.
+
+    If the manifest with the number `known` still exists, the older ones are not listed.
+    """
+    prefix = f"{object_names.MANIFESTS}{lineage}/"
+    blobs = list_after(repository.store, prefix, object_names.manifest(lineage, known - 1)) if known else ()
+    if all(blob.name != object_names.manifest(lineage, known) for blob in blobs):
+        blobs = repository.store.list(prefix)
+    positions = (object_names.parse_manifest_name(blob.name) for blob in blobs)
     return max((position[1] for position in positions if position is not None), default=0)
 
 

@@ -133,7 +133,7 @@ def read_following(repository: Repository, lineage: str, since: int) -> tuple[Ma
     """
     read = (
         _read_or_overtaken(repository, lineage, sequence)
-        for sequence in range(since + 1, head_number(repository, lineage) + 1)
+        for sequence in range(since + 1, head_number(repository, lineage, since) + 1)
     )
     return tuple(manifest for manifest in read if is_authorized(repository, manifest))
 
@@ -154,7 +154,7 @@ def commit(
     """
     taken = 0
     for _ in range(ATTEMPTS):
-        number = max(head_number(repository, draft.lineage), taken, since)
+        number = max(head_number(repository, draft.lineage, since), taken, since)
         previous = ""
         for sequence in range(since + 1, number + 1):
             manifest = _read_or_overtaken(repository, draft.lineage, sequence)
@@ -193,7 +193,7 @@ def _require_followed(repository: Repository, manifest: Manifest) -> None:
     A writer may pause between reading the newest number and creating its manifest. Meanwhile others can use the number, and a sweep
     can remove their manifest. Then the name is free again, but a manifest below the floor is ignored.
     """
-    if head_number(repository, manifest.lineage) <= manifest.sequence:
+    if head_number(repository, manifest.lineage, manifest.sequence) <= manifest.sequence:
         return
     following = _read_or_overtaken(repository, manifest.lineage, manifest.sequence + 1)
     if following.previous != manifest.sha256:

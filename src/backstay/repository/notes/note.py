@@ -48,18 +48,24 @@ def read_notes(
     `decode` gets the fields and the label of the signer. Notes that are damaged, untrusted or deleted meanwhile are left out; the
     storage's own errors are raised.
     """
+
+    def signed_note(where: str, data: bytes) -> tuple[str, Note | None]:
+        document = read_document(data, where)
+        by = signer(repository, document.key)
+        if by is None:
+            return document.key, None
+        fields = open_document(document.fields, kind, where, repository.id)
+        note = decode(fields, by)
+        fields.finish()
+        return document.key, note
+
     listed = [blob.name for blob in repository.store.list(prefix) if name.fullmatch(blob.name)]
     found = []
-    for blob_name, content in zip(listed, repository.fetch_all(listed), strict=True):
+    for blob_name, decoded in zip(listed, repository.read_documents(listed, signed_note), strict=True):
         try:
-            document = read_document(content(), blob_name)
-            by = signer(repository, document.key)
-            if by is None:
-                continue
-            fields = open_document(document.fields, kind, blob_name, repository.id)
-            note = decode(fields, by)
-            fields.finish()
-            found.append((blob_name, note))
+            key, note = decoded()
+            if note is not None and signer(repository, key) is not None:  # it may be revoked since it was decoded
+                found.append((blob_name, note))
         except _INVALID:
             pass
     return tuple(sorted(found, key=lambda entry: entry[1].time))
