@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.installation import Installation, read_documents_once
+from tests.support.installation import Installation, documents_read_once
 from tests.support.long_life import ARCHIVED, HOURLY, NIGHTLY, Life, Setup, troubles
 
 SHORT = Setup({"daily": 3, "weekly": 2})
@@ -34,12 +34,12 @@ def test_forty_days(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 @pytest.mark.timeout(HOURS)
 @pytest.mark.parametrize("setup", [NIGHTLY, ARCHIVED, HOURLY], ids=["nightly", "archived", "hourly"])
 def test_four_hundred_days(setup: Setup, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    read_documents_once(monkeypatch)
     life = Life(setup, troubles(setup, 45, 100, 130, 160, 250, 280, 300))
     with Installation(tmp_path, life.history).running(monkeypatch) as host:
         life.install(host)
-        while life.day < 400:
-            life.go_on(host)
+        with documents_read_once():
+            while life.day < 400:
+                life.go_on(host)
         life.check_restores(host)
         life.check_size(range(185, 245), range(340, 401))
 
@@ -58,13 +58,13 @@ def test_four_hundred_days(setup: Setup, tmp_path: Path, monkeypatch: pytest.Mon
 def test_the_same_after_an_upgrade(
     setup: Setup, days: int, troubled: tuple[int, ...], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    read_documents_once(monkeypatch)
     life = Life(setup, troubles(setup, *troubled))
     with Installation(tmp_path, life.history).running(monkeypatch) as host:
         life.install_release(host, "79c1ae57", setup.days + 5)
         life.upgrade(host)
-        while life.day < days:
-            life.go_on(host)
+        with documents_read_once():
+            while life.day < days:
+                life.go_on(host)
         life.check_restores(host)
         if days == 400:
             life.check_size(range(185, 245), range(340, 401))

@@ -17,7 +17,6 @@ import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
-from functools import lru_cache, partial
 from pathlib import Path
 from typing import Any
 
@@ -32,9 +31,7 @@ from backstay.etcd.connection_options import ConnectionOptions, Credentials
 from backstay.host import systemd
 from backstay.lab.cluster.certificates import make_certificates
 from backstay.repository import object_names
-from backstay.repository.lineage import catalogue
-from backstay.repository.notes import note
-from backstay.repository.repository import Repository
+from backstay.repository.repository import Documents, Repository
 from backstay.runtime.clock import SystemClock
 from tests.support import peers
 from tests.support.alert_servers import web_hook
@@ -65,8 +62,8 @@ class History:
     next_run: datetime
     ports: Sequence[int] = field(default_factory=lambda: free_ports(4))
     backups: dict[str, list[Backup]] = field(default_factory=lambda: {place: [] for place in PLACES})
-    marked_at: dict[str, datetime] = field(default_factory=dict)
-    """When the retention rules were last applied to each place."""
+    marked_after: dict[str, str] = field(default_factory=dict)
+    """The newest backup of each place when the retention rules were last applied."""
     drills: int = 0
     alerts: list[Any] = field(default_factory=list)
     data_dir: str = "etcd"
@@ -88,6 +85,8 @@ class Installation(UnitRunner):
         self.root, self.history, self.is_full = root, history, False
         self._set_at, self._peer = time.monotonic(), peers.newest()
         self._archive: tuple[threading.Thread, threading.Event] | None = None
+        self._below: dict[str, list[str]] = {}
+        """The folders in each folder."""
         self.has_archive_stopped = False
         self.s3 = S3Server(peers.tool("versitygw"), root)
         self.etcd = self._etcd()
@@ -106,6 +105,9 @@ class Installation(UnitRunner):
         patch.setattr(systemd, "running_systemd", lambda: self)
         patch.setattr(LocalStore, "put", self._unless_full(LocalStore.put))
         patch.setattr(archive, "_stop_by_signals", self._note_archive)
+        # Otherwise each client of S3 reads all authorities of the machine, which takes a tenth of a run.
+        patch.setenv("SSL_CERT_FILE", str(self.root / "client/ca.crt"))
+        patch.delenv("SSL_CERT_DIR", raising=False)
         if not (self.root / "pki").exists():
             self.renew_server()
             self.renew_client()
@@ -131,12 +133,14 @@ class Installation(UnitRunner):
     def redate(self) -> None:
         """Give the files that were just written the time of the clock."""
         now = self.now().timestamp()
-        for top in (self.root / "near", self.s3.data, self.root / "state/archives"):
-            for folder, _, names in os.walk(top):
-                for name in names:
-                    with contextlib.suppress(FileNotFoundError):
-                        if os.stat(path := f"{folder}/{name}").st_mtime > now:
-                            os.utime(path, (now, now))
+        left = [str(top) for top in (self.root / "near", self.s3.data, self.root / "state/archives")]
+        while left:
+            folder = left.pop()
+            with contextlib.suppress(FileNotFoundError):
+                if os.stat(folder).st_mtime > now:  # else nothing was added since the last call
+                    os.utime(folder, (now, now))
+                    self._below[folder] = _redate_files(folder, now)
+                left += self._below[folder]
 
     # --- commands ---
 
@@ -197,7 +201,7 @@ class Installation(UnitRunner):
             if copy["point"]:
                 history.backups[copy["name"]].append(Backup(copy["point"], started, history.written))
             if copy["marked"] is not None:
-                history.marked_at[copy["name"]] = started
+                history.marked_after[copy["name"]] = history.backups[copy["name"]][-1].id
             if restored := (copy.get("maintenance") or {}).get("restored"):
                 assert (restored["point"], restored["level"]) == (copy["point"], "drilled")
                 history.drills += 1
@@ -254,6 +258,12 @@ class Installation(UnitRunner):
         """The files of both repositories."""
         return self.root / "near", self.s3.data / self.s3.BUCKET / "etcd"
 
+    def time_of(self, place: str, backup: str) -> datetime:
+        """The exact time in the manifest of a backup. Commands print whole seconds."""
+        lineage, _, sequence = backup.partition("-")
+        with (self.folders[PLACES.index(place)] / object_names.manifest(lineage, int(sequence))).open() as manifest:
+            return datetime.fromisoformat(json.loads(manifest.readline())["time"])
+
     def write(self) -> None:
         """Change some keys and compact, so that the size of the cluster stays the same."""
         self.history.written, pki = self.now().isoformat(), self.root / "pki/etcd"
@@ -309,21 +319,33 @@ class Installation(UnitRunner):
         return put_if_room
 
 
-def read_documents_once(patch: pytest.MonkeyPatch) -> None:
-    """Manifests and notes never change, and reading all of them in each command takes most of the time of a long life.
+@contextlib.contextmanager
+def documents_read_once() -> Iterator[None]:
+    """Let all commands share the manifests and notes that they have read, as the steps of one run do.
 
-    Every listing is still real, so a document that was deleted is gone.
+    Fetching them in each command would take most of the time of a long life. Every listing is still real, so a document that was
+    deleted is gone.
     """
-    fetched: dict[tuple[str, str], bytes] = {}
+    shared, read = dict[str, Documents](), Repository.read_documents
 
-    def fetch(repository: Repository, name: str) -> bytes:
-        if (key := (repository.id, name)) not in fetched:
-            fetched[key] = repository.fetch(name)
-        return fetched[key]
+    def read_once(repository: Repository, *arguments: Any) -> Iterator[Any]:
+        repository.documents = shared.setdefault(repository.id, {})
+        return read(repository, *arguments)
 
-    patch.setattr(Repository, "fetch_all", lambda self, names: (partial(fetch, self, name) for name in names))
-    patch.setattr(catalogue, "decode_manifest", lru_cache(5_000)(catalogue.decode_manifest))
-    patch.setattr(note, "read_document", lru_cache(5_000)(note.read_document))
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(Repository, "read_documents", read_once)
+        yield
+
+
+def _redate_files(folder: str, now: float) -> list[str]:
+    """Returns the folders in `folder`."""
+    with os.scandir(folder) as listing:
+        entries = list(listing)
+    for entry in entries:
+        with contextlib.suppress(FileNotFoundError):
+            if entry.is_file() and entry.stat().st_mtime > now:
+                os.utime(entry, (now, now))
+    return [entry.path for entry in entries if entry.is_dir()]
 
 
 def _wait(is_so: Callable[[], bool]) -> None:

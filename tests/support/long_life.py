@@ -10,7 +10,7 @@ import json
 import shutil
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
 from zoneinfo import ZoneInfo
 
@@ -253,11 +253,13 @@ class Life:
 
     def _check_backups(self, host: Installation, place: str, count: int) -> None:
         made = self.history.backups[place]
-        listed = {backup["id"]: datetime.fromisoformat(backup["time"]) for backup in host.must("list", place)}
+        listed = {backup["id"]: host.time_of(place, backup["id"]) for backup in host.must("list", place)}
         known = {backup.id for backup in made}
         made += [Backup(name, time, "") for name, time in listed.items() if name not in known]  # by the archive
+        # The start of a run may be in the hour before its backup, and two backups may share the second at which a period ends.
+        made[:] = (replace(backup, time=listed[backup.id]) if backup.id in listed else backup for backup in made)
         made.sort(key=lambda backup: backup.time)
-        judged = [backup for backup in made if backup.time <= self.history.marked_at[place]]
+        judged = made[: [backup.id for backup in made].index(self.history.marked_after[place]) + 1]
         wanted = self.setup.kept(judged) | {backup.id for backup in made[len(judged) :]}
         assert len(listed) == count
         assert wanted <= listed.keys(), f"day {self.day}, {place}: {wanted - listed.keys()} are gone"
