@@ -98,7 +98,7 @@ def test_a_junk_object_above_the_head_does_not_block_backups(above: int, is_reme
     cluster.put(b"a", b"1")
     point = repo.back_up(cluster).manifest
     repo.store.put(object_names.manifest(point.lineage, point.sequence + above), b"planted")
-    assert read_heads(repo.repository()).newest == (point,)
+    assert read_heads(repo.repository(), repo.now).newest == (point,)
     cluster.put(b"a", b"2")
     if not is_remembered:
         repo.memory = None

@@ -126,7 +126,7 @@ class OpenRepositoryCopy:
         self._copy, self._repository, self._state = copy, repository, state
 
     def newest(self, now: datetime) -> datetime | None:
-        return newest_time(read_heads(self._repository, self._copy.cluster), now)
+        return newest_time(read_heads(self._repository, now, self._copy.cluster), now)
 
     def store(self, source: ReadCluster, taken: datetime) -> Stored:
         tools = self._copy.tools

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import heapq
+from collections.abc import Iterator, Sequence
 from datetime import datetime
 
 from backstay import errors
 from backstay.agent.destination import CopyState, Verified
-from backstay.repository import object_names
-from backstay.repository.lineage.catalogue import BROKEN, is_authorized, read_manifest
+from backstay.repository.lineage.catalogue import BROKEN, is_authorized, listed_manifests, read_manifest
 from backstay.repository.lineage.manifest import BACKUP, Manifest
 from backstay.repository.notes.verification_results import DRILLED, Fact, PointFact, rank
 from backstay.repository.repository import Repository
@@ -63,7 +63,7 @@ def newest_time(heads: Heads, now: datetime) -> datetime | None:
 
 # --- the newest backups ---
 #
-# Finds the newest backup of each lineage without reading all manifests.
+# Finds the newest backup without reading all manifests.
 #
 # An agent uses this to decide whether a backup is due. The chain of older manifests is not checked here, but by verification.
 
@@ -92,29 +92,31 @@ class Heads:
         return frozenset(manifest.lineage for manifest in self.newest)
 
 
-def read_heads(repository: Repository, cluster: str = "") -> Heads:
-    """Read the heads of `cluster`, or of all clusters.
+def read_heads(repository: Repository, now: datetime, cluster: str = "") -> Heads:
+    """Read the newest head of `cluster` (empty for all) that is not after `now`, and those after `now`.
 
+    All lineages are read backwards together. So the commits that have followed the end of an old lineage for months are not read.
     Damaged manifests are skipped. Raises `REPOSITORY_NEWER`, and the store's own errors.
     """
-    numbers: dict[str, list[int]] = {}
-    for blob in repository.store.list(object_names.MANIFESTS):
-        if position := object_names.parse_manifest_name(blob.name):
-            numbers.setdefault(position[0], []).append(position[1])
+    ends = (_back_to_head(repository, lineage, own) for lineage, own in listed_manifests(repository).items())
     found = []
-    for lineage, own in sorted(numbers.items()):
-        head = _newest_point(repository, lineage, sorted(own, reverse=True)[:_LOOKED_AT])
-        if head is not None and cluster in ("", head.cluster):
-            found.append(head)
+    for manifest in heapq.merge(*ends, key=lambda manifest: manifest.time, reverse=True):
+        if manifest.kind == BACKUP and cluster in ("", manifest.cluster):
+            found.append(manifest)
+            if manifest.time <= now:
+                break
     return Heads(tuple(sorted(found, key=lambda manifest: manifest.time)))
 
 
-def _newest_point(repository: Repository, lineage: str, newest_first: Sequence[int]) -> Manifest | None:
-    for sequence in newest_first:
+def _back_to_head(repository: Repository, lineage: str, sequences: Sequence[int]) -> Iterator[Manifest]:
+    """The maintenance commits at the end of a lineage, the last one first, and then its newest backup."""
+    for sequence in reversed(sequences[-_LOOKED_AT:]):
         try:
             manifest = read_manifest(repository, lineage, sequence, None)
         except _NO_HEAD:
             continue  # verification reports damage; it must not prevent a new backup
-        if manifest.kind == BACKUP and is_authorized(repository, manifest):
-            return manifest
-    return None
+        if manifest.kind != BACKUP:
+            yield manifest
+        elif is_authorized(repository, manifest):
+            yield manifest
+            return

@@ -211,7 +211,7 @@ def test_a_missing_trust_document_is_a_rollback_also_for_a_new_host() -> None:
     assert repository.trust.writers[1].revoked is None
     assert kind_of(lambda: read_catalogue(repository).require_sound()) is errors.REPOSITORY_ROLLED_BACK
     assert len(read_catalogue(repository).points) == 2
-    assert kind_of(lambda: read_heads(repository)) is errors.REPOSITORY_ROLLED_BACK
+    assert kind_of(lambda: read_heads(repository, repo.now)) is errors.REPOSITORY_ROLLED_BACK
     assert kind_of(lambda: plan_rewrap(repository, repository.trust.recipients)) is errors.REPOSITORY_ROLLED_BACK
     repo.memory = None  # a host that remembers knows by itself (tests/unit/backup/test_host_state.py)
     assert kind_of(lambda: repo.commit(cluster, store=rolled_back)) is errors.REPOSITORY_ROLLED_BACK

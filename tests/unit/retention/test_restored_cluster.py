@@ -5,12 +5,14 @@ from __future__ import annotations
 from datetime import timedelta
 from pathlib import Path
 
+from backstay.agent.repository_state import read_heads
 from backstay.policy.retention.policy import DAY, Count, Policy
 from backstay.repository.notes.verification_results import Fact, PointFact
 from backstay.retention.mark import apply
 from backstay.retention.plan import make_plan
 from backstay.retention.sweep import sweep
 from tests.support.maintained_repository import MaintainedRepository
+from tests.support.metered_store import MeteredStore
 from tests.support.sample_repository import small_history
 
 POLICY = Policy((), all_within=DAY, lineage_grace=3 * DAY, counts=(Count("daily", 3), Count("weekly", 4)))
@@ -40,3 +42,21 @@ def test_no_backup_from_before_a_restore_outlives_the_policy(tmp_path: Path) -> 
     assert repo.now - catalogue.points[0].time < POLICY.window
     assert all(lineage.branching is None for lineage in catalogue.lineages), "the link goes when nothing needs it"
     repo.assert_all_restore()
+
+
+def test_the_newest_backup_is_found_without_reading_the_maintenance_of_an_ended_history(tmp_path: Path) -> None:
+    """A run waits only seconds for this answer, and an ended history gets commits for as long as it has backups."""
+    repo, cluster = MaintainedRepository(spill=tmp_path), small_history()
+    cluster.put(b"lost", b"by the restore")
+    before = repo.back_up(cluster).manifest
+    restored = repo.back_up(small_history()).manifest
+    assert restored.lineage != before.lineage
+    for _ in range(20):
+        repo.fade([before])
+    repo.pass_time(hours=1)
+    newest = repo.back_up(small_history()).manifest
+    repository = repo.opened(store := MeteredStore(repo.store, repo.clock))
+    opening = store.usage()["get"].calls
+    assert read_heads(repository, repo.now).newest == (newest,)
+    assert store.usage()["get"].calls - opening == 2
+    assert read_heads(repository, newest.time - timedelta(minutes=1)).newest == (before, newest)
