@@ -16,8 +16,9 @@ LAYOUT_UNSUPPORTED = declare(
     ExitStatus.REFUSED,
     Side.YOU,
     "`backstay recover` does not support the way in which etcd runs on this host.",
-    "stop etcd as the documentation of your distribution describes, restore the data with "
-    "`backstay snapshot restore FILE --data-dir DIR`, and start etcd again",
+    "stop etcd as the documentation of your distribution describes, restore the data into a new directory with "
+    "`backstay snapshot restore FILE --data-dir DIR`, and start etcd on that directory. If etcd has several members, do this "
+    "for each member, and add its --name, --initial-cluster and --initial-advertise-peer-urls to the command",
 )
 SOURCE_UNCLEAR = declare(
     "source-unclear",
@@ -84,8 +85,8 @@ MANIFEST_LOST = declare(
     Side.YOU,
     "To stop static pods, the recovery moves their manifests to another directory, and later moves them back. One manifest is "
     "now in neither directory, or in both.",
-    "put the manifest back at the path that the message names, then continue with `backstay recover --resume`, or undo the "
-    "recovery with `backstay recover --rollback`",
+    "if the manifest is missing, put it at the path that the message names; if there are two, delete the one that you do not "
+    "want. Then continue with `backstay recover --resume`, or undo the recovery with `backstay recover --rollback`",
 )
 
 
@@ -108,7 +109,7 @@ MEMBERS_UNACCOUNTED = declare(
     "would be two clusters with different data.",
     "on the other host, stop etcd with `sudo backstay recover --stand-by --for NAME`. NAME is the --name of the etcd that you "
     "are recovering. That command prints a --seen option: add it to your command here, and try again. If the other host is "
-    "lost for good, add --gone HOST instead",
+    "lost for good, add --gone MEMBER instead, where MEMBER is the --name of the etcd on that host",
 )
 HOST_BOUND = declare(
     "host-bound",
@@ -119,7 +120,8 @@ HOST_BOUND = declare(
     "finish the recovery on the other host; its report ends with the command to run here. If the other host has not created "
     "the cluster yet, you can create it here instead: (1) On the other host, run `sudo backstay recover --stand-by --for "
     "NAME`, with the name of your etcd member as NAME. (2) Here, repeat your command, and add the --seen option that step 1 "
-    "printed. If the other host is lost for good, repeat your command with --gone HOST",
+    "printed. If the other host is lost for good, repeat your command with --gone MEMBER, where MEMBER is the --name of the "
+    "etcd on that host",
 )
 DIRECTORY_OUTDONE = declare(
     "directory-outdone",
@@ -166,11 +168,11 @@ ROLLBACK_REFUSED = declare(
     "rollback-refused",
     ExitStatus.REFUSED,
     Side.YOU,
-    "backstay refused to undo a recovery. There are two possible reasons. (1) The other hosts continue with a cluster that "
-    "this host's old data does not belong to. (2) This host can return to two different states; the error then shows the "
-    "command for each.",
-    "to return to the old data on all hosts, run `sudo backstay recover --stand-by` on every host, and after that "
-    "`sudo backstay recover --rollback` on every host",
+    "backstay refused to undo a recovery. There are three possible reasons. (1) The recovered cluster runs on another host, so "
+    "this host cannot return to its old data alone. (2) This host can return to two different states. (3) The etcd member of "
+    "this host was removed from its cluster for good.",
+    "in case 1, return all hosts to their old data: run `sudo backstay recover --stand-by` on every host, and after that "
+    "`sudo backstay recover --rollback` on every host. In cases 2 and 3, the error shows the command to run",
 )
 REPAIR_REFUSED = declare(
     "repair-refused",

@@ -87,7 +87,8 @@ def _unknown(text: str, configuration: Configuration, file: Path) -> errors.Back
         return errors.USAGE.error(
             f"`{text}` is a cluster, not a repository",
             where=str(file),
-            next_step=f"specify a repository of this cluster: {listed}, or the cluster with `{fragment('--cluster {}', text)}`",
+            next_step=f"specify a repository of this cluster: {listed}. To select the cluster, use "
+            f"`{fragment('--cluster {}', text)}`",
         )
     if text == "latest":
         return errors.USAGE.error(

@@ -18,8 +18,8 @@ from backstay.kube.values import KubernetesObject
 ORPHAN = declare(
     "kube-orphan",
     Severity.WARNING,
-    "An owner that these objects name in ownerReferences does not exist: the garbage collector will delete each object that "
-    "has no other owner.",
+    "An owner that these objects name in ownerReferences does not exist: the garbage collector normally deletes each object "
+    "that has no other owner.",
     "to keep an object, remove the missing owner from its ownerReferences",
 )
 NO_NAMESPACE = declare(
