@@ -36,7 +36,8 @@ CLUSTER_EMPTIED = declare(
     "etcd has created a new, empty cluster, because its disk was emptied: Kubernetes looks healthy, but all its objects "
     "are gone. A backup of the old cluster has far more data.",
     "if the old cluster still works on other hosts, join it: `sudo backstay recover --join URL`. If it does not, run `sudo "
-    "backstay recover` on a host that still has the old data. If no host has it, run that command here to restore a backup",
+    "backstay recover` on a host that still has the old data. If no host has it, run `sudo backstay recover` here to restore "
+    "a backup",
 )
 MEMBER_REMOVED = declare(
     "member-removed",
@@ -116,7 +117,7 @@ LEARNER = declare(
 LEARNER_WAITS = declare(
     "learner-waits",
     Severity.ERROR,
-    "This member refuses reads and writes, because it is a learner: it has joined the cluster, but nobody has made it a "
+    "This member refuses writes and normal reads, because it is a learner: it has joined the cluster, but nobody has made it a "
     "voting member.",
     "make it a voting member, as `sudo backstay doctor --fix` does",
 )
