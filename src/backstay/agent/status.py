@@ -122,7 +122,7 @@ VERIFICATION_FAILED = declare(
     "verification-failed",
     Severity.ERROR,
     "A backup failed its last verification, so it may not be possible to restore this backup.",
-    "run `backstay verify REPO --all` to see the reason; until then, restore only other backups",
+    "run `backstay verify REPO --all` to see the reason; restore only backups that pass this verification",
 )
 
 ATTEMPT_FAILED = declare(

@@ -206,7 +206,7 @@ def _run(
                 f"{option} cannot be used with an identity (private key): with an identity, `run` makes no backups, but only "
                 "tests existing backups and deletes expired ones",
                 where=option,
-                next_step="leave out --identity, and unset BACKSTAY_IDENTITY and BACKSTAY_PASSPHRASE",
+                next_step="leave out --identity and --passphrase, and unset BACKSTAY_IDENTITY and BACKSTAY_PASSPHRASE",
             )
         if is_maintainer:
             tools = replace(tools, drill=_drill_with(etcd, configured, access, tools))
