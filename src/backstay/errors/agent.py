@@ -10,7 +10,7 @@ RUN_AT_WORK = declare(
     Side.YOU,
     "Another backstay process on this host is already backing up or maintaining this cluster, so this command "
     "has stopped.",
-    "wait until the other process has ended; if it does not end, `backstay status` shows which copies get no "
+    "wait until the other process has ended; if it does not end, `backstay status` shows which repositories get no "
     "backups, and since when",
     retryable=True,
 )

@@ -129,7 +129,7 @@ SOURCE_UNREADABLE = declare(
     ExitStatus.KEY_OR_PERMISSION,
     Side.YOU,
     "The file or directory exists, but this user has no permission to read it.",
-    "run the command with sudo, or as a member of the group that owns the file",
+    "run the command with sudo, or as a user who may read the file",
 )
 SOURCE_CHANGED = declare(
     "source-changed",

@@ -269,7 +269,7 @@ def _distribution(name: str) -> Distribution:
         raise errors.USAGE.error(
             f"`{name}` is not a supported Kubernetes distribution",
             where="--for",
-            why=f"with --from, --for must be one of {known}",
+            why=f"if you give --from, the value of --for must be one of {known}",
         ) from problem
 
 
