@@ -96,7 +96,7 @@ BACKUP_DISK_LOW = declare(
     Severity.WARNING,
     "The disk with the backups has space for fewer than two more backups, so the next backups may fail.",
     "free space on this disk, or keep fewer backups: `backstay snapshot rotate DIR --keep 14d` saves a new backup and "
-    "deletes those older than 14 days",
+    "deletes backups that are older than 14 days, but only those that this command has made, and never the newest three",
 )
 FILE_SYSTEM_UNSUITABLE = declare(
     "file-system-unsuitable",

@@ -74,11 +74,11 @@ class MaintenanceLease:
         state = lease_state(self._store)
         if state.number != self.number or state.ended:
             raise errors.LEASE_LOST.error(
-                f"this host lost its maintenance lock on the repository (lease {self.number}), so the command stopped",
+                f"this host lost its lock on the repository (maintenance lease {self.number}), so the command stopped",
                 where=self._store.location,
                 why="somebody removed the lock with `backstay retention break-lease`"
                 if state.ended == "broken"
-                else f"another host took the lock (lease {state.number})",
+                else f"another host took the lock (maintenance lease {state.number})",
             )
         now = self._clock.now()
         if now - self._renewed >= RENEWED_AFTER or now < self._renewed:
@@ -152,7 +152,7 @@ def break_lease(store: BlobStore, number: int, *, now: datetime) -> None:
 def _held(store: BlobStore, number: int) -> errors.BackstayError:
     end = suggest(OWN, "backstay retention break-lease {} {}", store.location, number)
     return errors.LEASE_HELD.error(
-        f"another host has locked the repository (lease {number}) to delete old backups or merge their files",
+        f"another host has locked the repository (maintenance lease {number}) to delete old backups or merge their files",
         where=store.location,
         next_step=f"wait a minute and try again; if no other host is working, remove the lock with `{end}`",
     )
