@@ -61,14 +61,14 @@ POINT_INCOHERENT = findings.declare(
     "point-incoherent",
     Severity.ERROR,
     "The content of a backup is incomplete, or differs from the data that was backed up.",
-    "restore another backup; the stored files of this one are undamaged, so please report this as a bug",
+    "restore another backup, and please report a bug: the stored files are undamaged, so backstay has probably made a mistake",
 )
 POINT_NOT_REBUILT = findings.declare(
     "point-not-rebuilt",
     Severity.ERROR,
     "A test restore produced a file that differs from the original: its hashes do not match the hashes that the backup "
     "recorded.",
-    "restore another backup; the stored files of this one are undamaged, so please report this as a bug",
+    "restore another backup, and please report a bug: the stored files are undamaged, so backstay has probably made a mistake",
 )
 POINT_SEALED = findings.declare(
     "point-sealed",

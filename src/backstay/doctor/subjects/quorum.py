@@ -59,8 +59,8 @@ MEMBER_SLOW = declare(
 MEMBER_NOT_STARTED = declare(
     "member-not-started",
     Severity.WARNING,
-    "A member was added to the cluster, but its etcd has never started. It counts for the quorum, so the cluster tolerates "
-    "fewer failures.",
+    "A voting member was added to the cluster, but its etcd has never started. The member counts for the quorum, so the "
+    "cluster tolerates fewer failures.",
     "start etcd on the host of this member, without data and with --initial-cluster-state=existing; or remove the member from "
     "the cluster",
 )
