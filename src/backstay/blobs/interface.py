@@ -262,7 +262,7 @@ def read_all(store: BlobStore, name: str, *, limit_bytes: int) -> bytes:
         raise errors.BLOB_TOO_LARGE.error(
             f"the object `{name}` is larger than {limit_bytes} bytes",
             where=store.location,
-            next_step="find out which program wrote this object: backstay writes only smaller objects with this name",
+            next_step="find out which program wrote this object: backstay never makes it so large",
         )
     return content
 

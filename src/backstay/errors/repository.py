@@ -115,7 +115,8 @@ IDENTITY_INVALID = declare(
     ExitStatus.KEY_OR_PERMISSION,
     Side.YOU,
     "The given text or file is not an identity (private key): a line `AGE-SECRET-KEY-1...` is missing or mistyped.",
-    "give the file that `backstay init REPO` or `age-keygen` wrote, or type the key from the printed recovery kit",
+    "give the file that `backstay init REPO --new-identity FILE` or `age-keygen` wrote, or type the key from the printed "
+    "recovery kit",
 )
 SIGNING_KEY_INVALID = declare(
     "signing-key-invalid",
@@ -129,7 +130,7 @@ POINT_NOT_FOUND = declare(
     "point-not-found",
     ExitStatus.NOT_RESTORABLE,
     Side.YOU,
-    "The repository has no backup with exactly this time, revision or id.",
+    "backstay cannot find the backup that you asked for in the repository.",
     "choose a backup from the list that `backstay list REPO` prints",
 )
 POINT_UNPROVEN = declare(
@@ -266,8 +267,8 @@ LEASE_HELD = declare(
     Side.YOU,
     "Another host has locked this repository to delete old backups or to merge their files. If that host has crashed, its lock "
     "expires after a minute.",
-    "wait a minute and try again; if no other host is working, remove the lock with `backstay retention break-lease REPO 12`; "
-    "instead of 12, write the lease number that the error shows",
+    "wait a minute and try again; if no other host is working, remove the lock. For example, if the error calls the lock "
+    "`lease 12`, run `backstay retention break-lease REPO 12`",
 )
 LEASE_LOST = declare(
     "lease-lost",

@@ -87,7 +87,9 @@ def _not_deleted(timeline: Timeline, name: str, item: KeyValue, *, only_backups:
     if not only_backups and timeline.has_archive and (problem := timeline.newest().problem) is not None:
         why += f"; newer changes cannot be read: {problem}"
     return errors.POINT_NOT_FOUND.error(
-        f"the key `{name}` was not deleted", why=why, next_step="restore the newest backup with `--at latest`"
+        f"the repository shows no deletion of the key `{name}`",
+        why=why,
+        next_step="restore the newest backup with `--at latest`",
     )
 
 
