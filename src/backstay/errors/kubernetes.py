@@ -46,7 +46,8 @@ OBJECT_UNREADABLE = declare(
     ExitStatus.KEY_OR_PERMISSION,
     Side.YOU,
     "The object exists, but its value cannot be decoded: it is encrypted at rest, damaged, or not a Kubernetes object.",
-    "add --encryption-config with the API server's EncryptionConfiguration; `backstay get SOURCE KEY` shows the stored bytes",
+    "add --encryption-config with the API server's EncryptionConfiguration; `backstay get SOURCE KEY --show-secrets` shows "
+    "the stored bytes",
 )
 RESOURCE_UNKNOWN = declare(
     "resource-unknown",
@@ -69,7 +70,8 @@ API_FORBIDDEN = declare(
     Side.YOU,
     "The API server does not accept the user, or the user may not do what the command needs.",
     "ask an administrator of the cluster for the missing rights, or name another context with --context. If the "
-    "ClusterRoleBindings of a kubeadm cluster are deleted, --kubeconfig /etc/kubernetes/super-admin.conf still works",
+    "ClusterRoleBindings of a kubeadm cluster are deleted, --kubeconfig /etc/kubernetes/super-admin.conf still works. Since "
+    "Kubernetes 1.29, `kubeadm init` writes this file on the first control-plane node",
 )
 OTHER_CLUSTER = declare(
     "other-cluster",

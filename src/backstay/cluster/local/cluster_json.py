@@ -157,7 +157,8 @@ def load_cluster(directory: Path) -> LocalCluster:
             where=str(path),
             why=str(problem),
             next_step="if another release of backstay has written this file, use that release; if the file is damaged, end the "
-            "members yourself (`pgrep -a etcd` lists them), and create a new cluster with `backstay cluster up --directory NEW`",
+            "members yourself, and create a new cluster with `backstay cluster up --directory NEW`. `pgrep -a etcd` lists "
+            "every etcd on this machine: end only the members of this cluster",
         ) from problem
 
 

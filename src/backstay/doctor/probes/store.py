@@ -200,9 +200,9 @@ def _of_files(data_dir: Path, log_dir: Path) -> StoredFacts:
     stored = _inspected(data_dir / "member" / "snap" / "db", with_trailer=False)
     if not contents.segments and _was_never_used(stored):
         absent = errors.SOURCE_NOT_FOUND.error(
-            "etcd has created this database, but has never started", where=str(stored.path)
+            "etcd has created this database, but has never finished starting", where=str(stored.path)
         )
-        unused = DIRECTORY_NO_MEMBER.at(str(data_dir), "etcd has created files here, but has never started")
+        unused = DIRECTORY_NO_MEMBER.at(str(data_dir), "etcd has created files here, but has never finished starting")
         return StoredFacts(stored.path, None, log_findings=(unused,), problem=absent)
     try:
         around += _log_findings(data_dir / "member" / "snap", log_dir, stored.inspection, contents)

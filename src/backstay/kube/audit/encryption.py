@@ -38,7 +38,8 @@ PLAIN_PAST = declare(
     "kube-plain-past",
     Severity.WARNING,
     "etcd's files still contain older revisions or deleted objects that are not encrypted.",
-    "compact the history of etcd, defragment every member, and delete older backups",
+    "compact the history of etcd, defragment every member, and delete older backups. Plain values can stay in etcd's "
+    "write-ahead log until etcd deletes its old log files",
 )
 STALE = declare(
     "kube-stale-key",

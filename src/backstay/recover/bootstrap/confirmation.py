@@ -62,10 +62,9 @@ def refuse_living_majority(facts: RecoverFacts) -> None:
         where=url,
         why="etcd there answers requests that need a majority of the members",
         next_step=f"to keep all data, let this host join the cluster: `{suggest(OWN, 'sudo backstay recover --join {}', url)}`. "
-        f"To return all hosts to older data instead, run `{_vote_here(facts)}` on each of the other hosts, then repeat this "
-        "command with the --seen option that each of them printed. If you cannot run commands on those hosts, repeat this "
-        f"command with `{fragment('--cluster-name {}', facts.cluster_name)}`; the newest writes of the other hosts are then "
-        "lost",
+        f"To return all hosts to older data instead, run `{_vote_here(facts)}` on each of the other hosts. Each host prints a "
+        "--seen option. Add these options to your command here, and run it again. If you cannot run commands on those hosts, "
+        f"add `{fragment('--cluster-name {}', facts.cluster_name)}` instead; their newest writes are then lost",
     )
 
 

@@ -171,7 +171,8 @@ def _refuse_single(question: Question, obj: KubernetesObject) -> None:
             why=why,
             next_step=""
             if is_closed
-            else "`backstay kube history SOURCE TYPE NAME` shows older revisions; `backstay get SOURCE KEY` shows the stored bytes",
+            else "`backstay kube history SOURCE TYPE NAME` shows older revisions; "
+            "`backstay get SOURCE KEY --show-secrets` shows the stored bytes",
         )
 
 
