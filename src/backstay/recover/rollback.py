@@ -42,7 +42,7 @@ def refuse_going_back_alone(plan: HostPlan, clock: Clock, next_step: str = "") -
         listed = _members_at(url, plan, clock)
         if listed is not None and not _belongs(plan, listed):
             raise errors.ROLLBACK_REFUSED.error(
-                f"cannot return `{plan.cluster_name}` alone to its old data: the recovered cluster runs on another host",
+                f"cannot roll back only the member `{plan.cluster_name}`: the recovered cluster runs on another host",
                 where=url,
                 why=f"the cluster there has members with these ids: {', '.join(sorted(listed))}",
                 next_step=next_step,

@@ -70,7 +70,7 @@ COMPACTION_STALLED = declare(
 ALARM_NOSPACE = declare(
     "alarm-nospace",
     Severity.ERROR,
-    "etcd refuses writes, because its database has reached the quota and the alarm NOSPACE is active. The alarm stays "
+    "etcd refuses new data, because its database has reached the quota and the alarm NOSPACE is active. The alarm stays "
     "active until somebody disarms it, even if there is free space again.",
     "run `sudo backstay doctor --fix`, which compacts and defragments the database, then disarms the alarm",
 )

@@ -234,7 +234,7 @@ def _is_later(time: datetime | None, than: datetime | None) -> bool:
 def _unclear(later: Reading, earlier: Reading) -> BackstayError:
     return errors.SOURCE_UNCLEAR.error(
         "this host has the data of two different clusters, and you have to choose one",
-        why=f"{later.name} ({later.objects} keys) is newer than {earlier.name} ({earlier.objects} keys), but is not a later "
-        "state of the same data",
-        next_step=f"for the later cluster, run `{command_for(later)}`; for the earlier one, `{command_for(earlier)}`",
+        why=f"{later.name} ({later.objects} keys) is newer than {earlier.name} ({earlier.objects} keys), but does not "
+        "continue its history",
+        next_step=f"for the newer data, run `{command_for(later)}`; for the older data, `{command_for(earlier)}`",
     )
