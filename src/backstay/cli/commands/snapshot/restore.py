@@ -158,8 +158,8 @@ def command(
     if mark_compacted != bool(bump_revision):
         raise errors.USAGE.error(
             "--mark-compacted required if --revision-bump > 0",
-            next_step="give --bump-revision (which the line above calls --revision-bump) and --mark-compacted together, or "
-            "neither",
+            next_step="specify both --bump-revision and --mark-compacted, or neither; --revision-bump in the line above "
+            "means --bump-revision",
         )
     if keep_revision and bump_revision:
         raise errors.USAGE.error(
