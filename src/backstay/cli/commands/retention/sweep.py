@@ -21,8 +21,8 @@ def report_merges(merges: Proven, reporting: Reporting) -> ExitStatus:
     if merges.unread:
         count = len(merges.unread)
         reporting.warn(
-            f"{count} of the files that `retention merge` wrote could not be decrypted and verified, so the older files that "
-            "they replace are not deleted; to verify and delete, add --identity FILE"
+            f"backstay cannot decrypt {count} of the files that `retention merge` wrote. It keeps the original files until it "
+            "has verified the merged ones; add --identity FILE"
         )
     for found in merges.findings:
         reporting.warn(f"{found}; {found.remedy}", code=found.code)
