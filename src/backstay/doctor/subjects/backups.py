@@ -40,8 +40,8 @@ BACKUP_AHEAD = declare(
     "The newest backup has a higher revision than the running etcd. If the backup is of this cluster, etcd has gone back to an "
     "earlier state: it started with an empty data directory, or somebody restored an older backup. Kubernetes may look healthy "
     "although objects are missing.",
-    "list the missing objects with `backstay kube lost --from FILE`, where FILE is the backup; if they are from this cluster "
-    "and you want them back, restore the backup with `sudo backstay recover --from FILE`",
+    "list the missing objects with `sudo backstay kube lost --from FILE`, where FILE is the backup; if they are from this "
+    "cluster and you want them back, restore the backup with `sudo backstay recover --from FILE`",
 )
 ON_DATA_DISK = declare(
     "backups-on-data-disk",
@@ -55,7 +55,7 @@ PLAIN = declare(
     Severity.NOTE,
     "Backups on this host are not encrypted. Whoever can read these files can read every Secret that the cluster had "
     "when they were saved.",
-    "save encrypted backups with `backstay snapshot rotate DIR --keep 30d --encrypt-to KEY`, where KEY is a public "
+    "save encrypted backups with `sudo backstay snapshot rotate DIR --keep 30d --encrypt-to KEY`, where KEY is a public "
     "SSH key or a public key of the program `age`; then delete the unencrypted files",
 )
 

@@ -34,7 +34,7 @@ MANIFEST_MISSING = declare(
     "The kubelet does not start etcd, because etcd's manifest is missing from the kubelet's manifest directory, or is "
     "not valid. Often somebody has moved the manifest away to stop etcd, or made a mistake while editing it.",
     "move the manifest back or correct it; or write a new one with `sudo kubeadm init phase etcd local`, which does not "
-    "change etcd's data",
+    "change etcd's data. If you created the cluster with a configuration file, add --config FILE",
 )
 KUBELET_FAILS = declare(
     "kubelet-fails",

@@ -78,7 +78,8 @@ PROGRAM_UNUSABLE = declare(
     Severity.ERROR,
     "systemd cannot run the program in etcd's unit: the program, its working directory or its user does not exist, or the "
     "program is built for another processor.",
-    "create what is missing, or correct ExecStart=, WorkingDirectory= or User= in etcd's unit; then start etcd",
+    "create what is missing, or correct ExecStart=, WorkingDirectory= or User= in etcd's unit and run "
+    "`sudo systemctl daemon-reload`; then start etcd",
 )
 CONTAINER_UNUSABLE = declare(
     "container-unusable",
@@ -107,14 +108,16 @@ MEMORY_REFUSED = declare(
     Severity.ERROR,
     "The kernel refuses to map etcd's database into memory. By default, etcd reserves 10 GiB of virtual memory for the "
     "database, although it uses far less.",
-    "set vm.overcommit_memory to 0 with sysctl, and remove LimitAS= from etcd's unit; then start etcd",
+    "if etcd's unit has LimitAS=, remove it and run `sudo systemctl daemon-reload`; if vm.overcommit_memory is 2, set it to 0 "
+    "with sysctl; then start etcd",
 )
 THREADS_REFUSED = declare(
     "threads-refused",
     Severity.ERROR,
     "etcd cannot create threads, because the limit of its unit, its user or its container is too low, or because an old container "
     "runtime forbids the system call.",
-    "set TasksMax=infinity in etcd's unit; for a container, raise its limit of processes, or update docker and libseccomp",
+    "set TasksMax=infinity in etcd's unit, and run `sudo systemctl daemon-reload`; for a container, raise its limit of "
+    "processes, or update docker and libseccomp",
 )
 PROGRAM_INCOMPATIBLE = declare(
     "program-incompatible",
@@ -140,8 +143,8 @@ UNIT_COMMAND_FAILED = declare(
     "unit-command-failed",
     Severity.ERROR,
     "systemd does not start etcd, or stops it again, because another command of its unit fails (ExecStartPre=, ExecStartPost=).",
-    "`systemctl status UNIT` shows the command and its message: remove the cause of its failure, or correct the unit; then "
-    "start etcd",
+    "`systemctl status UNIT` shows the command and its message: remove the cause of its failure, or correct the unit and run "
+    "`sudo systemctl daemon-reload`; then start etcd",
 )
 SOLVED = declare(
     "last-failure-solved",

@@ -210,9 +210,9 @@ def refuse_locked(work: Work[HostPlan]) -> None:
             raise errors.DIRECTORY_IN_USE.error(
                 f"a process still uses `{work.plan.data_directory}`, although etcd was stopped",
                 where=str(database),
-                why="the process holds the lock of this file",
-                next_step=f"find the process with `{suggest(READ_ONLY, 'fuser {}', database)}` and end it, then continue with "
-                "`backstay recover --resume`",
+                why="the process has locked etcd's database",
+                next_step=f"find the process with `{suggest(READ_ONLY, 'sudo fuser {}', database)}` and end it, then continue "
+                "with `sudo backstay recover --resume`",
             )
         work.clock.sleep(_POLL_SECONDS)
 

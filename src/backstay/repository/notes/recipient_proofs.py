@@ -107,9 +107,9 @@ def put_proof(repository: Repository, proof: KeyProof, key: SigningKey, entropy:
     """Store a proof. Raises `SIGNING_KEY_INVALID` for a key that the repository does not trust."""
     if _signer(repository, key.public) is None:
         raise errors.SIGNING_KEY_INVALID.error(
-            "cannot store the result of the decryption test: the repository does not trust the key that would sign the result",
+            "cannot store the result of the decryption test: the repository does not trust the signing key",
             where=repository.store.location,
-            why=f"the key is {key.public}",
+            why=f"the result must be signed by a trusted host or by the root key, but the key is {key.public}",
         )
     document = sign_document(
         head_of("proof", repository.id)

@@ -115,7 +115,8 @@ def _words(words: tuple[str, ...], *, has_others: bool) -> tuple[str, str]:
     if len(words) > 2 or (not words and not has_others):
         raise errors.USAGE.error(
             "the command needs one text to search for",
-            next_step="write TEXT or TYPE TEXT, with quotes around a text with spaces; or use --label, --field or --jsonpath",
+            next_step="write the text last, and put it in quotes if it has spaces. A type such as `pods` may come before it. "
+            "To search without a text, use --label, --field or --jsonpath",
         )
     if len(words) == 2:
         return words[0], words[1]
