@@ -49,8 +49,8 @@ DATA_ELSEWHERE = declare(
     Severity.ERROR,
     "etcd's settings name a data directory that is missing or nearly empty, but another directory on this host has data. Often "
     "somebody has moved the data without changing --data-dir, or has changed --data-dir without moving the data.",
-    "compare the keys of both directories; if the other directory has the data that you need, write its path into --data-dir "
-    "(and into the volume mount); the keys in the present directory are then no longer visible",
+    "check which directory has the data that you need. If it is the other directory, write its path into --data-dir and into "
+    "the volume mount. etcd then no longer serves the data of the present directory",
 )
 DATA_UNMOUNTED = declare(
     "data-unmounted",

@@ -27,8 +27,8 @@ CERTIFICATE_EXPIRED = declare(
     "certificate-expired",
     Severity.ERROR,
     "A certificate has expired, so TLS connections that use it fail.",
-    "make sure that the clock of this host is right; then renew the certificate (kubeadm: `sudo kubeadm certs renew "
-    "all`; k3s and RKE2: restart the server), and restart etcd and the API server",
+    "make sure that the clock of this host is right; then renew the certificate, and restart etcd and the rest of the "
+    "control plane; `sudo kubeadm certs renew all`, or a restart of k3s or RKE2, renews the certificate unless it is a CA",
 )
 CERTIFICATE_NOT_YET_VALID = declare(
     "certificate-not-yet-valid",
@@ -41,15 +41,15 @@ CERTIFICATE_EXPIRES_NOW = declare(
     "certificate-expires-now",
     Severity.ERROR,
     "A certificate expires within seven days. After that, TLS connections that use it fail.",
-    "renew the certificate today (kubeadm: `sudo kubeadm certs renew all`; k3s and RKE2: restart the server), then "
-    "restart etcd and the API server",
+    "renew the certificate today, and restart etcd and the rest of the control plane; "
+    "`sudo kubeadm certs renew all`, or a restart of k3s or RKE2, renews the certificate unless it is a CA",
 )
 CERTIFICATE_EXPIRES_SOON = declare(
     "certificate-expires-soon",
     Severity.WARNING,
     "A certificate expires within thirty days. After that, TLS connections that use it fail.",
-    "renew the certificate in time (kubeadm: `sudo kubeadm certs renew all`; k3s and RKE2: restart the server), then "
-    "restart etcd and the API server",
+    "renew the certificate in time, and restart etcd and the rest of the control plane; "
+    "`sudo kubeadm certs renew all`, or a restart of k3s or RKE2, renews the certificate unless it is a CA",
 )
 CERTIFICATE_NAMES = declare(
     "certificate-names",
@@ -77,7 +77,8 @@ CERTIFICATE_UNREADABLE = declare(
     "certificate-unreadable",
     Severity.ERROR,
     "etcd or the API server does not start, because a certificate or a private key in its settings is missing or not valid.",
-    "put the file back; on kubeadm, `sudo kubeadm init phase certs all` creates missing files and keeps the others",
+    "put the file back. On kubeadm, you can instead replace a certificate that is not a CA: move the certificate and its key "
+    "away, then run `sudo kubeadm init phase certs all --config FILE`, where FILE is the cluster's kubeadm configuration",
 )
 CERTIFICATE_USAGE = declare(
     "certificate-usage",

@@ -23,26 +23,28 @@ UNREADABLE = declare(
     Severity.ERROR,
     "The Kubernetes release in --target-version cannot read objects that are stored in this API version: on that release, "
     "`kubectl get` fails for the whole resource type.",
-    "write the objects again on the current release, before the upgrade",
+    "before the upgrade, write the objects again, so that the API server stores them in a newer version",
 )
 NOT_SERVED = declare(
     "kube-version-not-served",
     Severity.WARNING,
     "The Kubernetes release in --target-version no longer serves this API version. It can still read the stored objects, but "
     "manifests and clients that use this version fail.",
-    "update the clients that use the old version, and write the objects again",
+    "update the clients that use the old version, and write the objects again, so that they are stored in a newer version",
 )
 DEFINITION = declare(
     "kube-definition-versions",
     Severity.ERROR,
     "Custom objects are stored in a version that their CustomResourceDefinition does not have: they cannot be read.",
-    "add the version to the definition again, write the objects again, then remove the version",
+    "add the old version to the definition again; write the objects again, so that they are stored in the current version: "
+    "kubectl get RESOURCE -A -o json | kubectl replace -f -; then remove the old version",
 )
 STORED_VERSIONS = declare(
     "kube-stored-versions",
     Severity.WARNING,
     "A CustomResourceDefinition still lists older storage versions in its status: these versions cannot be removed yet.",
-    "write the objects again, then remove the version from status.storedVersions",
+    "write the objects again, so that they are stored in the current version: kubectl get RESOURCE -A -o json | "
+    "kubectl replace -f -; then remove the older versions from status.storedVersions",
 )
 
 _STORED_AS_BEFORE = frozenset({"customresourcedefinitions"})
