@@ -325,7 +325,7 @@ def _refuse_other_root(repository: Repository, access: Access) -> None:
         raise errors.REPOSITORY_ROLLED_BACK.error(
             "the recovery kit belongs to another repository",
             where=repository.store.location,
-            why="its root key, which identifies a repository, differs from the one in the kit",
+            why="the root key of this repository differs from the root key in the kit",
             next_step="compare the address with the one in the kit; if it is the same, somebody has replaced the repository",
         )
 

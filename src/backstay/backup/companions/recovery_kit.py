@@ -53,7 +53,7 @@ KIT_PKI_MISSING = declare(
 KIT_ENCRYPTION_MISSING = declare(
     "kit-encryption-missing",
     Severity.ERROR,
-    "The API server encrypted values in the backup, but the backup does not contain the EncryptionConfiguration "
+    "The backup contains values that the API server has encrypted, but not the EncryptionConfiguration "
     "with the keys. If the hosts are lost, nobody can read these values.",
     "on a control-plane node, make a backup with --with-companions kubeadm (or your distribution), or keep a copy of "
     "the EncryptionConfiguration in another safe place",

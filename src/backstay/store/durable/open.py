@@ -226,7 +226,7 @@ def _refuse_lost_database(member: Path) -> None:
         raise errors.DIRECTORY_INCONSISTENT.error(
             f"the database of `{member.parent}` is missing",
             where=str(path),
-            why="the write-ahead log does not have all changes since the start, so backstay cannot rebuild the database",
+            why="the write-ahead log lacks the oldest changes, so backstay cannot rebuild the database from it",
             next_step="restore a snapshot: `backstay snapshot restore FILE --data-dir NEW/`",
         )
 

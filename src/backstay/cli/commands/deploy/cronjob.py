@@ -192,9 +192,9 @@ def _tell_schedule(schedule: str, deployment: Deployment, reporting: Reporting) 
     """Say what a schedule means: many read `*/35` as every 35 minutes, or expect a backup at every start."""
     if deployment.schedule:
         reporting.warn(
-            f"according to backstay.toml, backups start {deployment.schedule}. --schedule does not change these times; it only "
-            "sets when the CronJob checks whether a backup is due. So backups and retries can be late. To avoid this, leave "
-            "--schedule out"
+            f"according to backstay.toml, backups start {deployment.schedule}. --schedule only sets when the CronJob checks "
+            "whether a backup is due. A backup or retry that is due waits for the next check, so it can be late. To avoid this, "
+            "leave --schedule out"
         )
         return
     if times := first_times(schedule):
