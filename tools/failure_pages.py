@@ -37,7 +37,7 @@ def _table(cause: str) -> Iterator[str]:
         for row in (row for row in signatures.ALL if row.proves == kind):
             remedies.setdefault(row.remedy or kind.remedy, []).extend(row.says)
         for remedy, messages in remedies.items():
-            quoted = [f"`{message.strip(': ')}`" for message in dict.fromkeys(messages)]
+            quoted = [f"`{message.strip(': ').replace('/ ... :', 'PATH:')}`" for message in dict.fromkeys(messages)]
             listed = ", ".join(quoted[:LISTED_MESSAGES]) + (", and others" if quoted[LISTED_MESSAGES:] else "")
             first = (f"`{kind.code}`", kind.meaning) if remedy == kind.remedy else ("", "")
             yield f"| {' | '.join((*first, listed, remedy))} |"

@@ -111,8 +111,10 @@ database file has no SHA-256, and someone who changes a snapshot on purpose can 
 `verify` can only check that the content is consistent, and some changes remain undetected.
 
 The table lists these changes. We took a small snapshot with every kind of content, and changed one bit in each of its
-{seen} bytes, one byte at a time (`tests/corrupt/unseen_bytes.py`). bbolt is the library that writes etcd's database, and
-a record is one version of one key. A name before a colon is a bucket, a section of that database.
+{seen} bytes, one byte at a time (`tests/corrupt/unseen_bytes.py`).
+
+bbolt is the library that writes etcd's database. A record is one version of one key. A bucket is a section of the
+database: for example, the row "meta: term" is about the entry `term` in the bucket `meta`.
 
 | kind of byte | bytes | undetected changes | reason |
 | --- | ---: | ---: | --- |

@@ -13,7 +13,7 @@ from tests.support.sample_repository import Cluster
 
 _FILES = {
     "etc/kubernetes/pki/ca.crt": "certificate",
-    "etc/kubernetes/pki/ca.key": "key",
+    "etc/kubernetes/pki/ca.key": "k" * 1679,
     "etc/kubernetes/manifests/kube-apiserver.yaml": (
         "spec:\n  containers:\n  - command: [kube-apiserver, --encryption-provider-config=/etc/kubernetes/enc.yaml]\n"
     ),

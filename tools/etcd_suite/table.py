@@ -179,7 +179,7 @@ def render(report: Report) -> str:
         for row in report.rows:
             if row.package == package:
                 lines.append(f"| {row.test} | {row.form} | {len(row.cases)} | {row.count(0)} | {row.count(1)} |")
-        lines += ["", f"### tests/{package}: what judges nobody", ""]
+        lines += ["", f"### tests/{package}: what is not counted", ""]
         lines += judges_nobody(report, package)
     return "\n".join(lines) + "\n"
 

@@ -40,7 +40,7 @@ AGENT, MAINTAINER = "agent", "maintainer"
 _CLUSTER, _COPY = ("cluster",), ("cluster", "copy")
 
 RPO_PROMISED = Metric(
-    "backstay_promised_rpo_seconds", "The RPO of the tier: the longest time whose changes may be lost.", _CLUSTER
+    "backstay_promised_rpo_seconds", "The RPO of the tier: you may lose at most this many seconds of changes.", _CLUSTER
 )
 RTO_PROMISED = Metric(
     "backstay_promised_rto_seconds", "The RTO of the tier: a restore may take at most this time.", _CLUSTER
@@ -68,7 +68,7 @@ LAST_VERIFIED = Metric(
 )
 WAITING = Metric(
     "backstay_oldest_unverified_timestamp_seconds",
-    "Of all backups that wait for verification: the time when the first one began to wait.",
+    "Since when the oldest unverified backup of a copy has been waiting for verification.",
     _COPY,
 )
 RTO_MEASURED = Metric(

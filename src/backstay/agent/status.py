@@ -152,8 +152,8 @@ ARCHIVE_FAILING = declare(
 ARCHIVE_GAP = declare(
     "archive-gap",
     Severity.WARNING,
-    "A file in the archive of etcd's changes is missing, damaged or forged. You cannot restore etcd to any time from the "
-    "first change in that file until the next backup.",
+    "A file in the archive of etcd's changes is missing, damaged or forged. So the archive has a gap, whose moments you "
+    "cannot restore. The gap begins with the first change in that file, and ends at the next backup.",
     "run `backstay backup REPO` on the host that writes the archive; if the missing changes are still in that host's state "
     "directory, the new backup stores them again",
 )

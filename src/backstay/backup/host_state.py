@@ -147,7 +147,7 @@ class WriterState:
         return read_signing_key(data.decode("utf-8", "replace"), str(path))
 
     def epoch(self, repository: Repository, now: datetime, entropy: Entropy) -> EpochKey | None:
-        """The key of today, which is stored until the day ends. A change of the repository's trust starts a new key."""
+        """The key of today, stored until the first call on a later day. A change of the repository's trust starts a new key."""
         if not repository.is_sealed:
             return None
         today, number = int(f"{now.astimezone(UTC):%Y%m%d}"), repository.trust.number

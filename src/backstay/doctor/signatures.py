@@ -30,6 +30,8 @@ SERVER_REFUSES = declare(
 
 _QUOTES = re.compile(r"""\\[nt]|[\\"'`´“”‘’«»]""")
 _OF_PEERS = ("rafthttp", "peer", "cluster response")
+_HARMLESS = ("failed to lock file ... file already locked",)
+"""A healthy etcd warns so when it tries to purge a file of the write-ahead log that it still uses."""
 _STEP = re.compile(
     "^Starting |^Started |^Stopping |Main process exited|Control process exited|start operation timed out"
 )
@@ -85,6 +87,8 @@ class Signature:
 def match(table: Iterable[Signature], line: str, facts: Facts) -> Signature | None:
     """The first row of `table` that explains `line` on this host."""
     text = normalized(line)
+    if says(_HARMLESS, text):
+        return None
     found = (row for row in table if says(row.says, text) and (not row.beside or says(row.beside, text)))
     return next((row for row in found if row.applies(facts)), None)
 
@@ -206,7 +210,7 @@ OF_ETCD = (
     Signature(process.DEPENDENCY_FAILED, ("Dependency failed for", "failed with result dependency"),
         ended_by=("starting an etcd server", "etcd Version:")),
     Signature(settings.FLAG_INVALID, ("bind: permission denied",),
-        "choose a port above 1023, or let etcd's user bind lower ones"),
+        "choose a port above 1023, or allow etcd's user to listen on lower ports"),
     Signature(disk.CLOSED_TO_ETCD, ("/ ... : permission denied", ": operation not permitted"),
         holds=lambda facts: facts.installation is None or "data-dir" not in facts.installation.unmounted),
     # The settings and the network
@@ -287,7 +291,9 @@ _FAILS = kubelet.KUBELET_FAILS
 OF_KUBELET = (
     Signature(_FAILS, ("running with swap on is not supported",),
         "turn swap off, also in /etc/fstab; then restart the kubelet"),
-    Signature(_FAILS, ("failed to load kubelet config file",), "`sudo kubeadm init phase kubelet-start` writes the file again"),
+    Signature(_FAILS, ("failed to load kubelet config file",),
+        "`sudo kubeadm init phase kubelet-start --config FILE` writes the file again; FILE is the kubeadm configuration of "
+        "this cluster, without which kubeadm writes its defaults"),
     Signature(_FAILS, ("is different from docker cgroup driver",),
         "in the kubelet's configuration, set `cgroupDriver:` to the driver that docker uses"),
     Signature(_FAILS, ("not run on a host using cgroup v1",),
@@ -328,9 +334,11 @@ OF_SERVERS = (
     Signature(SERVER_REFUSES, ("TOKEN is required to join a cluster",),
         "`sudo backstay recover --join URL` gives the server its token"),
     Signature(SERVER_REFUSES, ("different token", "token CA hash does not match", "failed to normalize ... token"),
-        "set `token:` to the token of the cluster, from `server/token` of a server that works, or from the time of the backup"),
+        "set `token:` to the token of the cluster: copy it from the file `server/token` on a server that works. After a "
+        "restore, use the token that the cluster had when the backup was made"),
     Signature(SERVER_REFUSES, ("newer than datastore",),
-        "move the files that the message names aside, and restart the server, which writes them again from etcd's data"),
+        "the log names some files: move them to another directory, and restart the server, which writes them again from "
+        "etcd's data"),
     Signature(SERVER_REFUSES, ("configuration value mismatch",),
         "write the same values into the settings as on the other servers"),
     Signature(SERVER_REFUSES, ("unhealthy cluster", "not enough started members", "too many learner members"),

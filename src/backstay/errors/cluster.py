@@ -27,7 +27,7 @@ CREDENTIALS_UNREADABLE = declare(
     ExitStatus.KEY_OR_PERMISSION,
     Side.YOU,
     "A certificate or key file cannot be read.",
-    "run the command with sudo, or as a member of the group that owns the file",
+    "run the command with sudo, or as a user who may read the file",
 )
 CREDENTIALS_INVALID = declare(
     "credentials-invalid",

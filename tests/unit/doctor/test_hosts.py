@@ -68,6 +68,23 @@ def test_a_problem_of_the_host_is_not_called_damage(line: str, file_system: str,
     assert "backstay recover" not in found.next_command
 
 
+@pytest.mark.parametrize("file_system", ["ext4", "nfs4"])
+def test_the_warning_of_a_purge_is_not_taken_for_a_lock_of_another_process(file_system: str, tmp_path: Path) -> None:
+    def code(message: str) -> str:
+        line = {"msg": message, "path": "/data/member/wal/0-0.wal", "error": "fileutil: file already locked"}
+        return said(ended(tmp_path, json.dumps(line), file_system=file_system)).proof.code
+
+    assert code("failed to lock file") == "etcd-not-running"
+    assert code("failed to open WAL") in ("database-locked", "file-system-unsuitable")
+
+
+def test_a_refused_memory_map_leads_to_the_limit_of_the_unit(tmp_path: Path) -> None:
+    """Linux does not count a shared read-only map for overcommit, so that setting cannot be the reason."""
+    found = said(ended(tmp_path, "panic: cannot open database at /d/db (cannot allocate memory)"))
+    assert found.next_command == "systemctl show -p LimitAS etcd.service"
+    assert "overcommit" not in found.proof.remedy
+
+
 def test_a_unit_that_does_not_start_at_boot_is_named(tmp_path: Path) -> None:
     of = host(tmp_path, unit=PLAIN)
     assert said(replace(of, log=None)).next_command.endswith("sudo systemctl enable etcd.service")

@@ -209,7 +209,8 @@ def _sent_of(entries: Sequence[Entry], stored: set[str]) -> set[str]:
 
 def _loss(what: str, problem: errors.BackstayError) -> errors.BackstayError:
     return errors.ARCHIVE_STOPPED.error(
-        f"{what} is missing or damaged in the storage, and backstay cannot replace it. You cannot restore etcd to any time "
-        "from the first change in this file until the next backup, which backstay makes automatically",
+        f"{what} is missing or damaged in the storage, and backstay cannot replace it. So the archive has a gap, whose "
+        "moments you cannot restore. The gap begins with the first change in this file, and ends at the next backup, which "
+        "backstay makes automatically",
         why=str(problem),
     )

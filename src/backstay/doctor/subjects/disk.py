@@ -124,7 +124,7 @@ OTHER_DISK = declare(
     "other-disk",
     Severity.ERROR,
     "The wrong disk is mounted at etcd's data directory: this disk contains an operating system. After a reboot, "
-    "Linux may give a disk another name (such as /dev/sdb) than the one in /etc/fstab.",
+    "a name in /etc/fstab, such as /dev/sdb, may belong to another disk.",
     "find etcd's disk with `lsblk -f`, name it by its UUID in /etc/fstab, and mount it; do not change owners or modes below "
     "this directory, because they belong to the operating system",
 )
@@ -173,8 +173,8 @@ CLOSED_TO_ETCD = declare(
     "closed-to-etcd",
     Severity.ERROR,
     "etcd has no permission to open a file that it needs. Often root has restored the data, and etcd runs as another user.",
-    "give the data and the keys to etcd's user, as `sudo backstay doctor --fix` does; if the owners are right, SELinux or "
-    "AppArmor denies the access, so correct the label of the file",
+    "make etcd's user the owner of the data and of the private keys, as `sudo backstay doctor --fix` does; if the owners are "
+    "right, SELinux or AppArmor denies the access, so correct the label of the file",
 )
 
 _SERVER = re.compile(r"(?://)?(?:\[([\da-f:]+)\]|(\w[\w.-]*)):?/", re.ASCII)

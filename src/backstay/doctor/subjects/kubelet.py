@@ -33,8 +33,8 @@ MANIFEST_MISSING = declare(
     Severity.ERROR,
     "The kubelet does not start etcd, because etcd's manifest is missing from the kubelet's manifest directory, or is "
     "not valid. Often somebody has moved the manifest away to stop etcd, or made a mistake while editing it.",
-    "move the manifest back or correct it; or write a new one with `sudo kubeadm init phase etcd local`, which does not "
-    "change etcd's data. If you created the cluster with a configuration file, add --config FILE",
+    "move the manifest back or correct it; or, only if etcd's data is in /var/lib/etcd, write a new one with "
+    "`sudo kubeadm init phase etcd local`. If you created the cluster with a configuration file, add --config FILE",
 )
 KUBELET_FAILS = declare(
     "kubelet-fails",
@@ -46,7 +46,8 @@ IMAGE_MISSING = declare(
     "image-missing",
     Severity.ERROR,
     "The kubelet cannot start a pod of the control plane, because this host lacks an image that the pod needs. If the pod "
-    "still runs, it will fail at its next restart. The kubelet may have deleted the image, because the disk was nearly full.",
+    "still runs, its next restart fails unless the kubelet can download the image. The kubelet may have deleted the image, "
+    "because the disk was nearly full.",
     "download the image, or import it from another host; if its name is wrong, correct the manifest",
 )
 POD_NOT_STARTED = declare(

@@ -23,7 +23,7 @@ from backstay.text.values import hex_id
 TWO_CLUSTERS = declare(
     "two-clusters",
     Severity.ERROR,
-    "The control-plane hosts form separate etcd clusters. Either some hosts still run on the old data after a recovery, or "
+    "The control-plane hosts form separate etcd clusters. Usually some hosts still run on the old data after a recovery, or "
     "each host has restored a backup without --initial-cluster. An API server that has the addresses of both clusters writes "
     "some objects to one cluster and some to the other.",
     "choose the cluster to keep (after a recovery, the recovered one); keys that exist only in the other cluster are lost. On "
@@ -124,8 +124,8 @@ LEARNER_WAITS = declare(
 LEARNER_NOT_STARTED = declare(
     "learner-not-started",
     Severity.WARNING,
-    "No host can join the cluster, because a learner (a new member that does not vote yet) was added, but has never started. "
-    "By default, etcd allows only one learner. Often a join was interrupted.",
+    "A learner (a new member that does not vote yet) was added, but has never started. So no other host can join as a learner, "
+    "as kubeadm and backstay do. By default, etcd allows only one learner. Often a join was interrupted.",
     "start etcd on the host of this learner, or remove the learner with `sudo backstay doctor --fix`",
 )
 MEMBERS_DIFFER_FROM_MANIFEST = declare(

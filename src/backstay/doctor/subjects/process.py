@@ -52,7 +52,7 @@ CREDENTIALS_REFUSED = declare(
     "credentials-refused",
     Severity.ERROR,
     "etcd answers, but the TLS handshake or the login fails with the credentials that doctor uses.",
-    "run `sudo backstay doctor`, because only root can read etcd's certificates; or name other credentials with "
+    "run `sudo backstay doctor`, because only root can read etcd's TLS keys; or name other credentials with "
     "--cacert, --cert and --key, or with --user",
 )
 PROCESSOR_UNSUPPORTED = declare(
@@ -70,7 +70,7 @@ FEW_FILES = declare(
 DATABASE_LOCKED = declare(
     "database-locked",
     Severity.ERROR,
-    "Another process has locked etcd's database, and etcd waits until that process ends.",
+    "Another process has locked etcd's database or write-ahead log. etcd cannot start until that process releases the lock.",
     "end the process that has locked the database; often it is a second etcd, or a tool that reads the database",
 )
 PROGRAM_UNUSABLE = declare(
@@ -108,8 +108,8 @@ MEMORY_REFUSED = declare(
     Severity.ERROR,
     "The kernel refuses to map etcd's database into memory. By default, etcd reserves 10 GiB of virtual memory for the "
     "database, although it uses far less.",
-    "if etcd's unit has LimitAS=, remove it and run `sudo systemctl daemon-reload`; if vm.overcommit_memory is 2, set it to 0 "
-    "with sysctl; then start etcd",
+    "remove the limit on etcd's virtual memory: `ulimit -v` in its start script, or LimitAS= in its unit, followed by "
+    "`sudo systemctl daemon-reload`; then start etcd",
 )
 THREADS_REFUSED = declare(
     "threads-refused",
@@ -293,7 +293,9 @@ incompatible_program = Rule("settings-wrong", (PROGRAM_INCOMPATIBLE,), service.b
 locked = manual("database-locked", DATABASE_LOCKED, look=_lock_holders)
 out_of_memory = manual("out-of-memory", OUT_OF_MEMORY, look=lambda facts: suggest(READ_ONLY, "free -m"))
 memory_refused = manual(
-    "out-of-memory", MEMORY_REFUSED, look=lambda facts: suggest(READ_ONLY, "cat /proc/sys/vm/overcommit_memory")
+    "out-of-memory",
+    MEMORY_REFUSED,
+    look=lambda facts: suggest(READ_ONLY, "systemctl show -p LimitAS {}", service.unit_of(facts)),
 )
 dependency_failed = manual(
     "etcd-not-running", DEPENDENCY_FAILED, look=lambda facts: suggest(READ_ONLY, "systemctl list-units --failed")

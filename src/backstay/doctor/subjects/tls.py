@@ -204,8 +204,8 @@ def expired(facts: Facts, proof: Finding) -> Advice:
             else []
         )
         then = (
-            f"{'do this on each host; ' if facts.peers else ''}then run `sudo backstay doctor --fix`, which restarts "
-            "the static pods"
+            f"{'on each host, ' if facts.peers else ''}after the command below, run "
+            "`sudo backstay doctor --fix`, which restarts the static pods"
         )
         return suggest(ROUTINE, "sudo kubeadm certs renew all{}", options("--cert-dir", elsewhere), note=then)
     steps = [step for authority in authorities for step in sign_authority_again(authority.path, facts.now)]

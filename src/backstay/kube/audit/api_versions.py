@@ -36,15 +36,15 @@ DEFINITION = declare(
     "kube-definition-versions",
     Severity.ERROR,
     "Custom objects are stored in a version that their CustomResourceDefinition does not have: they cannot be read.",
-    "add the old version to the definition again; write the objects again, so that they are stored in the current version: "
-    "kubectl get RESOURCE -A -o json | kubectl replace -f -; then remove the old version",
+    "add the old version to the definition again; write the objects again, so that they are stored in the current version; "
+    "then remove the old version",
 )
 STORED_VERSIONS = declare(
     "kube-stored-versions",
     Severity.WARNING,
     "A CustomResourceDefinition still lists older storage versions in its status: these versions cannot be removed yet.",
-    "write the objects again, so that they are stored in the current version: kubectl get RESOURCE -A -o json | "
-    "kubectl replace -f -; then remove the older versions from status.storedVersions",
+    "write the objects again, so that they are stored in the current version; then remove the older versions from "
+    "status.storedVersions",
 )
 
 _STORED_AS_BEFORE = frozenset({"customresourcedefinitions"})

@@ -83,7 +83,12 @@ _MEMBER = (
     Flag("backend-batch-limit", _SIGNED, "0", "bbolt's commit size.", _ACCEPTED, _NO_BBOLT),
     Flag("max-txn-ops", _NUMBER, str(MAX_OPERATIONS), "The most operations in a transaction."),
     Flag("max-request-bytes", _NUMBER, str(MAX_REQUEST_BYTES), "The largest request in bytes."),
-    Flag("max-concurrent-streams", _NUMBER, "math.MaxUint32", "The most open calls on a connection."),
+    Flag(
+        "max-concurrent-streams",
+        _NUMBER,
+        "math.MaxUint32",
+        "The most open calls on a connection; with the Rust extension, at most 100000.",
+    ),
     Flag("grpc-keepalive-min-time", _DURATION, "5s", "How often a client may ping."),
     Flag("grpc-keepalive-interval", _DURATION, "2h", "Ping a client after this time without data; 0: never."),
     Flag("grpc-keepalive-timeout", _DURATION, "20s", "How long to wait for the answer to a ping; 0: forever."),

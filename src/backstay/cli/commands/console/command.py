@@ -46,8 +46,8 @@ def command(
     """Open a cluster's past in the browser: its backups, its objects at any moment, and every change.
 
     SOURCE is a repository, a snapshot file, a data directory or `live`. Without it, the console shows all clusters of
-    backstay.toml. The pages cannot change anything, and only this host can open them. To open them on your own computer, run the
-    printed ssh command there. Ctrl-C stops the console.
+    backstay.toml. --config also takes a directory of configurations. The pages cannot change anything, and only this host can
+    open them. To open them on your own computer, run the printed ssh command there. Ctrl-C stops the console.
     """
     from backstay.cli.commands.console.options import given_options, secret_variables
     from backstay.cli.commands.console.site import made_site

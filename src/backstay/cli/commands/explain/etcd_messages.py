@@ -85,7 +85,7 @@ MESSAGES: tuple[Message, ...] = (
     ),
     Message(
         ("rpc not supported for learner",),
-        "This member is a learner: it copies the data and answers no reads or writes.",
+        "This member is a learner: it copies the data, and refuses writes and normal reads.",
         "backstay ctl member list -w table",
         "promote it once it has caught up",
         "learner-waits",

@@ -131,7 +131,7 @@ def _printed(
         raise errors.USAGE.error(
             "an object is nested too deeply for this format",
             where=f"-o {form.name}",
-            next_step="`backstay get SOURCE KEY` shows the stored bytes of an object",
+            next_step="`backstay get SOURCE KEY --show-secrets` shows the stored bytes of an object",
         ) from problem
 
 

@@ -139,7 +139,7 @@ def report_text(report: RecoverReport) -> str:
         [
             ("Recovered", f"{report.cluster_name} from {report.snapshot}"),
             ("Ready after", f"{report.seconds_to_ready:.1f} s"),
-            ("Revision", f"{report.revision_before} before, {report.revision_after} now"),
+            ("Revision", f"{report.revision_before} in the restored data, {report.revision_after} now"),
             ("Keys", report.keys),
             ("Proven by", proof),
             ("Journal", report.journal),

@@ -108,8 +108,9 @@ def command(
     status is 3 if a gap in the archive hides newer changes.
 
     --at chooses another state: `yesterday`, a time, an id from `backstay list`, a revision between two backups, or
-    `before-delete:KEY`. If exactly that state is not stored, the command names the nearest ones and restores
-    nothing. It overwrites nothing. The result gets its final name only after its hashes match those that the backup recorded.
+    `before-delete:KEY`. A relative time such as `2h` chooses the last stored state before it. If no stored state matches,
+    the command names the nearest ones and restores nothing. It overwrites nothing.
+    The result gets its final name only after its hashes match those that the backup recorded.
 
     `before-delete:KEY` is the last state before the deletion of KEY began; a Kubernetes object is not Terminating yet in this
     state. The exit status is 3 if the object's namespace is already Terminating, or if backstay cannot tell because the value

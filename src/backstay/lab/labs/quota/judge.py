@@ -48,7 +48,7 @@ def why_no_room(scene: Scene) -> str:
 def is_disarmed(scene: Scene) -> str:
     """No alarm is active."""
     if _alarms(scene):
-        return "the NOSPACE alarm is still active: etcd refuses writes, even with free space, until you disarm it"
+        return "the NOSPACE alarm is still active: etcd refuses new data, even with free space, until you disarm it"
     return ""
 
 
