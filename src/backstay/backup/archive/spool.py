@@ -157,9 +157,9 @@ class Spool:
         for entry in batches:
             with self._lock:
                 self._entries.pop(entry.name, None)
-            self.store.delete(entry.name)
+            self._delete(entry.name)
         while self._unreadable:
-            self.store.delete(self._unreadable.pop())
+            self._delete(self._unreadable.pop())
         needed = {str(entry.epoch) for entry in self.entries()}
         with translated(self.directory):
             for path in (*self.directory.glob("epoch-*"), *self.directory.glob("trust-*")):
@@ -167,7 +167,13 @@ class Spool:
                     path.unlink(missing_ok=True)
         for slot in self.store.list(object_names.KEYS):
             if str(object_names.slot_epoch(slot.name)) not in needed:
-                self.store.delete(slot.name)
+                self._delete(slot.name)
+
+    def _delete(self, name: str) -> None:
+        """Delete a file, and its folder if that is empty: each backup begins a new folder, and `refresh` reads all of them."""
+        self.store.delete(name)
+        with contextlib.suppress(OSError):
+            (self.directory / name).parent.rmdir()
 
     def _open(self, name: str, size: int) -> Batch:
         # This host has written the batch, so it counts here even if the repository no longer trusts its key.

@@ -68,6 +68,13 @@ def test_each_batch_and_slot_comes_back_byte_for_byte(host: Host, left: int | No
     host.until(lambda: host.sender.problem is None and not host.sender.waiting())
 
 
+def test_the_spool_keeps_no_folder_of_removed_batches_and_slots(host: Host) -> None:
+    folders = {(host.directory / name).parent for name in cut_some(host)} | set(host.directory.glob("keys/*"))
+    host.close()
+    host.spool.remove(host.spool.entries())
+    assert [folder.exists() for folder in folders] == [False, False]
+
+
 def test_a_damaged_spool_replaces_nothing_and_prevents_no_backup(host: Host) -> None:
     name = cut_some(host)[0]
     whole = stored(host)[name]
