@@ -27,6 +27,7 @@ MAY_LOAD = {
     "snapshot restore": OWNER,
     "backup": f"{CLIENT} {REPOSITORY} .restore",
     "restore": f"{OWNER} {REPOSITORY} .restore",
+    "restore --to": f".https {REPOSITORY} .restore",
 }
 """The packages beside the standard library; ours begin with a dot."""
 
@@ -83,6 +84,7 @@ def test_the_main_commands_load_only_their_own_packages(tmp_path: Path) -> None:
             "snapshot restore": (file, "--data-dir", str(tmp_path / "first")),
             "backup": (repository, *connection, *state),
             "restore": (repository, "--to", f"{tmp_path}/second/", "--identity", identity, *state),
+            "restore --to": (f"{tmp_path}/restored.db", repository, "--identity", identity, *state),
         }
         loaded = {command: packages(imported(*command.split(), *arguments[command])) for command in MAY_LOAD}
     assert (tmp_path / "first/member/snap/db").exists() and (tmp_path / "second/member/snap/db").exists()

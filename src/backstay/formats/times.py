@@ -27,7 +27,6 @@ from datetime import UTC, datetime, timedelta, timezone, tzinfo
 from typing import NamedTuple
 
 from backstay.formats.date_formats import with_24_hours, with_iso_date
-from backstay.formats.durations import read_length
 
 _DAYS = {"today": 0, "yesterday": 1}
 _WEEKDAYS = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday")
@@ -105,6 +104,8 @@ def read_relative(text: str, now: datetime) -> Span | None:
             return Span(midnight, timedelta(days=1))
         clock = _CLOCK.fullmatch(rest)
         return None if clock is None else Span(_at_clock(midnight, clock), timedelta(0))
+    from backstay.formats.durations import read_length  # it loads `fractions` and `decimal`
+
     try:
         ago = read_length(re.sub(r"^an? ", "1 ", text.strip().removesuffix("ago"))).seconds
     except ValueError:

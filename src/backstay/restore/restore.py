@@ -29,8 +29,7 @@ from backstay.snapshot.canonical import ReadBack
 from backstay.snapshot.inspect import Trailer
 from backstay.snapshot.opened import OpenedStore
 from backstay.snapshot.opened.open import open_nameless
-from backstay.snapshot.restore import Changes, NewCluster, RestorePlan, RestoreResult, Target
-from backstay.snapshot.restore.directories import is_volume, refuse_occupied_targets
+from backstay.snapshot.restore import Changes, NewCluster, RestorePlan, Target
 from backstay.telemetry import Progress
 
 FILE_MODE = 0o600
@@ -84,7 +83,7 @@ class RestoredPoint:
     compact_revision: int
     """That of the restored records; above that of the backup for a moment of the archive."""
     directory_plan: RestorePlan | None = None
-    directory: RestoreResult | None = None
+    directory: snapshot_restore.RestoreResult | None = None
 
 
 def is_directory_target(text: str) -> bool:
@@ -104,7 +103,7 @@ def plan_restore(
             why=f"it contains the revisions {max(1, facts.compact_revision)} to {point.newest_revision}",
         )
     if directory is not None:
-        refuse_occupied_targets(directory.targets, directory.parent)
+        snapshot_restore.refuse_occupied_targets(directory.targets, directory.parent)
     elif target.exists() or target.is_symlink():
         raise errors.TARGET_EXISTS.error(f"`{target}` exists", where=str(target))
     read = [run for run in manifest.runs if run.kind is not ObjectClass.COMPANIONS]
@@ -172,8 +171,10 @@ def _opened_unproven(
 
 def _place(plan: PointPlan) -> Path:
     """The directory for temporary files. It is inside a volume, and not beside it: the disk with the mount point may be small."""
-    path = plan.target if plan.directory is None else plan.directory.parent or plan.target
-    return path if is_volume(path) else path.absolute().parent
+    if plan.directory is None:
+        return plan.target.absolute().parent
+    path = plan.directory.parent or plan.target
+    return path if snapshot_restore.is_volume(path) else path.absolute().parent
 
 
 def _require_room(plan: PointPlan, spilled: int) -> None:

@@ -21,7 +21,6 @@ from backstay.durable import LocalDisk
 from backstay.errors import ExitStatus
 from backstay.errors.suggest import OWN, fragment, suggest
 from backstay.formats.times import lacks_offset, read_time
-from backstay.host.ownership import give_restored
 from backstay.repository.archive.moments import open_chosen
 from backstay.repository.archive.timeline import State
 from backstay.repository.lineage.manifest import Manifest
@@ -236,6 +235,8 @@ def _restore(
     ) as watched:
         restored = restore(point, plan, disk=LocalDisk(), clock=call.clock, entropy=os.urandom, progress=watched)
         if plan.directory is not None:
+            from backstay.host.ownership import give_restored
+
             give_restored(plan.directory.targets[0].directory, *_target_directories(plan.directory))
         if beside is not None:
             beside.run()
