@@ -180,8 +180,8 @@ def _require_foreign_to_kubernetes(item: KeyValue) -> None:
     if item.value.startswith(_ENCRYPTED) and not is_of_kubernetes:
         raise errors.KUBERNETES_KEY.error(
             f"the value of {key_text(item.key)} is encrypted, so nothing was written",
-            next_step="if `backstay serve` has encrypted it, add --encryption-config with the key file of the store; "
-            "if an API server has, restore the object with `backstay kube restore SOURCE TYPE/NAME`",
+            next_step="if `backstay serve` encrypted it, add --encryption-config with the key file of the store; "
+            "if an API server encrypted it, restore the object with `backstay kube restore SOURCE TYPE/NAME`",
         )
     if is_of_kubernetes or item.value.startswith(_PROTOBUF):
         raise errors.KUBERNETES_KEY.error(

@@ -36,7 +36,7 @@ ENTRY_INVALID = findings.declare(
 ENTRY_UNKNOWN = findings.declare(
     "entry-unknown",
     Severity.NOTE,
-    "The database's bucket `meta`, `auth` or `cluster` has an entry that etcd up to 3.7 neither uses nor deletes.",
+    "The database's bucket `meta`, `auth` or `cluster` has an entry that is unknown to etcd 3.7 and older.",
     "nothing to do if a newer etcd or another program wrote this file; otherwise compare it with another copy",
 )
 _VERSION = re.compile(rb"\d+\.\d+\.\d+", re.ASCII)

@@ -61,7 +61,7 @@ V2_CONTENT = declare(
     Severity.ERROR,
     "etcd 3.6 does not start, because the data still has keys of the old v2 API (`disallowed custom content in v2store`).",
     "if you need the v2 keys, first start etcd 3.5 with --enable-v2, and read them with etcdctl 3.5 and ETCDCTL_API=2; "
-    "then run `sudo backstay recover --from DIR`, "
+    "whether you need them or not, run `sudo backstay recover --from DIR`, "
     "where DIR is the data directory; this removes the v2 keys, and keeps all other keys with their current values",
 )
 V2_CONTENT_AHEAD = declare(
