@@ -53,7 +53,8 @@ STORE_CLOCK_DIFFERS = declare(
 STORE_LOCK_FORGOTTEN = declare(
     "store-lock-forgotten",
     Severity.WARNING,
-    "In a test, the storage accepted a lock against deletion on an object, but then allowed backstay to delete the object.",
+    "In a test, backstay locked an object against deletion. The storage accepted the lock, but then allowed "
+    "backstay to delete the object.",
     "do not rely on locks of this storage to protect backups from deletion",
 )
 

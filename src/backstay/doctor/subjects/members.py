@@ -59,7 +59,7 @@ CLUSTER_MISMATCH = declare(
     "cluster-mismatch",
     Severity.ERROR,
     "The other members refuse this member, because its data belongs to another cluster (`cluster ID mismatch`). This "
-    "happens if only one member was restored from a backup.",
+    "can happen if only one member was restored from a backup.",
     "let this host join the cluster of the others: `sudo backstay recover --join URL`, where URL is the client address "
     "of a running member; the old data is moved to another directory",
 )
@@ -74,7 +74,7 @@ MEMBER_WENT_BACK = declare(
 MEMBER_BEHIND = declare(
     "member-behind",
     Severity.WARNING,
-    "etcd does not keep running on this host, while the other members continue. So the data of this member is out of date.",
+    "The other members run, but etcd on this host has stopped or keeps crashing. So the data of this member is out of date.",
     "read the log of etcd on this host; if its data is damaged, replace it with a copy from the other members: `sudo backstay "
     "recover --join URL`, where URL is the client address of a running member",
 )
@@ -124,8 +124,9 @@ LEARNER_WAITS = declare(
 LEARNER_NOT_STARTED = declare(
     "learner-not-started",
     Severity.WARNING,
-    "A learner (a new member that does not vote yet) was added, but has never started. So no other host can join as a learner, "
-    "as kubeadm and backstay do. By default, etcd allows only one learner. Often a join was interrupted.",
+    "A learner (a new member that does not vote yet) was added, but has never started. Often a join was interrupted. "
+    "By default, etcd allows only one learner. So kubeadm and backstay cannot add another host, because they add each "
+    "host as a learner.",
     "start etcd on the host of this learner, or remove the learner with `sudo backstay doctor --fix`",
 )
 MEMBERS_DIFFER_FROM_MANIFEST = declare(

@@ -18,8 +18,8 @@ from backstay.kube.values import KubernetesObject
 ORPHAN = declare(
     "kube-orphan",
     Severity.WARNING,
-    "An owner that these objects name in ownerReferences does not exist: the garbage collector normally deletes each object "
-    "that has no other owner.",
+    "The ownerReferences of these objects list an owner that does not exist. The garbage collector normally deletes such an "
+    "object, unless it has another owner.",
     "to keep an object, remove the missing owner from its ownerReferences",
 )
 NO_NAMESPACE = declare(
