@@ -36,7 +36,7 @@ RPO_BREACHED = declare(
     Severity.ERROR,
     "The newest backup is too old: if the cluster were lost now, more changes would be lost than the cluster's backup policy "
     "(`tier` in backstay.toml) allows.",
-    "run `backstay run --once --cluster NAME` on a host that can connect to the cluster: the command makes a "
+    "run `backstay run --now --cluster NAME` on a host that can connect to the cluster: the command makes a "
     "backup, or prints the error",
 )
 RTO_BREACHED = declare(
@@ -48,9 +48,9 @@ RTO_BREACHED = declare(
 RTO_UNMEASURED = declare(
     "rto-unmeasured",
     Severity.WARNING,
-    "No restore of this cluster was ever tested, so nobody knows how long a restore takes. This finding is a warning. In the "
-    "first three days of backups it is only a note, unless the cluster has a backup policy of your own ([tiers.NAME] in "
-    "backstay.toml).",
+    "No restore of this cluster was ever tested, so nobody knows how long a restore takes. With a built-in backup policy, "
+    "this finding is a note in the first three days of backups, and then a warning. With a policy of your own ([tiers.NAME] "
+    "in backstay.toml), it is a warning from the start.",
     _LET_MAINTAIN,
 )
 DRILL_OVERDUE = declare(
@@ -77,14 +77,14 @@ NOTHING_SAVED = declare(
     "nothing-saved",
     Severity.ERROR,
     "backstay found no backup of this cluster in the storages that it could read.",
-    "run `backstay run --once --cluster NAME` on a host that can connect to the cluster: the command makes a "
+    "run `backstay run --now --cluster NAME` on a host that can connect to the cluster: the command makes a "
     "backup, or prints the error",
 )
 COPY_BEHIND = declare(
     "copy-behind",
     Severity.WARNING,
     "One storage does not have the newest backups, which another storage has.",
-    "run `backstay run --once --cluster NAME` on a host that can connect to the cluster: the command sends a new "
+    "run `backstay run --now --cluster NAME` on a host that can connect to the cluster: the command sends a new "
     "backup to the storage, or prints the error",
 )
 COPY_UNREACHABLE = declare(
@@ -107,7 +107,7 @@ COPIES_MISSING = declare(
     "itself is one) on two storage systems, with one copy at another site. backstay also asks for a copy in an object "
     "store, and for a copy that is readable without backstay. This finding is a warning if fewer than two copies are up to "
     "date, and otherwise a note.",
-    "add the missing copies to backstay.toml; if they are already in the file, run `backstay run --once --cluster NAME`, "
+    "add the missing copies to backstay.toml; if they are already in the file, run `backstay run --now --cluster NAME`, "
     "which brings them up to date or prints the error",
 )
 VERIFICATION_OLD = declare(
@@ -122,7 +122,8 @@ VERIFICATION_FAILED = declare(
     "verification-failed",
     Severity.ERROR,
     "A backup failed its last verification, so it may not be possible to restore this backup.",
-    "run `backstay verify REPO --all` to see the reason; restore only backups that pass this verification",
+    "run `backstay verify REPO --all --level rebuilt --identity FILE` to see the reason (FILE has the private key of the "
+    "backups); restore only backups that pass this verification",
 )
 
 ATTEMPT_FAILED = declare(

@@ -37,7 +37,7 @@ def install(units: Mapping[str, str], directory: Path, disk: Disk) -> None:
     others = [directory / name for name, text in units.items() if _differs(directory / name, text)]
     if others:
         raise errors.TARGET_EXISTS.error(
-            f"the directory already contains a different version of {len(others)} of the systemd units",
+            f"the directory already contains systemd units, and the new text differs for {len(others)} of them",
             where=", ".join(map(str, others)),
             next_step="to replace them, move these files out of the directory, and run this command again; if somebody has "
             "edited the old units, repeat those edits in the new ones",
