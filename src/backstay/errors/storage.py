@@ -131,8 +131,8 @@ BLOB_TOO_LARGE = declare(
     "blob-too-large",
     ExitStatus.STORAGE,
     Side.BACKSTAY,
-    "An object in the storage is larger than backstay expects. Or an upload must not overwrite an existing object, and the "
-    "storage can guarantee that only for smaller uploads.",
+    "An object in the storage is larger than backstay expects. Or backstay asked the storage to protect an upload from "
+    "overwriting an existing object, but the upload is too large for this protection.",
     "in your own program, write smaller objects or allow overwriting; if a command of backstay fails with this error, "
     "report a defect",
 )
@@ -163,5 +163,5 @@ LOCK_UNSUPPORTED = declare(
     ExitStatus.STORAGE,
     Side.STORAGE,
     "This storage or bucket cannot protect an object from deletion until a date (object lock).",
-    "use an S3 bucket with object lock and versioning, or give backstay credentials that may not delete objects",
+    "use an S3 bucket with object lock and versioning, or let backstay use credentials without permission to delete objects",
 )

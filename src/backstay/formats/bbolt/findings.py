@@ -67,7 +67,7 @@ FREELIST_DAMAGED = findings.declare(
 PAGE_LOST = findings.declare(
     "bbolt-page-lost",
     Severity.ERROR,
-    "A page of the database is neither in use nor in the list of free pages, so etcd never uses its space again.",
+    "A page of the database is neither in use nor in the list of free pages, so its space is wasted.",
     "create a new database from this file: `backstay snapshot restore FILE --data-dir DIR`",
 )
 BUCKET_DAMAGED = findings.declare(
