@@ -64,7 +64,7 @@ SWEPT_MEANWHILE = declare(
     "swept-meanwhile",
     ExitStatus.TRANSIENT,
     Side.BACKSTAY,
-    "Maintenance deleted a backup while the command was reading it. All remaining backups are complete.",
+    "The cleanup of expired backups deleted a file while this command needed it. This is not a sign of damage.",
     "run the command again; if the error comes back, `backstay verify REPO --all` shows what is wrong",
     retryable=True,
 )
@@ -240,7 +240,7 @@ RETENTION_REFUSED = declare(
     ExitStatus.REFUSED,
     Side.YOU,
     "The plan for deleting old backups looks like a mistake or an attack. For example, it would delete too many backups or "
-    "very new ones, or the newest backup is unverified or has lost most of its keys.",
+    "very new ones, or the newest backup is unverified or has lost most of etcd's keys.",
     "check the plan with `backstay retention plan REPO`; if the plan is correct, add --allow CHECK for each safety check that "
     "the error names in parentheses",
 )
