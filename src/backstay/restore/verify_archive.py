@@ -14,8 +14,8 @@ from backstay.repository.repository import Repository
 ARCHIVE_DAMAGED = declare(
     "archive-damaged",
     Severity.ERROR,
-    "A file in the archive of etcd's changes is missing, damaged or replaced. So the archive has a gap, whose moments "
-    "you cannot restore. The gap begins with the first change in that file, and ends at the next backup.",
+    "A file in the archive of etcd's changes is missing, damaged or replaced. So the archive has a gap, and you cannot "
+    "restore to a time in it. The gap begins with the first change in that file, and ends at the next backup.",
     "run `backstay backup REPO` on the host that writes the archive; if the missing changes are still in that host's state "
     "directory, the new backup stores them again",
 )

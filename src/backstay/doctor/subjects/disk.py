@@ -103,8 +103,8 @@ FILE_SYSTEM_UNSUITABLE = declare(
     Severity.ERROR,
     "etcd cannot work on the file system with its data, because file locks, syncs or memory maps fail there. This happens on "
     "network file systems, and on directories that a virtual machine shares with its host.",
-    "stop etcd, copy its data directory to a local disk with ext4 or XFS, and write the new path into --data-dir; do not "
-    "restore a backup, because nothing is lost",
+    "stop etcd, copy its data directory to a local disk with ext4 or XFS, and write the new path into --data-dir (in a "
+    "static pod, into the hostPath of the data volume instead); do not restore a backup, because nothing is lost",
 )
 SPACE_REFUSED = declare(
     "space-refused",
