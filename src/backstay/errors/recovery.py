@@ -40,7 +40,8 @@ RECOVERY_UNFINISHED = declare(
     ExitStatus.REFUSED,
     Side.YOU,
     "An earlier recovery of this host is not finished, or is still running.",
-    "finish that recovery with `backstay recover --resume`, or undo it with `backstay recover --rollback`",
+    "if that recovery is still running, wait until it has ended. Otherwise finish it with `backstay recover --resume`, or undo "
+    "it with `backstay recover --rollback`",
 )
 RECOVERY_ABSENT = declare(
     "recovery-absent",
@@ -117,11 +118,11 @@ HOST_BOUND = declare(
     Side.YOU,
     "This host is waiting for another host to create the new cluster, because somebody ran `backstay recover --stand-by --for` "
     "here. If etcd started here too, there could be two clusters with different data.",
-    "finish the recovery on the other host; its report ends with the command to run here. If the other host has not created "
-    "the cluster yet, you can create it here instead: (1) On the other host, run `sudo backstay recover --stand-by --for "
-    "NAME`, with the name of your etcd member as NAME. (2) Here, repeat your command, and add the --seen option that step 1 "
-    "printed. If the other host is lost for good, repeat your command with --gone MEMBER, where MEMBER is the --name of the "
-    "etcd on that host",
+    "choose one of three ways. (1) Finish the recovery on the other host; its report ends with the command to run here. (2) If "
+    "the other host has not created the cluster yet, you can create it here instead. On the other host, run `sudo backstay "
+    "recover --stand-by --for NAME`, with the name of your etcd member as NAME. That prints a --seen option: repeat your "
+    "command here with this option. (3) If the other host is lost for good, repeat your command with --gone MEMBER, where "
+    "MEMBER is the --name of the etcd on that host",
 )
 DIRECTORY_OUTDONE = declare(
     "directory-outdone",
