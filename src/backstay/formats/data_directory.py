@@ -45,7 +45,8 @@ DIRECTORY_NO_LOG = findings.declare(
     Severity.ERROR,
     "The write-ahead log in `member/wal` is missing, and with it the newest writes. If etcd starts on this directory, it "
     "accepts new writes and loses them, or never becomes ready.",
-    "do not start etcd on this directory; restore only its database: `backstay snapshot restore DIR/member/snap/db "
+    "do not start etcd on this directory. If other members run, join again, with the client address of one: `sudo backstay "
+    "recover --join URL`. If no member runs, restore only the database: `backstay snapshot restore DIR/member/snap/db "
     "--skip-hash-check --data-dir NEW`",
 )
 DIRECTORY_NO_DATABASE = findings.declare(
@@ -59,6 +60,7 @@ DIRECTORY_DATABASE_LOST = findings.declare(
     "directory-database-lost",
     Severity.ERROR,
     "The database `member/snap/db` is missing, and the write-ahead log has only a part of the data; etcd refuses to start.",
+    "if other members run, join again, with the client address of one: `sudo backstay recover --join URL`. If no member runs, "
     "restore the newest snapshot that passes `backstay snapshot verify FILE`",
 )
 DIRECTORY_PROXY = findings.declare(
@@ -78,7 +80,8 @@ DIRECTORY_RECEIVED_DATABASE = findings.declare(
     "directory-received-database",
     Severity.WARNING,
     "The member was stopped while it received a new database from the leader, so its own database `db` is old.",
-    "use the data directory of another member; or start etcd on this one, which then switches to the new database",
+    "start etcd on this directory, and etcd switches to the new database; or let backstay read the data directory of another "
+    "member instead",
 )
 DIRECTORY_REPAIRED = findings.declare(
     "directory-repaired",

@@ -45,9 +45,8 @@ KUBELET_FAILS = declare(
 IMAGE_MISSING = declare(
     "image-missing",
     Severity.ERROR,
-    "The kubelet cannot start a pod of the control plane, because this host lacks an image that the pod needs. If the pod "
-    "still runs, its next restart fails unless the kubelet can download the image. The kubelet may have deleted the image, "
-    "because the disk was nearly full.",
+    "This host lacks an image that a pod of the control plane needs. The kubelet cannot start or restart the pod, unless it "
+    "can download the image. The kubelet may have deleted the image, because the disk was nearly full.",
     "download the image, or import it from another host; if its name is wrong, correct the manifest",
 )
 POD_NOT_STARTED = declare(

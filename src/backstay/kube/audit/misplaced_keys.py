@@ -15,8 +15,9 @@ from backstay.kube.values import KubernetesObject
 OUTSIDE = declare(
     "kube-outside-prefix",
     Severity.NOTE,
-    "Some keys are outside the API server's prefix: another program or another cluster uses this etcd too.",
-    "if the keys belong to another API server, specify its prefix with --prefix; a restore of etcd restores these keys too",
+    "Some keys are outside the API server's prefix: another program or another cluster uses this etcd too. A restore of "
+    "etcd also restores these keys.",
+    "if the keys belong to another API server, specify its prefix with --prefix",
 )
 BOOTSTRAP = declare(
     "kube-bootstrap-data",
@@ -29,13 +30,14 @@ OTHER_NAME = declare(
     "kube-other-name",
     Severity.ERROR,
     "An object's name differs from the name in its etcd key: somebody may have copied the value from another key, or forged "
-    "it. The API server decrypts such a copy too, if it uses aescbc or secretbox.",
+    "it. Encryption at rest with aescbc or secretbox does not prevent such copies.",
     "compare the object with an older backup, and restore the right object from that backup",
 )
 DAMAGED = declare(
     "kube-undecodable",
     Severity.ERROR,
-    "Some values cannot be decoded: a single such value makes `kubectl get` fail for its resource type in all namespaces.",
+    "Some values cannot be decoded: a single such value makes `kubectl get` fail for its resource type, in its "
+    "namespace and with --all-namespaces.",
     "delete the key in etcd, then restore the object with `backstay kube restore BACKUP TYPE/NAME`",
 )
 
