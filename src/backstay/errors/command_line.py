@@ -22,7 +22,8 @@ INTERRUPTED = declare(
     "interrupted",
     ExitStatus.INTERRUPTED,
     Side.YOU,
-    "The command was interrupted. It left no incomplete files.",
+    "The command was interrupted. It left no incomplete files. If it was a recovery, finish it with "
+    "`backstay recover --resume`, or undo it with `backstay recover --rollback`.",
     "run the command again",
 )
 MEMORY_EXHAUSTED = declare(

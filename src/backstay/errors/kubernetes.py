@@ -88,8 +88,8 @@ NAMESPACE_ENDING = declare(
     Side.CLUSTER,
     "The namespace is still being deleted, and the API server refuses new objects in the namespace until the deletion ends.",
     "wait until the deletion ends, then run the same command again. Meanwhile, controllers may delete what belongs to the "
-    "objects, such as cloud disks or the resources of Argo CD applications. To skip that cleanup and end the deletion, remove "
-    "the finalizers of the objects",
+    "objects that are still in the namespace, such as cloud disks or the resources of Argo CD applications. To skip that "
+    "cleanup and end the deletion, remove the finalizers of these objects",
     retryable=True,
 )
 RESTORE_INCOMPLETE = declare(
@@ -106,7 +106,8 @@ RESTORE_REFUSED = declare(
     Side.CLUSTER,
     "Some objects cannot be restored as they are: the API server refuses them, or they cannot be read. All other "
     "objects are restored.",
-    "if an object is encrypted, add --encryption-config; otherwise print it with `backstay kube export SOURCE TYPE/NAME -o -`, "
+    "if an object is encrypted, add --encryption-config; otherwise print it with "
+    "`backstay kube export SOURCE TYPE/NAME -n NAMESPACE -o -` (for a Secret, add --show-secrets), "
     "correct it, and apply it with kubectl",
 )
 RESTORE_CONFLICT = declare(

@@ -359,12 +359,13 @@ RECORD_UNUSUAL = findings.declare(
     "A record can be read, but etcd would have encoded it differently. It may be damaged, or another program "
     "may have written it.",
     "restore this file only if `backstay hashkv FILE` prints the same hash as `etcdctl endpoint hashkv` on a healthy member, "
-    "at the same revision",
+    "at the same revision and the same compact revision",
 )
 TOMBSTONE_STRAY = findings.declare(
     "tombstone-stray",
     Severity.WARNING,
-    "A record deletes a key that did not exist. This is harmless, but etcd does not write such records.",
+    "A record deletes a key that did not exist. The record itself does no harm. But etcd does not write such records, "
+    "so the file may be damaged.",
     "restore this file only if `backstay hashkv FILE` prints the same hash as `etcdctl endpoint hashkv` on a healthy member, "
-    "at the same revision",
+    "at the same revision and the same compact revision",
 )

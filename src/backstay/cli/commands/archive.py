@@ -136,7 +136,8 @@ def _keep_configured(
         raise errors.USAGE.error(
             f"the archive is not enabled for {', '.join(configured.name for configured in chosen) or 'any cluster'}",
             where=str(file),
-            next_step=f'in {file}, add archive = "7d" to the section [tiers.NAME], where NAME is the `tier` of the cluster',
+            next_step=f'in {file}, add archive = "7d" to the section [tiers.NAME], '
+            "where NAME is the value of `tier` in the cluster's section",
         )
     names = [configured.name for configured in archived]
     if call.dry_run:

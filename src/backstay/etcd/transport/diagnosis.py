@@ -65,7 +65,7 @@ def explain(
         f"{endpoint} accepts connections but does not answer like etcd",
         where=str(endpoint),
         why=why,
-        next_step="check that the port is etcd's client port (2379), not the peer or metrics port",
+        next_step="check that the port is etcd's client port (usually 2379), not the peer or metrics port",
     )
 
 

@@ -109,7 +109,7 @@ def put_proof(repository: Repository, proof: KeyProof, key: SigningKey, entropy:
         raise errors.SIGNING_KEY_INVALID.error(
             "cannot store the result of the decryption test: the repository does not trust the signing key",
             where=repository.store.location,
-            why=f"the result must be signed by a trusted host or by the root key, but the key is {key.public}",
+            why=f"the result must be signed by a trusted host or by the root key, but the signing key in use is {key.public}",
         )
     document = sign_document(
         head_of("proof", repository.id)
