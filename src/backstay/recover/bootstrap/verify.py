@@ -123,7 +123,7 @@ def wait_until_serving(plan: HostPlan, clock: Clock, seconds: float) -> None:
     raise errors.COMPONENT_STUCK.error(
         f"etcd did not answer within {seconds:.0f} s after its start", where=plan.client_url, why=last_problem,
         next_step="find the reason in etcd's log (`crictl logs` or `journalctl`) and correct it, then continue with "
-        "`backstay recover --resume`, or undo the recovery with `backstay recover --rollback`",
+        "`sudo backstay recover --resume`, or undo the recovery with `sudo backstay recover --rollback`",
     )  # fmt: skip
 
 
