@@ -83,8 +83,8 @@ COMPACTION_AHEAD = findings.declare(
     Severity.NOTE,
     "The compact revision is higher than the revision of the newest record. This happens if the newest changes were "
     "deletions: the compaction removed their records.",
-    "nothing to do: etcd continues from the compact revision. There is one exception: after an interrupted compaction, "
-    "releases before 3.4.32 and 3.5.14 continue from a lower revision",
+    "nothing to do: etcd continues from the compact revision. But if the compaction was interrupted, use at least etcd "
+    "3.4.32 or 3.5.14: older releases continue from a lower revision",
 )
 LEASE_MISSING = findings.declare(
     "lease-missing",
