@@ -115,8 +115,9 @@ class Practice:
         if lab.needs_etcd and start.engine is None:
             raise errors.ETCD_PROGRAM_MISSING.error(
                 f"the lab `{lab.name}` needs a real etcd, because backstay's own store has only one member",
-                next_step="install etcd (Debian: apt install etcd-server; else github.com/etcd-io/etcd/releases), or give the "
-                "path of an etcd program with --etcd",
+                next_step="download etcd from github.com/etcd-io/etcd/releases, and put the program on the PATH or give its path "
+                "with --etcd. Do not install Debian's package etcd-server: it creates /var/lib/etcd, and labs do not run on a "
+                "machine that has this directory",
             )
         with self.place.held():
             self._pause()
@@ -325,7 +326,7 @@ def refuse_machine(marks: tuple[Path, ...] = CLUSTER_MARKS) -> None:
     found = [str(marker) for marker in marks if os.path.lexists(marker)]
     if found:
         raise errors.LAB_REFUSED.error(
-            "labs do not run here, because this machine is or was part of a cluster",
+            "labs do not run here, because this machine may be part of a cluster",
             where=", ".join(found),
             why=errors.LAB_REFUSED.meaning,
         )

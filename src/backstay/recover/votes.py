@@ -93,11 +93,12 @@ def refuse_bound(voter: Voter, votes: Collection[Vote], gone: Collection[str], n
     answer = suggest(OWN, "sudo backstay recover --stand-by --for {}", voter.name)
     typed = fragment("--stand-by --for {}", founder)
     raise errors.HOST_BOUND.error(
-        f"this host has to wait for {founder}: you chose {founder} to create the new cluster, and that cluster may already exist",
+        f"this host has to wait for {founder}: you decided that {founder} creates the new cluster, and that cluster may already "
+        "exist",
         where=voter.name,
         why=f"`{typed}` was run on this host at {datetime.fromtimestamp(voter.voted_at, UTC):%H:%M} UTC",
         next_step=f"finish the recovery on {founder}; its report ends with the command to run here. If {founder} has not "
-        f"created the cluster yet, you can withdraw your choice in two steps. (1) On {founder}, run `{answer}`. (2) Here, "
+        f"created the cluster yet, you can change your decision in two steps. (1) On {founder}, run `{answer}`. (2) Here, "
         f"repeat your command, and add the --seen option that step 1 printed. If {founder} is lost for good, repeat your "
         f"command with `{fragment('--gone {}', founder)}`",
     )

@@ -113,7 +113,7 @@ def with_recipient_files(texts: Sequence[str]) -> list[str]:
         inside = [line for line in lines if is_for_age(line)]
         if not inside and any(line.startswith("-----BEGIN PGP PUBLIC") for line in lines):
             raise errors.RECIPIENT_INVALID.error(
-                "gpg reads its keys only from its keyring, not from this file",
+                "backstay takes gpg keys only from the keyring of gpg, not from a file",
                 where=text,
                 next_step=f"run `{suggest(ROUTINE, 'gpg --import {}', path)}`, "
                 "and give the mail address of the key instead of the file",

@@ -28,7 +28,8 @@ CERTIFICATE_EXPIRED = declare(
     Severity.ERROR,
     "A certificate has expired, so TLS connections that use it fail.",
     "make sure that the clock of this host is right; then renew the certificate, and restart etcd and the rest of the "
-    "control plane; `sudo kubeadm certs renew all`, or a restart of k3s or RKE2, renews the certificate unless it is a CA",
+    "control plane; kubeadm renews its certificates with `sudo kubeadm certs renew all`, and k3s and RKE2 renew theirs when "
+    "they restart; neither way renews a CA",
 )
 CERTIFICATE_NOT_YET_VALID = declare(
     "certificate-not-yet-valid",
@@ -42,14 +43,16 @@ CERTIFICATE_EXPIRES_NOW = declare(
     Severity.ERROR,
     "A certificate expires within seven days. After that, TLS connections that use it fail.",
     "renew the certificate today, and restart etcd and the rest of the control plane; "
-    "`sudo kubeadm certs renew all`, or a restart of k3s or RKE2, renews the certificate unless it is a CA",
+    "kubeadm renews its certificates with `sudo kubeadm certs renew all`, and k3s and RKE2 renew theirs when they restart; "
+    "neither way renews a CA",
 )
 CERTIFICATE_EXPIRES_SOON = declare(
     "certificate-expires-soon",
     Severity.WARNING,
     "A certificate expires within thirty days. After that, TLS connections that use it fail.",
     "renew the certificate in time, and restart etcd and the rest of the control plane; "
-    "`sudo kubeadm certs renew all`, or a restart of k3s or RKE2, renews the certificate unless it is a CA",
+    "kubeadm renews its certificates with `sudo kubeadm certs renew all`, and k3s and RKE2 renew theirs when they restart; "
+    "neither way renews a CA",
 )
 CERTIFICATE_NAMES = declare(
     "certificate-names",

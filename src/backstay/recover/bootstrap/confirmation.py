@@ -51,20 +51,22 @@ def refuse_living_majority(facts: RecoverFacts) -> None:
         raise errors.CLUSTER_HEALTHY.error(
             f"etcd runs again on {names}, but with less data than you want to recover",
             where=url,
-            why=f"etcd there is at revision {newest} instead of {facts.source.revision}: the disks were emptied, and etcd "
-            "created a new cluster",
+            why=f"etcd there is at revision {newest} instead of {facts.source.revision}: the disks of these hosts were "
+            "emptied, and etcd created a new cluster on them",
             next_step=f"run `{_vote_here(facts)}` on each of these hosts, which stops etcd there and prints a --seen option; "
-            "then repeat your command here with these options. Or, to discard their data, add "
-            f"{fragment('--cluster-name {}', facts.cluster_name)}",
+            "then repeat your command here with these options. If you cannot run commands on these hosts, add "
+            f"{fragment('--cluster-name {}', facts.cluster_name)} instead. "
+            "Either way, the recovered cluster does not get their data",
         )
     raise errors.CLUSTER_HEALTHY.error(
         f"backstay does not create a new cluster, because the cluster still works on {names}",
         where=url,
         why="etcd there answers requests that need a majority of the members",
         next_step=f"to keep all data, let this host join the cluster: `{suggest(OWN, 'sudo backstay recover --join {}', url)}`. "
-        f"To return all hosts to older data instead, run `{_vote_here(facts)}` on each of the other hosts. Each host prints a "
-        "--seen option. Add these options to your command here, and run it again. If you cannot run commands on those hosts, "
-        f"add `{fragment('--cluster-name {}', facts.cluster_name)}` instead; their newest writes are then lost",
+        f"To return all hosts to older data instead: (1) On each of the other hosts, run `{_vote_here(facts)}`, which prints a "
+        "line that begins with --seen. (2) Here, repeat your command, and add these lines. If you cannot do step 1, "
+        f"add `{fragment('--cluster-name {}', facts.cluster_name)}` to your command; the newest writes on the other hosts are "
+        "then lost",
     )
 
 

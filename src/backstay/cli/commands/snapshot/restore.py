@@ -158,8 +158,8 @@ def command(
     if mark_compacted != bool(bump_revision):
         raise errors.USAGE.error(
             "--mark-compacted required if --revision-bump > 0",
-            next_step="specify both --bump-revision and --mark-compacted, or neither; --revision-bump in the line above "
-            "means --bump-revision",
+            next_step="specify both --bump-revision and --mark-compacted, or neither. The error above is etcd's own text, "
+            "which gets the name of --bump-revision wrong",
         )
     if keep_revision and bump_revision:
         raise errors.USAGE.error(

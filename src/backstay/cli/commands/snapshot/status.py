@@ -78,7 +78,7 @@ def status(*, file: Path, release: str, unpacking: Unpacking, output: EtcdFormat
     if inspection.contents.sealed_with and output not in (EtcdFormat.JSON, EtcdFormat.YAML):
         reporting.note(
             f"the values are encrypted with these keys: {', '.join(inspection.contents.sealed_with)}; "
-            "keep the file that contains the keys, because nobody can read the values without it"
+            "keep these keys (in their file, or in your KMS), because nobody can read the values without them"
         )
     for doubt in doubts_about(inspection):
         reporting.warn(f"{doubt.code}: {doubt.subject}: {doubt.evidence}", code=doubt.code)
