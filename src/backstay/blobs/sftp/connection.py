@@ -228,8 +228,9 @@ class SftpConnection:
             f"the directory `{self._root}` does not exist on the SFTP server",
             where=self.location,
             why=why,
-            next_step="create the directory, or correct its path: `sftp` shows the paths of the server. A path below the home "
-            "directory begins with /~/. On a NAS, paths begin with the shared folder, without /volume1",
+            next_step="create the directory, or correct its path. To see the server's paths, log in with the program `sftp`. "
+            "In backstay, a path below the home directory begins with /~/. On a Synology NAS, paths begin with the shared "
+            "folder, without /volume1",
         )
 
     def _keys(self) -> Sequence[asyncssh.SSHKey]:

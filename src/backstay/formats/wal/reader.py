@@ -336,8 +336,8 @@ def _owner(metadata: Metadata | None) -> str:
 
 
 _RESTORE_SNAPSHOT = (
-    "do not delete the directory; restore the newest snapshot that passes `backstay snapshot verify FILE` into a new "
-    "directory"
+    "do not delete the directory. If most members still work, run `sudo backstay recover --join URL` with the client URL of "
+    "one of them. Otherwise restore the newest snapshot that passes `backstay snapshot verify FILE` into a new directory"
 )
 
 LOG_TORN_TAIL = findings.declare(
@@ -365,7 +365,8 @@ LOG_ENDS_EARLY = findings.declare(
     Severity.ERROR,
     "The write-ahead log has lost its last entries, which the cluster had already committed. If etcd starts on this directory, it "
     "panics, never becomes ready, or accepts writes and loses them.",
-    "do not start etcd on this directory; restore only its database: `backstay snapshot restore DIR/member/snap/db "
+    "do not start etcd on this directory. If most members still work, run `sudo backstay recover --join URL` with the client "
+    "URL of one of them. Otherwise restore only the database: `backstay snapshot restore DIR/member/snap/db "
     "--skip-hash-check --data-dir NEW`",
 )
 LOG_METADATA_MISMATCH = findings.declare(
@@ -392,7 +393,8 @@ LOG_SEGMENT_MISSING = findings.declare(
     "log-segment-missing",
     Severity.ERROR,
     "A file of the write-ahead log (.wal) is missing; etcd refuses to start.",
-    "put the missing file back; if it is lost, restore the newest snapshot that passes `backstay snapshot verify FILE`",
+    "put the missing file back. If it is lost and most members still work, run `sudo backstay recover --join URL` with the "
+    "client URL of one of them. Otherwise restore the newest snapshot that passes `backstay snapshot verify FILE`",
 )
 LOG_SEGMENT_NAME = findings.declare(
     "log-segment-name",

@@ -141,7 +141,7 @@ def exchange(work: Work[RecoverPlan]) -> Result:
         raise errors.MEMBERS_RUNNING.error(
             f"etcd on {name} has started in the meantime, so the data of this host was not replaced",
             where=url,
-            why="otherwise there would be two clusters with different data",
+            why="if this host started etcd too, there would be two clusters with different data",
             next_step=f"if {name} belongs to a recovered cluster, run `backstay recover --rollback` here, then join that "
             f"cluster; if not, run `{vote}` on {name}, then `backstay recover --resume` here",
         )

@@ -104,8 +104,9 @@ def _refuse_unreadable_manifests(found: EtcdHost) -> None:
             "a manifest of the control plane cannot be read",
             where=unreadable[0].subject,
             why=unreadable[0].evidence,
-            next_step="repair this file (`kubeadm init phase etcd local` and `kubeadm init phase control-plane all` write "
-            "new ones), then run the same command again",
+            next_step="repair this file, then run the same command again. `kubeadm init phase etcd local` and `kubeadm init "
+            "phase control-plane all` write new manifests, but with default settings unless you add --config with the "
+            "cluster's kubeadm configuration",
         )
 
 
@@ -114,14 +115,14 @@ def _refuse_foreign(found: EtcdHost) -> None:
     for installation in found.found:
         if installation.kind in _OWN_WAYS:
             raise errors.LAYOUT_UNSUPPORTED.error(
-                f"this command cannot be used on a host with {installation.kind.value}",
+                f"on a host with {installation.kind.value}, backstay can only prepare a recovery",
                 where=str(installation.found_in),
                 why=_OWN_WAYS[installation.kind],
                 next_step=_PREPARE,
             )
     if found.k0s is not None and found.k0s.has_etcd:
         raise errors.LAYOUT_UNSUPPORTED.error(
-            "this command cannot be used on a host with k0s",
+            "on a host with k0s, backstay can only prepare a recovery",
             where=found.k0s.data_dir,
             why="k0s manages its etcd itself, and has its own command to restore it",
             next_step=_PREPARE,
@@ -129,7 +130,7 @@ def _refuse_foreign(found: EtcdHost) -> None:
     openshift = found.manifests / OPENSHIFT_MANIFEST
     if openshift.exists():
         raise errors.LAYOUT_UNSUPPORTED.error(
-            "this command cannot be used on a host with OpenShift",
+            "on a host with OpenShift, backstay can only prepare a recovery",
             where=str(openshift),
             why=_OWN_WAYS[InstallationKind.OPENSHIFT],
             next_step=_PREPARE,

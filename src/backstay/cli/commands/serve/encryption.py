@@ -36,8 +36,8 @@ class StoreEncryption:
             raise errors.USAGE.error(
                 "--without-key works only together with --encryption-config",
                 where="--without-key",
-                next_step="--without-key gives up a lost encryption key; add --encryption-config with a file that has the key "
-                "to use from now on",
+                next_step="add --encryption-config with a file that has the key to use from now on. With --without-key, the "
+                "server starts without the values that the lost key has encrypted",
             )
         return cls(file, given_up) if file is not None else None
 
