@@ -49,7 +49,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.cluster }}: the copy {{ $labels.copy }} accepts no backups"
-          description: "The others go on. `backstay run --once --cluster {{ $labels.cluster }}` names the error."
+          description: "The others go on. `backstay run --now --cluster {{ $labels.cluster }}` names the error."
       - alert: BackstayTooFewCopies
         expr: backstay_copies_missing > 0
         for: 1h

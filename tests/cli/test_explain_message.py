@@ -22,6 +22,15 @@ def test_a_pasted_message_leads_to_its_page(text: str, page: str) -> None:
     assert (found.page if found is not None else "nothing") == page
 
 
+def test_the_warning_of_a_purge_is_not_taken_for_a_lock_of_another_process() -> None:
+    def page(message: str) -> str | None:
+        found = find_message(json.dumps({"msg": message, "error": "fileutil: file already locked"}))
+        return found.page if found is not None else None
+
+    assert page("failed to lock file") is None
+    assert page("failed to open WAL") == "database-locked"
+
+
 def test_every_message_has_a_page_and_is_found_by_somebody() -> None:
     assert all((PAGES / f"{each.page}.md").is_file() for each in MESSAGES)
     assert {find_message(text) for text, _ in PASTED} >= {*MESSAGES, None}

@@ -55,7 +55,8 @@ UNSEEN: tuple[UndetectedBytes, ...] = (
         "revision key",
         513,
         22,
-        "the changes within a transaction are numbered; a compaction leaves gaps, so a changed number can look valid",
+        "a record's revision and its number within the transaction; a compaction leaves gaps, so a changed number "
+        "can look valid",
     ),
     UndetectedBytes("lease: a value", 13, 2, "the time to live; " + _NOTHING_COVERS),
     UndetectedBytes("members: a value", 120, 69, "names and URLs; " + _NOTHING_COVERS),
@@ -65,9 +66,9 @@ UNSEEN: tuple[UndetectedBytes, ...] = (
     UndetectedBytes("cluster: clusterVersion", 5, 2, "a release of etcd; " + _NOTHING_COVERS),
     UndetectedBytes("meta: storageVersion", 5, 2, "a release of etcd; " + _NOTHING_COVERS),
     UndetectedBytes(
-        "meta: consistent_index", 8, 8, "only etcd's log shows the right index; a restore writes a new value"
+        "meta: consistent_index", 8, 8, "only the write-ahead log shows the right index; a restore writes a new value"
     ),
-    UndetectedBytes("meta: term", 8, 8, "only etcd's log shows the right term; a restore writes a new value"),
+    UndetectedBytes("meta: term", 8, 8, "only the write-ahead log shows the right term; a restore writes a new value"),
     UndetectedBytes(
         "meta: confState", 52, 10, "a JSON field with a changed name is ignored; a restore writes a new value"
     ),
@@ -113,7 +114,8 @@ database file has no SHA-256, and someone who changes a snapshot on purpose can 
 The table lists these changes. We took a small snapshot with every kind of content, and changed one bit in each of its
 {seen} bytes, one byte at a time (`tests/corrupt/unseen_bytes.py`).
 
-bbolt is the library that writes etcd's database. A record is one version of one key. A bucket is a section of the
+bbolt is the library that writes etcd's database. The file consists of pages; the first two, the meta pages, are its header.
+A record is one version of one key. A bucket is a section of the
 database: for example, the row "meta: term" is about the entry `term` in the bucket `meta`.
 
 | kind of byte | bytes | undetected changes | reason |

@@ -1,6 +1,6 @@
 """A real API server, its controllers and kubectl on `backstay serve` with mTLS, and the same day on a real etcd beside it.
 
-`make test-kubernetes` runs this; `make peers-kubernetes` builds the programs. With `-s` it prints the figures of both.
+`make test-kubernetes` runs this; `make peers-kubernetes` installs the programs. With `-s` it prints the figures of both.
 """
 
 from __future__ import annotations

@@ -57,9 +57,13 @@ LAST_SUCCESS = Metric(
     _COPY,
 )
 COPY_UP = Metric("backstay_copy_up", "1 if the last attempt to store a backup in a copy succeeded, else 0.", _COPY)
-COPY_FAILURES = Metric("backstay_copy_failures", "Failed runs of a copy since its last backup.", _COPY)
+COPY_FAILURES = Metric(
+    "backstay_copy_failures", "How many runs have failed for a copy since its last successful backup.", _COPY
+)
 COPIES_MISSING = Metric(
-    "backstay_copies_missing", "How many requirements of the 3-2-1 rule the up-to-date copies do not meet.", _CLUSTER
+    "backstay_copies_missing",
+    "The number of unmet requirements of the 3-2-1 rule. Only copies that are up to date count.",
+    _CLUSTER,
 )
 LAST_VERIFIED = Metric(
     "backstay_last_verified_timestamp_seconds",
@@ -77,7 +81,7 @@ RTO_MEASURED = Metric(
 POINTS = Metric("backstay_points", "How many backups a copy has.", _COPY)
 DISPUTED = Metric(
     "backstay_points_disputed",
-    "Backups of a copy that somebody has marked for deletion or listed as deleted, although the tier keeps them.",
+    "How many backups in a copy are marked for deletion or listed as deleted, although the tier says to keep them.",
     _COPY,
 )
 MAINTAINED = Metric(

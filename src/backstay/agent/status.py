@@ -103,7 +103,7 @@ COPY_TAMPERED = declare(
 COPIES_MISSING = declare(
     "copies-missing",
     Severity.WARNING,
-    "The up-to-date copies of the backups do not meet the 3-2-1 rule. The rule asks for three copies of the data (etcd "
+    "A recommended copy of the backups is missing or out of date. The 3-2-1 rule asks for three copies of the data (etcd "
     "itself is one) on two storage systems, with one copy at another site. backstay also asks for a copy in an object "
     "store, and for a copy that is readable without backstay. This finding is a warning if fewer than two copies are up to "
     "date, and otherwise a note.",
@@ -153,8 +153,8 @@ ARCHIVE_FAILING = declare(
 ARCHIVE_GAP = declare(
     "archive-gap",
     Severity.WARNING,
-    "A file in the archive of etcd's changes is missing, damaged or forged. So the archive has a gap, whose moments you "
-    "cannot restore. The gap begins with the first change in that file, and ends at the next backup.",
+    "A file in the archive of etcd's changes is missing, damaged or forged. So the archive has a gap, and you cannot "
+    "restore to a time in it. The gap begins with the first change in that file, and ends at the next backup.",
     "run `backstay backup REPO` on the host that writes the archive; if the missing changes are still in that host's state "
     "directory, the new backup stores them again",
 )

@@ -21,8 +21,8 @@ _LOG_BYTES, _LOG_LINES, _LOG_CHARACTERS = 65_536, 20, 4000
 """`log_tail` reads this many bytes from the end of a log, and returns at most this many lines and characters."""
 
 HOW_TO_GET_ETCD = (
-    "download a release from https://github.com/etcd-io/etcd/releases, or install the package etcd-server; then put the "
-    "program on the PATH, or specify it with --etcd FILE"
+    "download a release from https://github.com/etcd-io/etcd/releases, or install the package etcd-server (but not on a "
+    "machine for labs); then put the program on the PATH, or specify it with --etcd FILE"
 )
 
 _WRAPPER = re.compile(

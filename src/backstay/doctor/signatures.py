@@ -87,10 +87,15 @@ class Signature:
 def match(table: Iterable[Signature], line: str, facts: Facts) -> Signature | None:
     """The first row of `table` that explains `line` on this host."""
     text = normalized(line)
-    if says(_HARMLESS, text):
+    if is_harmless(text):
         return None
     found = (row for row in table if says(row.says, text) and (not row.beside or says(row.beside, text)))
     return next((row for row in found if row.applies(facts)), None)
+
+
+def is_harmless(text: str) -> bool:
+    """Whether a normalized `text` is a warning of a healthy etcd that only looks like a signature."""
+    return says(_HARMLESS, text)
 
 
 def says(phrases: tuple[str, ...], text: str) -> bool:
@@ -293,7 +298,7 @@ OF_KUBELET = (
         "turn swap off, also in /etc/fstab; then restart the kubelet"),
     Signature(_FAILS, ("failed to load kubelet config file",),
         "`sudo kubeadm init phase kubelet-start --config FILE` writes the file again; FILE is the kubeadm configuration of "
-        "this cluster, without which kubeadm writes its defaults"),
+        "this cluster. Without --config, kubeadm writes its defaults"),
     Signature(_FAILS, ("is different from docker cgroup driver",),
         "in the kubelet's configuration, set `cgroupDriver:` to the driver that docker uses"),
     Signature(_FAILS, ("not run on a host using cgroup v1",),
@@ -307,13 +312,15 @@ OF_KUBELET = (
         "start the container runtime; if it exits again, its journal says why", is_about_runtime=True),
     Signature(_FAILS, ("unknown flag: --",), "delete the flag from /var/lib/kubelet/kubeadm-flags.env or /etc/default/kubelet"),
     Signature(_FAILS, ("client certificate ... expired", "unable to load bootstrap kubeconfig"),
-        "move the old kubelet.conf aside, and let `sudo kubeadm init phase kubeconfig kubelet` write a new one"),
+        "move the old kubelet.conf aside, and let `sudo kubeadm init phase kubeconfig kubelet --config FILE` write a new one; "
+        "FILE is the kubeadm configuration of this cluster"),
     Signature(_FAILS, ("inotify_init ... too many open files", "fsnotify watcher: too many open",
         "inotify_add_watch ... no space"), "raise fs.inotify.max_user_instances and fs.inotify.max_user_watches with sysctl"),
     Signature(_FAILS, ("invalid kernel flag:",),
         "use sysctl to set the kernel parameter that the message names; the kubelet's protectKernelDefaults requires "
         "that value"),
-    Signature(_FAILS, ("listen tcp ... :102 ... address already in use",), "end the second kubelet that uses this port"),
+    Signature(_FAILS, ("listen tcp ... :102 ... address already in use",),
+        "end the second kubelet that uses the port in the message, such as 10250"),
     Signature(_FAILS, ("k8s_POD_etcd ... is already in use by", "failed to reserve sandbox name ... etcd"),
         "restart the container runtime, or delete etcd's old pod in it; etcd's data is on the host and stays"),
     Signature(_FAILS, ("eviction manager: ... etcd- ... evicted", "eviction manager: ... evicted ... etcd-",

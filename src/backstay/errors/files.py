@@ -44,8 +44,8 @@ LOG_INVALID = declare(
     Side.STORAGE,
     "The write-ahead log of the data directory is missing or damaged. A crash leaves at most an unfinished last write, which "
     "does not cause this error; a faulty disk can.",
-    "do not delete the directory; restore the newest snapshot that passes `backstay snapshot verify FILE` into a new "
-    "directory",
+    "do not delete the directory. If most members still work, run `sudo backstay recover --join URL` with the client URL of "
+    "one of them. Otherwise restore the newest snapshot that passes `backstay snapshot verify FILE` into a new directory",
 )
 DIRECTORY_INCONSISTENT = declare(
     "directory-inconsistent",

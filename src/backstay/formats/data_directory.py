@@ -45,8 +45,8 @@ DIRECTORY_NO_LOG = findings.declare(
     Severity.ERROR,
     "The write-ahead log in `member/wal` is missing, and with it the newest writes. If etcd starts on this directory, it "
     "accepts new writes and loses them, or never becomes ready.",
-    "do not start etcd on this directory. If other members run, join again, with the client address of one: `sudo backstay "
-    "recover --join URL`. If no member runs, restore only the database: `backstay snapshot restore DIR/member/snap/db "
+    "do not start etcd on this directory. If most members still work, run `sudo backstay recover --join URL` with the client "
+    "URL of one of them. Otherwise restore only the database: `backstay snapshot restore DIR/member/snap/db "
     "--skip-hash-check --data-dir NEW`",
 )
 DIRECTORY_NO_DATABASE = findings.declare(
@@ -60,7 +60,7 @@ DIRECTORY_DATABASE_LOST = findings.declare(
     "directory-database-lost",
     Severity.ERROR,
     "The database `member/snap/db` is missing, and the write-ahead log has only a part of the data; etcd refuses to start.",
-    "if other members run, join again, with the client address of one: `sudo backstay recover --join URL`. If no member runs, "
+    "if most members still work, run `sudo backstay recover --join URL` with the client URL of one of them. Otherwise "
     "restore the newest snapshot that passes `backstay snapshot verify FILE`",
 )
 DIRECTORY_PROXY = findings.declare(

@@ -25,8 +25,8 @@ DATABASE_BEHIND_SNAPSHOT = findings.declare(
     "The database lacks writes from before the newest raft snapshot. (A raft snapshot is the point from which etcd replays "
     "its write-ahead log.) This happens after a power cut, or if somebody put an older copy back. etcd panics at each start "
     "(`failed to recover v3 backend from snapshot`), but the write-ahead log may still have all the newer writes.",
-    "if other members work, let this host join them again with `backstay recover --join URL`; otherwise restore from the whole "
-    "data directory, so that backstay adds the writes from the log to the database: `backstay recover --from DIR`, or "
+    "if most members still work, let this host join them again with `backstay recover --join URL`; otherwise restore from the "
+    "whole data directory, so that backstay adds the writes from the log to the database: `backstay recover --from DIR`, or "
     "`backstay snapshot restore DIR --data-dir NEW`",
 )
 

@@ -79,7 +79,9 @@ class Subset(TextType):
     "--subset", type=Subset(), metavar="N/T", help="With --all: verify only part N of T equal parts, such as 2/7."
 )
 @switch_option(
-    "--record", default=True, help="Store the result in the repository, signed by this host if it has a key."
+    "--record",
+    default=True,
+    help="Store the result in the repository, if this host has a signing key. This is the default; --record=false turns it off.",
 )
 @click.option(
     "--etcd",

@@ -50,7 +50,7 @@ DATA_ELSEWHERE = declare(
     "etcd's settings name a data directory that is missing or nearly empty, but another directory on this host has data. Often "
     "somebody has moved the data without changing --data-dir, or has changed --data-dir without moving the data.",
     "check which directory has the data that you need. If it is the other directory, write its path into --data-dir and into "
-    "the volume mount. etcd then ignores any data in the directory that --data-dir named before",
+    "the volume mount. After that change, clients no longer see the data in the directory that etcd uses now",
 )
 DATA_UNMOUNTED = declare(
     "data-unmounted",

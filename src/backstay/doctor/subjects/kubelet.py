@@ -33,8 +33,9 @@ MANIFEST_MISSING = declare(
     Severity.ERROR,
     "The kubelet does not start etcd, because etcd's manifest is missing from the kubelet's manifest directory, or is "
     "not valid. Often somebody has moved the manifest away to stop etcd, or made a mistake while editing it.",
-    "move the manifest back or correct it; or, only if etcd's data is in /var/lib/etcd, write a new one with "
-    "`sudo kubeadm init phase etcd local`. If you created the cluster with a configuration file, add --config FILE",
+    "move the manifest back, or correct it. If the manifest is gone but etcd's data exists, write a new manifest with "
+    "`sudo kubeadm init phase etcd local`. If you created the cluster with a configuration file, add --config FILE. "
+    "Without that option, the data must be in /var/lib/etcd",
 )
 KUBELET_FAILS = declare(
     "kubelet-fails",

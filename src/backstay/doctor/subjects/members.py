@@ -157,9 +157,9 @@ MEMBER_LIST_DAMAGED = declare(
     Severity.ERROR,
     "etcd panics at each start, because the list of members in its data contradicts its write-ahead log. This can happen after "
     "a restore or a reset of the cluster, and through defects of etcd 3.5. The keys and values are not affected.",
-    "if another member runs, copy its data: `sudo backstay recover --join URL`, where URL is its client address; otherwise run "
-    "`sudo backstay recover --from DIR`, where DIR is the data directory; this keeps all keys with their current values, and "
-    "writes a new list of members",
+    "if most members still work, copy the data of one of them: `sudo backstay recover --join URL`, where URL is its client "
+    "address; otherwise run `sudo backstay recover --from DIR`, where DIR is the data directory; this keeps all keys "
+    "with their current values, and writes a new list of members",
 )
 PEER_URL_DEFAULT = declare(
     "peer-url-default",

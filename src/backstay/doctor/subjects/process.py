@@ -91,7 +91,7 @@ CONTAINER_UNUSABLE = declare(
 OUT_OF_MEMORY = declare(
     "out-of-memory",
     Severity.ERROR,
-    "The kernel kills etcd, because etcd needs more memory than this host has, or than its systemd unit or container "
+    "etcd ends abruptly, because it needs more memory than this host has, or than its systemd unit or container "
     "may use.",
     "give etcd more memory: raise MemoryMax= in its systemd unit or the memory limit of its container, or stop other "
     "programs on this host",

@@ -47,8 +47,8 @@ LOG_ENTRY_UNUSABLE = findings.declare(
     Severity.ERROR,
     "backstay cannot apply an entry of the write-ahead log: the entry cannot be decoded, has an unknown request, or needs a "
     "record that the database does not have. etcd panics on such an entry. Later entries were not read.",
-    "do not delete the directory; restore the newest snapshot that passes `backstay snapshot verify FILE` into a new "
-    "directory",
+    "do not delete the directory. If most members still work, run `sudo backstay recover --join URL` with the client URL of "
+    "one of them. Otherwise restore the newest snapshot that passes `backstay snapshot verify FILE` into a new directory",
 )
 PASSWORD_LOST = findings.declare(
     "password-lost",

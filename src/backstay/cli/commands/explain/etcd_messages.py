@@ -215,6 +215,8 @@ _LEAST_CELLS, _LONG_CELLS = 7, 12
 def find_message(text: str) -> Message | None:
     """The message in a pasted text, or None. A meaning that depends on the host counts only if there is no general one."""
     pasted = signatures.normalized(text)
+    if signatures.is_harmless(pasted):
+        return None
     rows = sorted(signatures.ALL, key=lambda row: not row.is_general)
     # `permission denied` is more often about the person than about etcd.
     sure = (row for row in rows if row.proves is not CLOSED_TO_ETCD)

@@ -82,7 +82,8 @@ def command(
 ) -> int | None:
     """Restore deleted objects from SOURCE into the running cluster, through its API server.
 
-    Objects keep their status, owners, Service addresses and field managers. Claims get their volumes back if these still exist.
+    Objects keep their owners, Service addresses and field managers; custom objects also keep their status.
+    Claims get their volumes back if these still exist.
     The exit status is 0 only if every object exists in the end and works; this includes objects that controllers create again. An
     existing object that differs from the backup is not changed, and the exit status is 3; to replace such an object, name it with
     --overwrite. In a repository, the command uses the last state before the objects were deleted, unless you add --at. If it is
