@@ -116,22 +116,27 @@ def points(chosen: argparse.Namespace, directory: Path, results: Results) -> Non
         ("**backstay**, state", base, state * whole),
         ("**backstay**, history in the snapshot", 0.0, history * whole),
     ]
-    results.say(f"### Bytes of a point, busy cluster at scale {chosen.scale:g}, as at scale 1")
+    results.say("### The size of a backup\n")
+    results.say(
+        f"A generated busy cluster, measured at {chosen.scale:g} of its size; the figures are scaled up to the full size."
+    )
     results.say("\n| what | first, MB | each further, MB |\n|---|---:|---:|")
     for what, first, each in rows:
         results.say(f"| {what} | {first:,.1f} | {each:,.2f} |")
-    results.say(f"\n{MERGED} points merged into one run of states: {merged[-1] * whole / MERGED:.2f} MB a point.\n")
+    results.say(
+        f"\nIf {MERGED} backups are merged into one, their changes take {merged[-1] * whole / MERGED:.2f} MB for each.\n"
+    )
     total = extrapolated(base, state * whole, history * whole, merged[-1] * whole / MERGED)
     results.say(
-        f"{POINTS:,} points, one every quarter of an hour for ninety days, by the formula of `extrapolated` (a base whenever the"
-        f" states since the last one are {RATIO:g} times its size, and every day):\n"
+        f"The next table is calculated for {POINTS:,} backups: one every quarter of an hour for ninety days. It assumes a full"
+        f" backup every day, and whenever the changes since the last one are {RATIO:g} times its size.\n"
     )
     results.say("| kept | GB |\n|---|---:|")
     for what, size_gb in (
-        ("every point, histories for seven days, which is what a rule `15m for 90d` does", total.kept),
-        ("the same with every history (`--all-within 90d`)", total.with_history),
-        (f"after seven days one point of {MERGED}, its states merged", total.thinned),
-        ("restic, every point", (restic_bytes[1] * whole + POINTS * theirs) / 1000),
+        ("every backup, with old revisions for seven days (the rule `15m for 90d`)", total.kept),
+        ("every backup, with all old revisions (`--all-within 90d`)", total.with_history),
+        (f"after seven days only one backup in {MERGED}", total.thinned),
+        ("restic, every backup", (restic_bytes[1] * whole + POINTS * theirs) / 1000),
         ("plain files", POINTS * size * whole / 1000),
     ):
         results.say(f"| {what} | {size_gb:,.0f} |")
@@ -183,7 +188,7 @@ def chain(chosen: argparse.Namespace, directory: Path, results: Results) -> None
     restored = place.restore(directory / "restored.db")
     verified = place.verify()
     results.say(
-        f"### The longest chain\n\nA store of {size / MIB:.0f} MiB, {len(runs['state'])} runs of states after the base, "
+        f"### The longest chain\n\nA store of {size / MIB:.0f} MiB, {len(runs['state'])} incremental backups after a full one, "
         f"{(runs['base'][0] + sum(runs['state'])) / MB:.0f} MB read:\n"
     )
     results.say("| command | seconds | CPU s | private MiB |\n|---|---:|---:|---:|")
@@ -217,7 +222,7 @@ def living(chosen: argparse.Namespace, directory: Path, results: Results) -> Non
     for what, each, rates in (("backup", busy, losses[0]), ("etcdctl snapshot save", saved, losses[1])):
         before, during = mean(rate[0] for rate in rates), mean(rate[1] for rate in rates)
         results.say(f"| {what} {_row(each)} | {before:,.0f} | {during:,.0f} |")
-    results.say(f"| verify of the newest point, rebuilt {_row(verified)} | | |")
+    results.say(f"| `verify --level rebuilt` of the newest backup {_row(verified)} | | |")
     results.say()
 
 
