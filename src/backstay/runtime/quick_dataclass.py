@@ -11,7 +11,6 @@ Restrictions: no base class that is a dataclass, no `ClassVar`, and every field 
 from __future__ import annotations
 
 import dataclasses
-import threading
 from collections.abc import Callable, Mapping, Sequence
 from operator import attrgetter
 from typing import TYPE_CHECKING, Any
@@ -39,7 +38,6 @@ _LATER = (
     "__init__", "__repr__", "__eq__", "__hash__", "__getstate__", "__setstate__", "__replace__",
     "__dataclass_fields__", "__dataclass_params__",
 )  # fmt: skip
-_completing = threading.RLock()  # a default value may belong to another class that is not complete yet
 
 
 def _made(cls: type) -> Any:
@@ -65,21 +63,23 @@ class _Later:
         self._declared, self._name = declared, name
 
     def __get__(self, instance: object, kind: type) -> Any:
-        with _completing:
-            if vars(self.owner)[self._name] is self:
-                _complete(self.owner, self._declared)
+        _complete(self.owner, self._declared)
         found = vars(self.owner)[self._name]
         return found.__get__(instance, kind) if callable(found) else found
 
 
-def _complete(made: type, declared: Any) -> None:
-    declared.__doc__ = declared.__name__  # otherwise it is built from the signature, which is the slowest part
-    dataclasses.dataclass(init=False, repr=False, eq=False)(declared)
-    declared.__dataclass_params__.frozen = declared.__dataclass_params__.eq = True
-    fields = dataclasses.fields(declared)
+def _complete(made: type, declared: type) -> None:
+    """Replace the placeholders. Two threads may do this at once, because the standard library changes only a copy of the class."""
+    names, own = declared.__annotations__, vars(declared)
+    defaults = {name: own[name] for name in (*names, "__module__") if name in own}
+    # Without a docstring, the standard library builds one from the signature, which is its slowest part.
+    copy = type(declared.__name__, (), {**defaults, "__annotations__": names, "__doc__": declared.__name__})
+    standard: Any = dataclasses.dataclass(init=False, repr=False, eq=False)(copy)
+    standard.__dataclass_params__.frozen = standard.__dataclass_params__.eq = True
+    fields = dataclasses.fields(standard)
     initialiser = _initialiser(fields, has_more=hasattr(made, "__post_init__"))
     initialiser.__qualname__ = f"{made.__qualname__}.__init__"  # shown in errors about its arguments
-    attributes = {**vars(declared), "__init__": initialiser, "__replace__": dataclasses.replace, **_reading(fields)}
+    attributes = {**vars(standard), "__init__": initialiser, "__replace__": dataclasses.replace, **_reading(fields)}
     for name in _LATER:
         if isinstance(vars(made)[name], _Later):
             setattr(made, name, attributes[name])
