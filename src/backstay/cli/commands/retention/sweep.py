@@ -21,7 +21,7 @@ def report_merges(merges: Proven, reporting: Reporting) -> ExitStatus:
     if merges.unread:
         count = len(merges.unread)
         reporting.warn(
-            f"backstay cannot decrypt {count} of the files that `retention merge` wrote. It keeps the original files until it "
+            f"this command cannot decrypt {count} of the merged files. It keeps the original files until it "
             "has verified the merged ones; add --identity FILE"
         )
     for found in merges.findings:
