@@ -31,7 +31,11 @@ def failure_pages() -> dict[Path, str]:
 
 
 def _table(cause: str) -> Iterator[str]:
-    yield from ("", "| finding | meaning | in the log | remedy |", "| --- | --- | --- | --- |")
+    yield from (
+        "",
+        "| finding | meaning | in the log (quotation marks left out) | remedy |",
+        "| --- | --- | --- | --- |",
+    )
     for kind in dict.fromkeys(kind for rule in RULES if rule.cause == cause for kind in rule.proven_by):
         remedies: dict[str, list[str]] = {kind.remedy: []}
         for row in (row for row in signatures.ALL if row.proves == kind):

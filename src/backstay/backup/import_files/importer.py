@@ -165,7 +165,7 @@ def run(
         raise errors.SIGNING_KEY_INVALID.error(
             "the repository does not trust the signing key of this host",
             where=repository.store.location,
-            why=f"its public key is {key.public}",
+            why=f"the public key of this host is {key.public}",
         )
     others = OtherImports(repository, options.cluster)
     catalogue = read_catalogue(repository).require_sound()
