@@ -105,7 +105,7 @@ def test_the_configuration_is_found_from_any_directory_and_another_one_is_not_re
     link.unlink()
     link.write_text("# of another cluster")
     assert run(["deploy", "systemd", "--start"], host.environment) == 0
-    assert f"need `--config {file}`" in host.printed()
+    assert f"add `--config {file}`" in host.printed()
     assert link.read_text() == "# of another cluster"
 
 

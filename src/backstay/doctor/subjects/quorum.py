@@ -85,10 +85,9 @@ ALARM_CORRUPT = declare(
     "alarm-corrupt",
     Severity.ERROR,
     "etcd refuses writes, because its members hold different data (alarm CORRUPT).",
-    "find the member whose hash differs from the others with `sudo backstay ctl endpoint hashkv --cluster`. On the host of a "
-    "healthy member, run `sudo backstay snapshot save FILE --skip-other-members`. On the host of the differing member, run "
-    "`sudo backstay recover --join URL`, where URL is the client address of a healthy member. Then run `sudo backstay ctl "
-    "alarm disarm`",
+    "find the member with a different hash. Save a healthy member with `sudo backstay snapshot save FILE --skip-other-members`. "
+    "On the differing host, run `sudo backstay recover --join URL` with a healthy member's URL. Then run "
+    "`sudo backstay ctl alarm disarm`",
 )
 
 
