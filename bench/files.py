@@ -24,7 +24,7 @@ def main(arguments: list[str]) -> int:
     parser = argparse.ArgumentParser(prog="python -m bench.files", description=__doc__)
     parser.add_argument("--sizes", default=USUAL_SIZES, help=f"of {','.join(SIZES)}")
     parser.add_argument("--cells", default=",".join(CELLS), help=f"of {','.join(CELLS)}")
-    parser.add_argument("--runs", type=int, default=3, help="of each command; the table gives medians")
+    parser.add_argument("--runs", type=int, default=3, help="of each command, except for 8GiB; the table gives medians")
     parser.add_argument("--beside", metavar="SRC", help="also measure the backstay in this `src` directory")
     parser.add_argument("--write", action="store_true", help=f"write {DOCUMENT.name}")
     chosen = parser.parse_args(arguments)
@@ -34,12 +34,12 @@ def main(arguments: list[str]) -> int:
         return 1
     directory = stores.cache_directory()
     earlier = ("env", f"PYTHONPATH={chosen.beside}", *cells.OURS) if chosen.beside else None
-    bench, rows = cells.Bench(peer, directory, chosen.runs, earlier), []
-    measured_stores = []
+    rows, measured_stores = [], []
     for size in chosen.sizes.split(","):
         print(f"preparing the store of {size}", file=sys.stderr)
         store = stores.prepare(SIZES[size], directory)
         measured_stores.append(store)
+        bench = cells.Bench(peer, directory, 1 if store.size > table.LARGEST_REPEATED else chosen.runs, earlier)
         for cell in chosen.cells.split(","):
             print(f"measuring {cell} on {size}", file=sys.stderr)
             for row in CELLS[cell](bench, store):

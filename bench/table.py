@@ -11,6 +11,8 @@ from bench.cells import Row
 from bench.stores import Store
 
 MIB = 1 << 20
+LARGEST_REPEATED = 4 << 30
+"""Each command runs only once on a larger store."""
 INTRODUCTION = """## Snapshots and data directories
 
 Whole processes. Times are medians, and memory is the worst run, without the mapped pages of files, which the kernel takes back when
@@ -31,8 +33,9 @@ def _circumstances(stores: Sequence[Store], peer: str, runs: int) -> list[str]:
         f"* {surroundings.machine()}, {surroundings.sha_instructions()}; {surroundings.load()}",
     ]
     for store in stores:
+        once = "; only one run" if store.size > LARGEST_REPEATED else ""
         lines.append(
-            f"* store of {store.label}: {store.size:,} bytes, {store.record_count:,} records, {store.live_keys:,} live keys"
+            f"* store of {store.label}: {store.size:,} bytes, {store.record_count:,} records, {store.live_keys:,} live keys{once}"
         )
     return lines
 
