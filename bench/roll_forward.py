@@ -117,7 +117,7 @@ def main(arguments: Sequence[str]) -> int:
     parser.add_argument("--shapes", default=",".join(SHAPES), help="kinds of writes")
     parser.add_argument("--write", action="store_true", help="put the table into docs/performance.md")
     chosen = parser.parse_args(arguments)
-    lines = ["| entries | | seconds | of a processor | private MiB |\n|---|---|---:|---:|---:|"]
+    lines = ["| entries | job | seconds | CPU s | private MiB |\n|---|---|---:|---:|---:|"]
     print(lines[0])
     is_missed = False
     for shape in chosen.shapes.split(","):

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import platform
 from collections.abc import Iterable, Sequence
-from importlib.metadata import version
 
+import backstay
 from bench import surroundings
 from bench.cells import Row
 from bench.stores import Store
@@ -28,7 +28,7 @@ def render(rows: Iterable[Row], stores: Sequence[Store], peer: str, runs: int) -
 
 def _circumstances(stores: Sequence[Store], peer: str, runs: int) -> list[str]:
     lines = [
-        f"* backstay {version('backstay')}, {platform.python_implementation()} {platform.python_version()}, {peer};"
+        f"* backstay {backstay.__version__}, {platform.python_implementation()} {platform.python_version()}, {peer};"
         f" {runs} {'run' if runs == 1 else 'runs'} of each command",
         f"* {surroundings.machine()}, {surroundings.sha_instructions()}; {surroundings.load()}",
     ]
