@@ -195,7 +195,10 @@ def test_no_backup_puts_a_whole_cluster_back_because_of_one_member(changes: dict
             "preparing server: bootstrap data already found and encrypted with different token",
             "the token of the cluster",
         ),
-        ("/var/lib/rancher/k3s/server/cred/passwd newer than datastore and could cause a cluster outage.", "another directory"),
+        (
+            "/var/lib/rancher/k3s/server/cred/passwd newer than datastore and could cause a cluster outage.",
+            "another directory",
+        ),
         (
             "failed to validate server configuration: critical configuration value mismatch between servers",
             "same values",
