@@ -88,7 +88,7 @@ class Installation(UnitRunner):
         self._below: dict[str, list[str]] = {}
         """The folders in each folder."""
         self.has_archive_stopped = False
-        self.s3 = S3Server(peers.tool("versitygw"), root)
+        self.s3 = S3Server(peers.tool("versitygw"), root, is_quick=True)
         self.etcd = self._etcd()
         self.of_units = {"PATH": str(self._peer.etcd.parent), "BACKSTAY_HOST_ROOT": str(root), "TMPDIR": str(root)}
         self.shell = {**self.of_units, **self.s3.environment, "HOME": str(root), "TZ": "Europe/Berlin"}

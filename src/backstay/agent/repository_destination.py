@@ -24,7 +24,7 @@ from backstay.agent.destination import (
     Verified,
 )
 from backstay.agent.objectives import OVERDUE_AFTER, REBUILD_EVERY
-from backstay.agent.repository_state import Heads, copy_state_of, newest_time, read_heads
+from backstay.agent.repository_state import copy_state_of, newest_time, read_heads
 from backstay.agent.scheduled_retention import Done, mark, merge, recall, sweep
 from backstay.backup import create as create_backup
 from backstay.backup.archive.root_backup import expect_archive
@@ -164,7 +164,8 @@ class OpenRepositoryCopy:
     def care(self, now: datetime, last: datetime | None) -> Care:
         """Verify new points, and those with the oldest verification, up to `intact`. Mark old points if this host may maintain."""
         catalogue, facts = read_catalogue(self._repository), read_facts(self._repository)
-        if recalled := self._recalled(catalogue, facts, self._state.signing_key(), now):
+        kept = self._kept_but_leaving(catalogue, facts, now)
+        if recalled := self._recalled(catalogue, kept, self._state.signing_key()):
             catalogue = read_catalogue(self._repository)
         points = self._points(catalogue)
         level = str(Level.INTACT)
@@ -180,7 +181,7 @@ class OpenRepositoryCopy:
             tuple(point for part in parts for point in part.points),
             tuple(dict.fromkeys(finding for part in parts for finding in part.findings)),
         )
-        care = self._care_of(verified, catalogue, points, [*facts, *learned], level, now, last)
+        care = self._care_of(verified, catalogue, kept, [*facts, *learned], level, now, last)
         marked = self._marked(catalogue, [*facts, *learned], self._state.signing_key(), now)
         locked = self._locked_longer(points, now)
         return replace(
@@ -217,11 +218,11 @@ class OpenRepositoryCopy:
         self._state.lend_epochs(self._repository)
         catalogue = read_catalogue(self._repository).require_sound()
         facts, points = read_facts(self._repository), self._points(catalogue)
-        disputed = len(self._disputed(catalogue, facts, now))
+        disputed = len(self._disputed(catalogue, self._kept_but_leaving(catalogue, facts, now)))
         shared, best = conflicting_clusters(self._repository, points), newest_by_point(facts)
         end = Timeline(self._repository, points).archive_end()
         return replace(
-            copy_state_of(Heads.of(points), facts, now), points=len(points), disputed=disputed, name_conflict=shared,
+            copy_state_of(points, facts, now), points=len(points), disputed=disputed, name_conflict=shared,
             archived=end.time, archive_gap=end.problem, overdue=len(self._overdue(catalogue, facts)),
             oldest=min((point.time for point in points), default=None),
             store_keys=newest_store_keys(self._repository, points),
@@ -244,7 +245,8 @@ class OpenRepositoryCopy:
             catalogue, [manifest for manifest in points if manifest.id in chosen], Level.AUTHENTIC, now
         )
         facts += self._fact(verified, level, now)
-        care = self._care_of(verified, catalogue, points, facts, level, now, None)
+        kept = self._kept_but_leaving(catalogue, facts, now)
+        care = self._care_of(verified, catalogue, kept, facts, level, now, None)
         levels = dict(care.levels)
         for point in rebuilt.points:
             if rank(point.level) >= rank(REBUILT):
@@ -261,7 +263,7 @@ class OpenRepositoryCopy:
         locked = self._locked_longer(points, now)
         self._state.maintainer.settle(self._repository)
         key = self._state.maintaining_key()
-        if self._recalled(catalogue, facts, key, now):
+        if self._recalled(catalogue, kept, key):
             catalogue = read_catalogue(self._repository)
         # If every writer may maintain, the agents mark old points.
         marked = self._marked(catalogue, facts, key, now) if self._repository.trust.has_roles else Done()
@@ -308,20 +310,20 @@ class OpenRepositoryCopy:
         return replace(result, drilled=Verified(name, verified.level, now, facts[0].engine, verified.seconds))
 
     def _has_failed_drill(self, catalogue: Catalogue, now: datetime) -> bool:
-        state = copy_state_of(Heads.of(self._points(catalogue)), read_facts(self._repository), now)
+        state = copy_state_of(self._points(catalogue), read_facts(self._repository), now)
         return state.failed_drill is not None
 
     def _may_maintain(self, key: SigningKey) -> bool:
         writer = self._repository.trust.writer(key.public)
         return writer is not None and writer.maintains
 
-    def _recalled(self, catalogue: Catalogue, facts: Sequence[Fact], key: SigningKey, now: datetime) -> int:
-        """Bring back the points that this host has marked under a shorter policy. Returns their number."""
+    def _recalled(self, catalogue: Catalogue, kept: Sequence[Manifest], key: SigningKey) -> int:
+        """Bring back those of the `kept` points that this host has marked under a shorter policy. Returns their number."""
         own = marks_of(catalogue, self._state.own_marks())
-        kept = [point for point in self._kept_but_leaving(catalogue, facts, now) if point.id in own] if own else []
-        if not kept or not self._may_maintain(key):
+        marked_here = [point for point in kept if point.id in own]
+        if not marked_here or not self._may_maintain(key):
             return 0
-        return recall(self._repository, catalogue, kept, key, clock=self._copy.tools.clock).count
+        return recall(self._repository, catalogue, marked_here, key, clock=self._copy.tools.clock).count
 
     def _marked(self, catalogue: Catalogue, facts: Sequence[Fact], key: SigningKey, now: datetime) -> Done:
         if not self._may_maintain(key):
@@ -338,10 +340,10 @@ class OpenRepositoryCopy:
             copied=self._copied(catalogue),
         )
 
-    def _disputed(self, catalogue: Catalogue, facts: Sequence[Fact], now: datetime) -> tuple[Manifest, ...]:
-        """The points that somebody else has marked or listed as deleted, although the tier keeps them."""
-        own = marks_of(catalogue, self._state.own_marks())
-        return tuple(point for point in self._kept_but_leaving(catalogue, facts, now) if point.id not in own)
+    def _disputed(self, catalogue: Catalogue, kept: Sequence[Manifest]) -> tuple[Manifest, ...]:
+        """Those of the `kept` points that somebody else has marked or listed as deleted."""
+        own, staying = marks_of(catalogue, self._state.own_marks()), {point.id for point in catalogue.points}
+        return tuple(point for point in kept if point.id not in own and point.id not in staying)
 
     def _overdue(self, catalogue: Catalogue, facts: Sequence[Fact]) -> Sequence[Manifest]:
         copy, after = self._copy, OVERDUE_AFTER * REBUILD_EVERY
@@ -350,6 +352,7 @@ class OpenRepositoryCopy:
         return [point for point in overdue if copied is None or point.id in copied]
 
     def _kept_but_leaving(self, catalogue: Catalogue, facts: Sequence[Fact], now: datetime) -> tuple[Manifest, ...]:
+        """The points that are marked or listed as deleted, although the tier keeps them."""
         return disputed_points(
             self._repository, catalogue, facts, self._copy.retention, now, cluster=self._copy.cluster
         )
@@ -402,14 +405,14 @@ class OpenRepositoryCopy:
         self,
         verified: RepositoryVerification,
         catalogue: Catalogue,
-        points: Sequence[Manifest],
+        kept: Sequence[Manifest],
         facts: Sequence[Fact],
         level: str,
         now: datetime,
         last: datetime | None,
     ) -> Care:
         since, own = last or now - REBUILD_EVERY, marks_of(catalogue, self._state.own_marks())
-        disputed = self._disputed(catalogue, facts, now)
+        points, disputed = self._points(catalogue), self._disputed(catalogue, kept)
         found = [POINTS_DISPUTED.at(self._copy.name, _some(disputed))] if disputed else []
         if shared := conflicting_clusters(self._repository, points):
             found.append(NAME_SHARED.at(self._copy.name, shared))

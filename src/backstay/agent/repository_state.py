@@ -10,14 +10,15 @@ from backstay import errors
 from backstay.agent.destination import CopyState, Verified
 from backstay.repository.lineage.catalogue import BROKEN, is_authorized, listed_manifests, read_manifest
 from backstay.repository.lineage.manifest import BACKUP, Manifest
-from backstay.repository.notes.verification_results import DRILLED, Fact, PointFact, rank
+from backstay.repository.notes.verification_results import Fact, PointFact, rank, standing_failures
 from backstay.repository.repository import Repository
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.snapshot.verify import Level
 
 
-def copy_state_of(heads: Heads, facts: Sequence[Fact], now: datetime) -> CopyState:
-    """The state of a repository, computed from its newest points and the recorded verifications."""
+def copy_state_of(points: Sequence[Manifest], facts: Sequence[Fact], now: datetime) -> CopyState:
+    """The state of a repository, computed from its points (oldest first) and the recorded verifications."""
+    heads = Heads.of(points)
     own = [(fact, point) for fact in facts for point in fact.points if point.lineage in heads.lineages]
     order = {head.lineage: number for number, head in enumerate(heads.newest)}
 
@@ -34,10 +35,8 @@ def copy_state_of(heads: Heads, facts: Sequence[Fact], now: datetime) -> CopySta
 
     good = [(fact, point_fact) for fact, point_fact in own if rank(point_fact.level) >= rank(str(Level.INTACT))]
     restored = [both for both in own if rank(both[1].level) >= max(rank(str(Level.REBUILT)), rank(both[1].wanted))]
-    last_tried: dict[str, tuple[Fact, PointFact]] = {point_fact.point: (fact, point_fact) for fact, point_fact in own}
-    bad = [
-        both for both in last_tried.values() if rank(both[1].level) < rank(both[1].wanted) and both[1].wanted != DRILLED
-    ]
+    failures = standing_failures(facts)
+    bad = [failures[point.id] for point in points if point.id in failures]
     drills = [both for both in own if rank(both[1].wanted) >= rank(str(Level.REBUILT))]
     drill = max(reversed(drills), key=lambda both: both[0].time, default=None)
     return CopyState(

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import NamedTuple
 
-from backstay.agent.repository_state import Heads, copy_state_of
+from backstay.agent.repository_state import copy_state_of
 from backstay.agent.status import ClusterStatus, CopyStatus, judge
 from backstay.policy.three_two_one import CopyStorage
 from backstay.repository.archive.timeline import Timeline
@@ -43,7 +43,7 @@ def read_status(location: str, cluster: str, access: Access, reporter: Reporter)
     found = []
     for name, own in points.items():
         state = replace(
-            copy_state_of(Heads.of(own), facts, now), points=len(own), name_conflict=shared.get(name, ""),
+            copy_state_of(own, facts, now), points=len(own), name_conflict=shared.get(name, ""),
             archived=ends[name].time, archive_gap=ends[name].problem, store_keys=store_keys[name],
         )  # fmt: skip
         found.append(judge(name, None, [CopyStatus(location, "repository", location, place, state)], now))

@@ -92,16 +92,15 @@ def _epoch_of(repository: Repository, name: str, doubtful: set[EpochId]) -> Epoc
 
 def _facts(repository: Repository, there: set[str], now: datetime) -> Iterator[str]:
     found = fact_documents.read_named_facts(repository)
-    best = {id(fact) for fact, _ in fact_documents.newest_by_point([fact for _, fact in found]).values()}
-    newest: dict[str, int] = {}
-    for _, fact in found:
-        for point in fact.points:
-            newest[point.point] = id(fact)
-    for name, fact in found:
-        wanted = any(point_fact.point in there for point_fact in fact.points)
-        is_last_word = id(fact) in best or id(fact) in {newest[point_fact.point] for point_fact in fact.points}
-        if now - fact.time >= DOCUMENT_AGE and not (wanted and is_last_word):
-            yield name
+    # Each result stays with its newest fact. So a failure stays, and so does the pass that has ended it.
+    newest = {
+        (result.point, result.level, result.wanted): name
+        for name, fact in found
+        for result in fact.points
+        if result.point in there
+    }
+    wanted = set(newest.values())
+    yield from (name for name, fact in found if name not in wanted and now - fact.time >= DOCUMENT_AGE)
 
 
 def _proofs(repository: Repository, now: datetime) -> Iterator[str]:

@@ -95,6 +95,21 @@ def newest_by_point(facts: Sequence[Fact]) -> Mapping[str, tuple[Fact, PointFact
     return best
 
 
+def standing_failures(facts: Sequence[Fact]) -> Mapping[str, tuple[Fact, PointFact]]:
+    """For each point its last failed verification, unless a later one has got further. Failed drills are left out.
+
+    A pass at a lower level proves nothing about the check that failed.
+    """
+    failed: dict[str, tuple[Fact, PointFact]] = {}
+    for fact in facts:
+        for point in fact.points:
+            if rank(point.level) < rank(point.wanted) and point.wanted != DRILLED:
+                failed[point.point] = (fact, point)
+            elif point.point in failed and rank(point.level) > rank(failed[point.point][1].level):
+                del failed[point.point]
+    return failed
+
+
 def rank(level: str) -> int:
     """The index of a level in `LEVELS`; -1 for `none`."""
     return LEVELS.index(level) if level in LEVELS else -1
