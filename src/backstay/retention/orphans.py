@@ -1,7 +1,7 @@
 """Finds small objects that are no longer needed: slots of old epochs, facts, proofs and tags.
 
     slots     all slots of an old epoch, if no remaining manifest or run needs its key
-    facts     facts older than 30 days, except the best fact and the newest fact about each existing point
+    facts     facts older than 30 days, except the newest fact for each result about an existing point
     proofs    proofs older than 30 days, except the newest complete proof for each recipient
     tags      tags older than 30 days, if none of their points exists
 
