@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from backstay.doctor import signatures
@@ -14,35 +14,40 @@ from backstay.doctor.priority import RULES
 
 DIRECTORY = Path("docs/guide/failures")
 BEGIN, END = "<!-- findings: written by tools/failure_pages.py -->", "<!-- end of the findings -->"
-LISTED_MESSAGES = 6
 
 _BLOCK = re.compile(f"{BEGIN}.*?{END}", re.DOTALL)
+_STEP_ENDS = re.compile(r"; (?=(?:[^`]*`[^`]*`)*[^`]*$)")
+"""A semicolon that is not inside a command."""
+_LOWER_CASE = ("etcd", "kubeadm", "k3s", "doctor", "backstay", "systemd", "docker")
 
 
 def failure_pages() -> dict[Path, str]:
     """The page of every cause. Raises `OSError` if a cause has no page, and `ValueError` if a page has no markers."""
     pages = {}
     for cause in dict.fromkeys(rule.cause for rule in RULES):
-        path, table = DIRECTORY / f"{cause}.md", "\n".join((BEGIN, *_table(cause), END))
+        path, findings = DIRECTORY / f"{cause}.md", "\n".join((BEGIN, *_findings(cause), END))
         if (block := _BLOCK.search(text := path.read_text(encoding="utf-8"))) is None:
             raise ValueError(f"{path} needs the lines {BEGIN} and {END}")
-        pages[path] = text[: block.start()] + table + text[block.end() :]
+        pages[path] = text[: block.start()] + findings + text[block.end() :]
     return pages
 
 
-def _table(cause: str) -> Iterator[str]:
-    yield from (
-        "",
-        "| finding | meaning | in the log (quotation marks left out) | remedy |",
-        "| --- | --- | --- | --- |",
-    )
+def _findings(cause: str) -> Iterator[str]:
+    yield from ("", "## Findings", "", "`doctor --verbose` prints a code for each problem that it finds.", "")
     for kind in dict.fromkeys(kind for rule in RULES if rule.cause == cause for kind in rule.proven_by):
-        remedies: dict[str, list[str]] = {kind.remedy: []}
-        for row in (row for row in signatures.ALL if row.proves == kind):
-            remedies.setdefault(row.remedy or kind.remedy, []).extend(row.says)
-        for remedy, messages in remedies.items():
-            quoted = [f"`{message.strip(': ').replace('/ ... :', 'PATH:')}`" for message in dict.fromkeys(messages)]
-            listed = ", ".join(quoted[:LISTED_MESSAGES]) + (", and others" if quoted[LISTED_MESSAGES:] else "")
-            first = (f"`{kind.code}`", kind.meaning) if remedy == kind.remedy else ("", "")
-            yield f"| {' | '.join((*first, listed, remedy))} |"
-    yield ""
+        yield from (f"**`{kind.code}`**: {kind.meaning}", "", f"* {_sentences(kind.remedy)}")
+        for row in (row for row in signatures.ALL if row.proves == kind and row.remedy):
+            yield f"* **If the log contains {_quoted(row.says)}:** {_sentences(row.remedy)}"
+        yield ""
+
+
+def _sentences(remedy: str) -> str:
+    """A remedy is one line on a terminal. On a page, each of its steps is a sentence."""
+    steps = (step if step.startswith(_LOWER_CASE) else step[0].upper() + step[1:] for step in _STEP_ENDS.split(remedy))
+    return ". ".join(steps) + "."
+
+
+def _quoted(phrases: Sequence[str]) -> str:
+    """At most two phrases. Those without gaps are preferred, because a reader can search for them."""
+    whole = [phrase for phrase in phrases if " ... " not in phrase] or phrases[-1:]
+    return " or ".join(f"`{phrase.strip(': ')}`" for phrase in whole[:2])

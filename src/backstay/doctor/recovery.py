@@ -161,7 +161,7 @@ def ask_the_others(facts: Facts) -> Decision:
 def bootstrap_from_survivors(facts: Facts) -> Command:
     """With the lines of --seen: stop all members, and create the cluster again on the host with the newest data."""
     chosen = best(facts.survivors)
-    again = "then run `backstay doctor` again, with --seen and the line of each other host"
+    again = "the command below prints a new line: run `backstay doctor` again, with that line in --seen"
     if (running := _in_use(facts)) is not None:
         return _on(running, facts, suggest(OWN, "sudo backstay recover --stand-by --for {}", running.name, note=again))
     chosen = chosen or facts.survivors[0]
@@ -186,8 +186,8 @@ def describe_survivors(facts: Facts) -> str:
         return f"Most members are lost. Which member has the newest data cannot be determined while the etcd of {running.name} runs"
     if (chosen := best(facts.survivors)) is None:
         return "No member has intact data: only a backup can bring the cluster back"
-    whose, (term, index) = "this host" if chosen is facts.survivors[0] else chosen.name, chosen.log.last
-    return f"Of {len(facts.survivors)} members, {whose} has the newest data (its log ends with entry {index} of term {term})"
+    host, compared = "this host" if chosen is facts.survivors[0] else chosen.name, len(facts.survivors)
+    return f"The cluster should be recovered on {host}, because none of the {compared} members that were compared has newer data"
 
 
 def continue_alone(facts: Facts, gone: Iterable[str], note: str = "") -> Command:
@@ -208,7 +208,7 @@ def listed(names: Iterable[str]) -> str:
 
 
 def _continue_on(facts: Facts, peer: Peer, answer: Answer) -> Command:
-    """One of two members is no majority. So the member with the data continues alone, and then this host joins it."""
+    """One of two members is not a majority. So the member with the data continues alone, and then this host joins it."""
     stand_by = suggest(OWN, "sudo backstay recover --stand-by --for {}", peer.name)
     gone = options("--gone", [name for name in answer.names if name != peer.name])
     why = f"{peer.name} has all data, and works alone after this; then run the last command of its report on this host"

@@ -1,6 +1,6 @@
 """The messages in the logs of etcd 3.4 to 3.7, systemd, the kubelet, k3s and RKE2 that prove a finding. Pure.
 
-`doctor` searches logs for them, `backstay explain` a pasted text, and the pages in docs/guide/failures/ list them. Case, quotes and
+`doctor` searches logs for them, and `backstay explain` searches a pasted text. Case, quotes and
 log levels do not count, because etcd writes some reasons as warnings; ` ... ` stands for any text. The first row that matches
 counts. So problems of the host come first: etcd reports them with general words, such as `failed to open database`.
 """
@@ -25,7 +25,7 @@ SERVER_REFUSES = declare(
     "server-refuses",
     Severity.ERROR,
     "k3s or RKE2 exits at each start. Its log names the reason: a setting, its token, its files, or the members of its cluster.",
-    "run `sudo backstay doctor` on this host, and follow its advice",
+    "correct the problem that the log names, then start the server",
 )
 
 _QUOTES = re.compile(r"""\\[nt]|[\\"'`´“”‘’«»]""")
@@ -319,8 +319,8 @@ OF_KUBELET = (
     Signature(_FAILS, ("invalid kernel flag:",),
         "use sysctl to set the kernel parameter that the message names; the kubelet's protectKernelDefaults requires "
         "that value"),
-    Signature(_FAILS, ("listen tcp ... :102 ... address already in use",),
-        "end the second kubelet that uses the port in the message, such as 10250"),
+    Signature(_FAILS, ("10250: bind: address already in use", "listen tcp ... :102 ... address already in use"),
+        "end the program that uses the port in the message; usually it is a second kubelet"),
     Signature(_FAILS, ("k8s_POD_etcd ... is already in use by", "failed to reserve sandbox name ... etcd"),
         "restart the container runtime, or delete etcd's old pod in it; etcd's data is on the host and stays"),
     Signature(_FAILS, ("eviction manager: ... etcd- ... evicted", "eviction manager: ... evicted ... etcd-",
@@ -336,10 +336,10 @@ OF_SERVERS = (
     Signature(SERVER_REFUSES, ("remove the cluster-reset flag",),
         "delete --cluster-reset from the server's settings, and restart it"),
     Signature(SERVER_REFUSES, ("duplicate node name",),
-        "if another host has the same node name, set a different `node-name:` here; if this host had the name before, run "
-        "`sudo backstay recover --join URL`"),
+        "if another host has the same node name, set a different `node-name:` here; if this server has lost its data, `sudo "
+        "backstay recover --join URL` prints the steps to join again, where URL is etcd's client address on another server"),
     Signature(SERVER_REFUSES, ("TOKEN is required to join a cluster",),
-        "`sudo backstay recover --join URL` gives the server its token"),
+        "set `token:` in the server's settings to the content of the file `server/token` on a server that works"),
     Signature(SERVER_REFUSES, ("different token", "token CA hash does not match", "failed to normalize ... token"),
         "set `token:` to the token of the cluster: copy it from the file `server/token` on a server that works. After a "
         "restore, use the token that the cluster had when the backup was made"),

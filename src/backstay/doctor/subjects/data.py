@@ -49,8 +49,9 @@ DATA_ELSEWHERE = declare(
     Severity.ERROR,
     "etcd's settings name a data directory that is missing or nearly empty, but another directory on this host has data. Often "
     "somebody has moved the data without changing --data-dir, or has changed --data-dir without moving the data.",
-    "check which directory has the data that you need. If it is the other directory, write its path into --data-dir and into "
-    "the volume mount. After that change, clients no longer see the data in the directory that etcd uses now",
+    "check which directory has the data that you need. To switch to the other directory, write its path into --data-dir. In a "
+    "static pod, the volume for that path (mountPath and hostPath) must name it too. Clients then see only the data of the "
+    "other directory",
 )
 DATA_UNMOUNTED = declare(
     "data-unmounted",

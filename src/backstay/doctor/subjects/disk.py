@@ -73,8 +73,8 @@ DISK_FAILING = declare(
     "disk-failing",
     Severity.ERROR,
     "The kernel cannot read a file of etcd, because the disk fails or its file system is damaged.",
-    "look for the error with `sudo dmesg`; replace a failing disk, and repair a damaged file system with fsck while it is not "
-    "mounted; then run `sudo backstay doctor` again, because data may be missing",
+    "look for the error with `sudo dmesg`; replace a failing disk, or unmount a damaged file system and repair it; then run "
+    "`sudo backstay doctor` again, because data may be missing",
 )
 INODES_GONE = declare(
     "inodes-gone",
@@ -138,9 +138,9 @@ DISK_UNMOUNTED = declare(
 LOG_DIRECTORY_MOUNTED = declare(
     "log-directory-mounted",
     Severity.ERROR,
-    "etcd cannot create its write-ahead log. It prepares the log in a temporary directory beside --wal-dir, and renames that "
-    "directory to --wal-dir. This fails if --wal-dir is a mount point, or if etcd may not write to its parent directory.",
-    "set --wal-dir to a new subdirectory of the present --wal-dir",
+    "etcd cannot create its write-ahead log. The directory in --wal-dir must not be a mount point, and etcd must be allowed to "
+    "write to its parent, because etcd creates the directory under another name and renames it.",
+    "append a subdirectory to --wal-dir: for example, change /wal to /wal/log",
 )
 SYNC_SLOW = declare(
     "sync-slow",
@@ -174,7 +174,7 @@ CLOSED_TO_ETCD = declare(
     Severity.ERROR,
     "etcd has no permission to open a file that it needs. Often root has restored the data, and etcd runs as another user.",
     "make etcd's user the owner of the data and of the private keys, as `sudo backstay doctor --fix` does; if the owners are "
-    "right, SELinux or AppArmor denies the access, so correct the label of the file",
+    "right, check the modes of the file and of its parent directories, and the rules of SELinux or AppArmor",
 )
 
 _SERVER = re.compile(r"(?://)?(?:\[([\da-f:]+)\]|(\w[\w.-]*)):?/", re.ASCII)

@@ -67,8 +67,7 @@ ENDED_FROM_OUTSIDE = declare(
 CGROUPS_UNSUITABLE = declare(
     "cgroups-unsuitable",
     Severity.ERROR,
-    "The Kubernetes server (such as k3s) that runs etcd exits at once, because this host's kernel lacks a cgroup that the "
-    "server needs.",
+    "The kubelet, k3s or RKE2 exits at once, because this host's kernel lacks a cgroup that it needs. So nothing starts etcd.",
     "add the missing cgroup to the kernel's command line, or boot with cgroup v2; then restart the host",
 )
 

@@ -76,10 +76,9 @@ DATABASE_LOCKED = declare(
 PROGRAM_UNUSABLE = declare(
     "program-unusable",
     Severity.ERROR,
-    "systemd cannot run the program in etcd's unit: the program, its working directory or its user does not exist, or the "
-    "program is built for another processor.",
-    "create what is missing, or correct ExecStart=, WorkingDirectory= or User= in etcd's unit and run "
-    "`sudo systemctl daemon-reload`; then start etcd",
+    "systemd cannot run the program in etcd's unit: for example, the program is not executable, or a file, directory or user "
+    "that the unit names does not exist.",
+    "create what systemd's message names, or correct etcd's unit and run `sudo systemctl daemon-reload`; then start etcd",
 )
 CONTAINER_UNUSABLE = declare(
     "container-unusable",
@@ -108,8 +107,8 @@ MEMORY_REFUSED = declare(
     Severity.ERROR,
     "The kernel refuses to map etcd's database into memory. By default, etcd reserves 10 GiB of virtual memory for the "
     "database, although it uses far less.",
-    "remove the limit on etcd's virtual memory: `ulimit -v` in its start script, or LimitAS= in its unit, followed by "
-    "`sudo systemctl daemon-reload`; then start etcd",
+    "delete `ulimit -v` from etcd's start script, or LimitAS= from its unit; after a change of the unit, run `sudo systemctl "
+    "daemon-reload`; then start etcd",
 )
 THREADS_REFUSED = declare(
     "threads-refused",

@@ -69,9 +69,9 @@ MEMBERS_MOVED = declare(
     Severity.ERROR,
     "etcd waits for the other members at the addresses that are stored in its data, but --initial-cluster names other "
     "addresses. Either all hosts have got new addresses, or the data is left over from an earlier installation.",
-    "if you need the data, choose one member to recover the cluster. Run `sudo backstay recover --stand-by --for NAME` on all "
-    "hosts, also on the chosen one; NAME is the chosen member. Then follow the printed steps. If the data is "
-    "left over, give etcd an empty data directory on each host",
+    "if you need the data, choose one member to recover the cluster. Stop the control plane of every host with `sudo backstay "
+    "recover --stand-by --for NAME`, where NAME is that member. Then follow the printed steps. If the data is left over, give "
+    "etcd an empty data directory on each host",
 )
 HASHES_DIFFER = declare(
     "hashes-differ",

@@ -60,9 +60,9 @@ V2_CONTENT = declare(
     "v2-content",
     Severity.ERROR,
     "etcd 3.6 does not start, because the data still has keys of the old v2 API (`disallowed custom content in v2store`).",
-    "if you need the v2 keys, first start etcd 3.5 with --enable-v2, and read them with etcdctl 3.5 and ETCDCTL_API=2; "
-    "whether you need them or not, run `sudo backstay recover --from DIR`, "
-    "where DIR is the data directory; this removes the v2 keys, and keeps all other keys with their current values",
+    "go back to etcd 3.5 with --enable-v2, and delete the v2 keys (etcdctl 3.5 with ETCDCTL_API=2); in a cluster of one member, "
+    "you can instead run `sudo backstay recover --from DIR`, where DIR is the data directory; this removes the v2 keys, and "
+    "keeps all other keys with their current values",
 )
 V2_CONTENT_AHEAD = declare(
     "v2-content-ahead",
@@ -75,16 +75,16 @@ DATA_NEWER = declare(
     "data-newer",
     Severity.ERROR,
     "etcd does not start, because a newer release of etcd has written its data.",
-    "start the newer release again; or convert the data for this release with `sudo backstay recover --from DIR`, where DIR is "
-    "the data directory",
+    "start the newer release again; in a cluster of one member, you can instead convert the data with `sudo backstay recover "
+    "--from DIR`, where DIR is the data directory",
 )
 LOG_TOO_OLD = declare(
     "log-too-old",
     Severity.ERROR,
     "etcd 3.7 does not start, because the write-ahead log has entries in the format of etcd 3.5 (`unmarshal should never "
     "fail`).",
-    "run etcd 3.6 until it has written a raft snapshot, then start 3.7 again; or convert the data for this release with `sudo "
-    "backstay recover --from DIR`, where DIR is the data directory",
+    "run etcd 3.6 until it has written a raft snapshot, then start 3.7 again; in a cluster of one member, you can instead "
+    "convert the data with `sudo backstay recover --from DIR`, where DIR is the data directory",
 )
 LEARNERS_KEPT = declare(
     "learners-kept",

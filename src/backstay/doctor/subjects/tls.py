@@ -57,10 +57,9 @@ CERTIFICATE_EXPIRES_SOON = declare(
 CERTIFICATE_NAMES = declare(
     "certificate-names",
     Severity.ERROR,
-    "Clients refuse the certificate of a server, because it does not contain the host name or IP address to which "
-    "they connect.",
-    "create a new certificate that also contains the missing names, or let the clients connect to a name that the "
-    "certificate contains",
+    "A client or another member refuses a certificate, because the certificate does not contain the name or IP address of its "
+    "host.",
+    "create a new certificate that also contains the missing names and addresses",
 )
 CERTIFICATE_ISSUER = declare(
     "certificate-issuer",
@@ -80,8 +79,9 @@ CERTIFICATE_UNREADABLE = declare(
     "certificate-unreadable",
     Severity.ERROR,
     "etcd or the API server does not start, because a certificate or a private key in its settings is missing or not valid.",
-    "put the file back. On kubeadm, you can instead replace a certificate that is not a CA: move the certificate and its key "
-    "away, then run `sudo kubeadm init phase certs all --config FILE`, where FILE is the cluster's kubeadm configuration",
+    "put the file back. If it is lost, kubeadm can create it again: move the certificate and its key away, then run `sudo "
+    "kubeadm init phase certs all --config FILE`, where FILE is the cluster's kubeadm configuration. Never do that for the "
+    "files of a CA",
 )
 CERTIFICATE_USAGE = declare(
     "certificate-usage",
