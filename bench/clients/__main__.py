@@ -29,7 +29,7 @@ PATIENCE_SECONDS = 20.0
 TITLES = {
     "write": "write a key, and read it back",
     "prefix": "read all keys below a prefix",
-    "add": "add 1, unless another client was faster",
+    "add": "increment a counter by compare-and-swap",
     "lock": "work under a lock",
     "watch": "print each change below a prefix",
 }

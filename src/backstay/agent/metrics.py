@@ -45,7 +45,7 @@ RPO_PROMISED = Metric(
 RTO_PROMISED = Metric(
     "backstay_promised_rto_seconds", "The RTO of the tier: a restore may take at most this time.", _CLUSTER
 )
-INTERVAL = Metric("backstay_run_interval_seconds", "The time between two runs while nothing fails.", _CLUSTER)
+INTERVAL = Metric("backstay_run_interval_seconds", "The time between two backups while nothing fails.", _CLUSTER)
 LAST_RUN = Metric(
     "backstay_last_run_timestamp_seconds", "When `run` last started, whether it succeeded or not.", ("cluster", "role")
 )
@@ -96,7 +96,9 @@ ARCHIVE_WAITING = Metric(
     "backstay_archive_waiting_bytes", "Bytes that the archive could not send to a copy yet.", _COPY
 )
 ARCHIVE_HOLES = Metric(
-    "backstay_archive_holes", "How often the archive of a copy could not continue, and needed a new backup.", _COPY
+    "backstay_archive_holes",
+    "How often the archive of a copy has missed changes, and had to begin again with a new backup.",
+    _COPY,
 )
 
 METRICS = (

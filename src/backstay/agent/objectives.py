@@ -85,7 +85,7 @@ class Promised:
 
     @property
     def interval(self) -> timedelta:
-        """The time between two runs while nothing fails."""
+        """The time between two backups while nothing fails."""
         return self.every if self.schedule is not None else usual_interval(self.every, self.rpo, self.timing)
 
     @property

@@ -25,9 +25,9 @@ DATABASE_BEHIND_SNAPSHOT = findings.declare(
     "The database lacks writes from before the newest raft snapshot. (A raft snapshot is the point from which etcd replays "
     "its write-ahead log.) This happens after a power cut, or if somebody put an older copy back. etcd panics at each start "
     "(`failed to recover v3 backend from snapshot`), but the write-ahead log may still have all the newer writes.",
-    "if most members still work, let this host join them again with `backstay recover --join URL`; otherwise restore from the "
-    "whole data directory, so that backstay adds the writes from the log to the database: `backstay recover --from DIR`, or "
-    "`backstay snapshot restore DIR --data-dir NEW`",
+    "if most members still work, let this host join them again with `backstay recover --join URL`; otherwise run `backstay "
+    "recover --from DIR`, where DIR is this data directory; backstay then adds the writes from the log to the database, as "
+    "`backstay snapshot restore DIR --data-dir NEW` does",
 )
 
 

@@ -105,7 +105,7 @@ def test_a_damaged_member_joins_also_while_the_others_elect_a_leader() -> None:
 
 
 def test_the_last_of_two_members_bootstraps_the_cluster_again() -> None:
-    """One of two is no majority, so a host without data would wait for ever."""
+    """One of two is not a majority, so a host without data would wait for ever."""
     damaged = facts(**DEAD, stored=DAMAGED, peers=(peer("cp2", "https://cp2:2379", True, False, {2, 3}),))
     here, there = diagnose(run_checks(checks.ALL, damaged), damaged).next_command.split(" && ssh cp2 ")
     assert here == "sudo backstay recover --stand-by --for cp2"

@@ -96,7 +96,10 @@ def lost(
     if call.output is Format.TABLE:
         for key, (title, *fields), _ in found:
             when = times[key].before or times[key].after if key in times else ""
-            click.echo("\n".join([f"{title}  deleted by {printable(when)}" if when else title, *fields]), color=colours)
+            click.echo(
+                "\n".join([f"{title}  deleted at or before {printable(when)}" if when else title, *fields]),
+                color=colours,
+            )
         click.echo(_ending(answer, counts))
         if counts[Change.DELETED]:
             click.echo(f"\nbring it back: {_restoring(first, _LIVE if to_revision else last, namespace, kube)}")
@@ -158,6 +161,6 @@ def _ending(answer: Lost, counts: Counter[Change]) -> str:
         lines.append(f"{answer.restored} deleted and created again with the same content")
     if answer.by_itself:
         lines.append(
-            f"not listed: {answer.by_itself} that controllers, nodes or the server create (`kube diff` lists them)"
+            f"not listed: {counted(answer.by_itself, 'other object')} that Kubernetes creates by itself (`kube diff` lists them)"
         )
     return "\n".join(lines)

@@ -158,8 +158,8 @@ def command(
     if mark_compacted != bool(bump_revision):
         raise errors.USAGE.error(
             "--mark-compacted required if --revision-bump > 0",
-            next_step="specify both --bump-revision and --mark-compacted, or neither. The error above is etcd's own text, "
-            "which gets the name of --bump-revision wrong",
+            next_step="specify both --bump-revision and --mark-compacted, or neither (the message above is the same as "
+            "etcdutl's, which calls the first option --revision-bump)",
         )
     if keep_revision and bump_revision:
         raise errors.USAGE.error(

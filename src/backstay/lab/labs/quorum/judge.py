@@ -40,7 +40,7 @@ def why_not_all_serve(scene: Scene) -> str:
     ):
         return "`cluster ID mismatch`: there are two clusters. Stop all three, and restore all of them from one file"
     if len(silent) == len(NUMBERS):
-        return "no member has a leader: one of three is no majority. Bring two back, or create a new cluster"
+        return "no member has a leader: one of three is not a majority. Bring two back, or create a new cluster"
     if silent:
         log = next((host.last_words("etcd") for host in hosts(scene) if host.host.name == f"etcd-{silent[0]}"), "")
         return f"etcd-{silent[0]} does not serve; its last line: {log}"
