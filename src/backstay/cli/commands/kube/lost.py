@@ -19,6 +19,7 @@ from backstay.cli.output.terminal import wants_colours
 from backstay.errors import ExitStatus
 from backstay.errors.suggest import OWN, Command, fragment, suggest
 from backstay.resolve.sources import find_repository
+from backstay.text.plural import counted
 
 if TYPE_CHECKING:
     from backstay.cli.output.json_yaml import Plain
