@@ -93,7 +93,8 @@ def ctl_page() -> str:
     lines = [
         "# etcdctl's commands",
         "",
-        "Made from the help of the commands by `tools/generate_reference.py`. The options that all of them take are at the end.",
+        "Made from the help of the commands by `tools/generate_reference.py`. The options that they share are at the end;",
+        "the `snapshot` commands take only some of those.",
         "[The guide](../guide/ctl.md) lists the differences from etcdctl.",
     ]
     for ctx in below:

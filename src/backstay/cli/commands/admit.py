@@ -30,7 +30,7 @@ from backstay.resolve.repositories import read_root_key, remember_trust
 )
 @switch_option(
     "--maintainer",
-    help="Create a separate key for testing and deleting backups; `run --identity` and `retention` sign with it.",
+    help="Create the key with which `run --identity` and `retention` sign, instead of the key for backups.",
 )
 def admit(call: RepositoryCall, *, root_key: Path, writer: str, maintainer: bool) -> None:
     """Create a signing key for this host, keep it in --state-dir, and make REPO trust it. That needs the root key from the

@@ -67,17 +67,17 @@ from backstay.text.values import size_text
 def command(
     call: RepositoryCall, *, cluster: str, scratch: Path | None, scale: float, connection: ConnectionSettings
 ) -> None:
-    """Store every change of a running etcd in REPO within seconds, until the command is stopped. `restore --at` can then
-    restore any second since the first backup; only the last ten seconds or so may be missing.
+    """Store every change of a running etcd in REPO within seconds, until the command is stopped. `restore --at` can restore each
+    second that `list --archive` shows. Old changes expire, and the last ten seconds or so may be missing.
 
-    The command begins with a backup, unless this host has already made one. It only reads etcd. Keep making backups with
-    `backstay run` or `backstay backup` on the same host: a restore replays all changes since the last backup, so frequent backups
-    keep it fast. After a crash or an outage, the command continues where it stopped, if etcd still has the revisions since then.
-    Otherwise it makes a new backup.
+    The command only reads etcd. It begins with a backup, unless this host has made one. Keep using `backstay run` or
+    `backstay backup` on this host: a restore replays all changes since the last backup, so frequent backups keep it fast. After a
+    crash or an outage, the command continues where it stopped, if etcd still has the later revisions. Otherwise it leaves a gap
+    and makes a new backup.
 
-    While REPO is unreachable, up to 2 GiB of changes wait in --state-dir. Without REPO, the command uses backstay.toml: it
-    archives every cluster whose tier (section [tiers.NAME]) sets `archive`, or only the one in --cluster. `backstay run` also
-    writes the archive of its cluster.
+    While REPO is unreachable, up to 2 GiB of changes wait in --state-dir. Without REPO, the command archives every cluster of
+    backstay.toml whose tier (section [tiers.NAME]) sets `archive`, or only the one in --cluster. `backstay run` also writes the
+    archive of its cluster.
 
     If you can afford to lose the changes since the last backup, `backstay run` without an archive is enough.
     """

@@ -21,12 +21,12 @@ from backstay.snapshot.verify import Level
     backstay check s3://bucket/etcd --read-data
     """
 )
-@switch_option("--read-data", help="Read every file and compare its SHA-256, not only its size.")
+@switch_option("--read-data", help="Also read every file; a wrong SHA-256 gives exit status 4.")
 def check(call: RepositoryCall, *, read_data: bool) -> int:
     """Check that REPO is complete: each backup is signed, none is missing from the sequence, and all files of each backup exist.
     No key is needed.
 
-    The exit status is 4 when a file is missing or changed, and 6 when a signature or the order of backups is wrong.
+    The exit status is 4 for a missing file or a wrong size, and 6 for a wrong signature or order of backups.
 
     To prove that the backups decrypt and restore, use `backstay verify`.
     """

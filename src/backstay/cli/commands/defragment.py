@@ -37,8 +37,9 @@ def command(call: Call, *, directory: Path | None, compact: bool, connection: Co
 
     A member answers no requests while its database is rewritten, which takes about a second for 100 MB. So all members must be
     healthy. Followers come first and the leader last, each after the previous one serves again. Finally, the alarm NOSPACE is
-    cleared. With DIR, the command rewrites the database of a member that does not run. A lock in etcd keeps two such commands
-    from running at once, except during the alarm NOSPACE.
+    cleared. A lock in etcd prevents a second run at the same time, except during the alarm NOSPACE.
+
+    With DIR, the command rewrites the database of a stopped member instead.
     """
     if directory is not None:
         _of_directory(directory, dry_run=call.dry_run, output=call.output)

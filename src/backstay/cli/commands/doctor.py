@@ -70,14 +70,14 @@ NAMES = {check.name: check for check in ALL}
     "--seen",
     multiple=True,
     metavar="LINE",
-    help="The line that `backstay recover --look` printed on another host; may be repeated.",
+    help="Compare data with another host; `backstay recover --look` prints LINE there. Repeatable.",
 )
 @click.option("--probe", is_flag=True, help="Also measure fsync on the data disk (writes and removes one small file).")
 @click.option(
     "--before-upgrade", metavar="RELEASE", default="", help="List what prevents an upgrade to this release of etcd."
 )
-@click.option("--verbose", is_flag=True, help="Also list all findings, and what doctor examined.")
-@click.option("--fix", is_flag=True, help="Show the repair of the cause, and carry it out after you confirm.")
+@click.option("--verbose", is_flag=True, help="List each finding in full, and what doctor examined.")
+@click.option("--fix", is_flag=True, help="Repair the cause, after you confirm the plan.")
 @click.option("--cause", default="", help="With --fix: make the repair only if doctor finds this cause.")
 @click.option("--undo", is_flag=True, help="Take the last repair back.")
 @unpacking_options
@@ -104,9 +104,9 @@ def command(
 
     The command works even if the API server and etcd are down, and changes nothing without --fix or --undo.
 
-    --fix saves what it will change, carries out the repair, and compares etcd's keys with those from before. If etcd is then in a
-    worse state, --fix undoes the repair. With --yes and without --cause, --fix only frees space after the alarm NOSPACE, and
-    corrects the file permissions of etcd's data and private keys.
+    --fix saves what it will change, makes the repair, and compares etcd's keys with those from before. If etcd is then in a
+    worse state, --fix undoes the repair. --yes alone allows two repairs: freeing space after the alarm NOSPACE, and correcting
+    the permissions of etcd's data and private keys. For others, add --cause.
 
     The exit status is 0 when nothing is wrong, 3 with warnings, and 4 with errors; after --fix, it is that of a new diagnosis.
 

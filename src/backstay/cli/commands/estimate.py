@@ -58,8 +58,7 @@ def command(
     scratch: Path | None,
     unpacking: Unpacking,
 ) -> None:
-    """Estimate the storage that backups of a cluster need, and what it costs. A.db and B.db are two of its snapshots,
-    taken --every apart.
+    """Estimate the size and cost of a cluster's backups from two snapshots. The option --every gives the time between them.
 
     The command backs up both into a temporary repository, and measures the size of each backup. It computes the total with a
     formula, which it prints. It also estimates the total for each built-in backup policy (tier). A key that changes several times

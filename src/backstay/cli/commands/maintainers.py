@@ -36,12 +36,12 @@ from backstay.resolve.repositories import read_root_key, remember_trust
 @switch_option(
     "--hosts-upgraded", help="Confirm that every host that uses REPO runs a release that supports maintainers."
 )
-@click.argument("writers", metavar="WRITER", nargs=-1)
+@click.argument("writers", metavar="[WRITER]...", nargs=-1)
 def maintainers(call: RepositoryCall, *, writers: tuple[str, ...], root_key: Path | None, hosts_upgraded: bool) -> None:
-    """Allow only the hosts WRITER (names or keys) to maintain REPO: to delete old backups, and to run `hold remove`. All other
-    hosts can only add backups.
+    """Choose the hosts that may maintain REPO: delete old backups, and run `hold remove`. Each WRITER is the name or key of one
+    such host.
 
-    After that, backstay does not let the key of any other host delete backups, even if the key is stolen. Earlier deletions
+    backstay then lets the key of any other host only add backups, even if the key is stolen. Earlier deletions
     stay valid. Without a WRITER, the command lists the rights of each host. Until you name a maintainer, every host may
     maintain REPO.
 

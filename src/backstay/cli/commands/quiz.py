@@ -45,7 +45,7 @@ from backstay.lab.state.progress import write_progress
     help="The etcd program for the quiz; backstay's own store unless given.",
 )
 def command(call: Call, *, section: int | None, count: int, etcd: Path | None) -> None:
-    """Ask questions about etcd, and check the answers with a running one.
+    """Take a quiz about etcd. You can try commands on a running etcd.
 
     A line that begins with ! is a command: !etcdctl get /registry --prefix --keys-only. Enter alone shows the answer.
     """

@@ -159,7 +159,7 @@ def add(call: RepositoryCall, *, label: str, public: str, root_key: Path, offlin
 @switch_option(
     "--remove-slots",
     "remove_slots_too",
-    help="Also stop this recipient from reading existing backups, unless it has copied their keys.",
+    help="Also delete the key files that let this recipient read older backups; copied files still work.",
 )
 @click.argument("label")
 def remove(call: RepositoryCall, *, label: str, root_key: Path, remove_slots_too: bool) -> None:
@@ -279,7 +279,7 @@ def rotate(call: RepositoryCall, *, root_key: Path, writer_key: bool) -> None:
     """Make each host encrypt its next backup in REPO with a new key. Without this command, a host changes its key once a day.
 
     A host keeps today's key in its state directory, so use this command if somebody may have stolen that directory. The stolen
-    key cannot decrypt later backups. Older backups stay as they are. No identity is needed.
+    key cannot decrypt later backups. Older backups do not change. You need only --root-key.
     """
     root = read_root_key(root_key)
     with call.opened() as opened:

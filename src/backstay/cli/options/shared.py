@@ -154,7 +154,7 @@ def switch_option(*names: str, help: str, default: bool = False) -> Callable[[Co
 
 def config_option(function: CommandBody) -> CommandBody:
     """Add --config; the function gets `config`, which is empty unless given."""
-    help = "The configuration; unless given, BACKSTAY_CONFIG, ./backstay.toml, ~/.config/backstay or /etc/backstay."
+    help = "Default: BACKSTAY_CONFIG, else the first backstay.toml in ./, ~/.config/backstay or /etc/backstay."
     return attach(function, [Option(["--config"], default="", metavar="FILE", help=help)])
 
 

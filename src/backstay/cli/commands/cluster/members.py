@@ -162,7 +162,7 @@ def _broken_text(report: BreakReport, *, is_done: bool) -> str:
 def empty(call: Call, *, member: str, directory: Path | None, name: str | None) -> None:
     """Kill MEMBER (its name or number) and move its data aside, as if it had a new, empty disk.
 
-    This works only for data that `backstay cluster up` created, and `cluster down --purge` deletes it later. An emptied member
+    Only data that `backstay cluster up` created can be moved. `cluster down --purge` deletes the moved data. An emptied member
     must not simply start again, because it no longer knows how it voted in elections. `backstay cluster up` removes it and adds
     it as a new member.
     """

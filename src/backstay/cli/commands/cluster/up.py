@@ -45,8 +45,8 @@ from backstay.snapshot.opened.downloads import shown
     "source",
     type=click.Path(readable=False),
     metavar="DIR|FILE",
-    help="A snapshot to restore, or the data directory of a stopped member. "
-    "The first member continues in this directory and changes it.",
+    help="A snapshot to restore, or a stopped member's data directory. "
+    "If you give a directory, the first member changes it in place.",
 )
 @switch_option("--tls", help="Use TLS, and demand certificates from peers and clients.")
 @click.option(

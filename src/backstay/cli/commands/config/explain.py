@@ -32,9 +32,9 @@ _DOES_NOT_MAINTAIN = "only `backstay run --identity`; with `maintain = true`, by
 def explain(call: Call, *, cluster: str, config: str) -> None:
     """Show the schedule, the retention and the repositories of CLUSTER, or of every cluster in the configuration.
 
-    The RPO is the longest time whose changes you may lose. Backups start a little more often than that, because each takes time
-    to finish. `Missing` lists which of these places the backups still lack: a second storage system, a second site, an object
-    store, and a copy that is readable without backstay.
+    The RPO is the longest time whose changes you may lose. Backups are scheduled to finish within this time. The line `Missing`
+    lists recommended copies that are not configured: on a second storage system, at a second site, in an object store, or
+    readable without backstay.
     """
     path = chosen_file(config)
     configuration = load(path)

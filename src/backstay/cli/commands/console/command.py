@@ -43,7 +43,7 @@ _PORT = 23790
 def command(
     call: Call, *, source: str, port: int | None, show_secrets: bool, no_browser: bool, kube: KubeSettings
 ) -> None:
-    """Open a cluster's past in the browser: its backups, its objects at any moment, and every change.
+    """Open a cluster's past in the browser: its backups, and the stored objects and changes.
 
     SOURCE is a repository, a snapshot file, a data directory or `live`. Without it, the console shows all clusters of
     backstay.toml. --config also takes a directory of configurations. The pages cannot change anything, and only this host can

@@ -34,7 +34,7 @@ _BUSY = 0.9
 _MEMORY = "process_resident_memory_bytes"
 _LOADS = {"small": "s", "medium": "m", "large": "l", "xLarge": "xl"}
 _LOAD_HELP = "The load: s(mall), m(edium), l(arge), xl(arge)."
-_COMPACT_HELP, _DEFRAG_HELP = "Compact the revisions of the check afterwards.", "Rewrite the databases afterwards."
+_COMPACT_HELP, _DEFRAG_HELP = "Compact the history of all keys afterwards.", "Rewrite the databases afterwards."
 
 
 class _Size(NamedTuple):

@@ -185,7 +185,7 @@ command = CtlGroup(
     name=PATH,
     help="""etcdctl's commands over backstay's own client: the same names, flags, output and exit statuses as etcdctl 3.7.
 
-    Every command that changes something has --dry-run. Without --endpoints, the etcd of this host is found automatically.
+    Commands such as put and del have --dry-run. Without --endpoints, the etcd of this host is found automatically.
     """,
     params=shared_ctl_parameters(),
 )

@@ -155,7 +155,7 @@ LOCK_TTL_SECONDS = 10
 def lock(*, ctl: Ctl, words: tuple[str, ...], ttl: int) -> int:
     """Hold the lock NAME until interrupted, or while PROGRAM runs.
 
-    PROGRAM gets ETCD_LOCK_KEY and ETCD_LOCK_REV in its environment. The command returns its exit status.
+    PROGRAM gets ETCD_LOCK_KEY and ETCD_LOCK_REV in its environment. The exit status is that of PROGRAM.
     """
     if not words:
         bad_arguments("lock takes a lock name argument and an optional command to execute")
@@ -183,9 +183,9 @@ def lock(*, ctl: Ctl, words: tuple[str, ...], ttl: int) -> int:
     """
 )
 @arguments("ELECTION [PROPOSAL]")
-@flag("--listen", "-l", help="Print the leaders as they change.")
+@flag("--listen", "-l", help="Only print the leaders as they change.")
 def elect(*, ctl: Ctl, words: tuple[str, ...], listen: bool) -> int:
-    """Take part in ELECTION with PROPOSAL and lead until interrupted, or watch the leaders."""
+    """Enter ELECTION with the value PROPOSAL. Once elected, lead until interrupted."""
     if not 1 <= len(words) <= 2:
         bad_arguments("elect takes one election name argument and an optional proposal argument")
     if len(words) == 1 and not listen:

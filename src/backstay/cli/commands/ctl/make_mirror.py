@@ -44,7 +44,7 @@ REPORT_SECONDS = 30.0
     default=DEFAULT_OPERATIONS,
     help="The largest number of operations in one transaction at the destination.",
 )
-@text("--dest-prefix", help="The prefix at the destination; that of --prefix unless given.")
+@text("--dest-prefix", help="At the destination, keys begin with this instead of --prefix.")
 @flag("--no-dest-prefix", help="Remove the prefix at the destination.")
 @text("--dest-cacert", help="The CA that signed the destination's certificate.", metavar="FILE")
 @text("--dest-cert", help="The client certificate for the destination.", metavar="FILE")

@@ -52,13 +52,13 @@ class DiffFormat(Enum):
     "--at-a",
     default=None,
     metavar="BACKUP",
-    help="The backup to read if A is a repository; otherwise, the revision of etcd.",
+    help="Read this backup of A. If A is not a repository, give a revision number.",
 )
 @click.option(
     "--at-b",
     default=None,
     metavar="BACKUP",
-    help="The backup to read if B is a repository; otherwise, the revision of etcd.",
+    help="Read this backup of B. If B is not a repository, give a revision number.",
 )
 @click.option("--from", "first", type=click.IntRange(min=1), help="The older revision, to compare two revisions of A.")
 @click.option(

@@ -61,10 +61,10 @@ def lost(
 ) -> int | None:
     """Show objects that were deleted, changed or created between --from and --to, and the volumes of deleted claims.
 
-    An object that is being deleted counts as deleted. If --from is a repository, the command uses the last state before objects
-    were deleted, unless you add --at. The exit status is 3 if objects were deleted, changed, or created again with different
-    content; new objects alone do not cause it. The exit status is 2 if no object in either source matches the types and namespace
-    that you gave. `backstay kube restore` brings objects back.
+    A Terminating object counts as deleted. To compare a repository with `live`, the command uses the state before the latest
+    series of deletions, unless you add --at. The exit status is 3 if objects were deleted, changed, or created again with
+    different content; new objects alone do not cause it. The exit status is 2 if no object in either source matches the given
+    types and namespace. `backstay kube restore` brings objects back.
 
     To see every difference, also in objects that controllers create, use `backstay kube diff`.
     """

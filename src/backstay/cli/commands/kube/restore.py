@@ -47,7 +47,7 @@ _CLAIMS = "persistentvolumeclaims"
     "--overwrite",
     multiple=True,
     metavar="TYPE/NAME",
-    help="Replace this object if it differs from the backup; TYPE alone: all of this type; may be repeated.",
+    help="Replace this object, or all objects of a TYPE, if they differ from the backup; may be repeated.",
 )
 @click.option(
     "--kubeconfig",
@@ -82,12 +82,11 @@ def command(
 ) -> int | None:
     """Restore deleted objects from SOURCE into the running cluster, through its API server.
 
-    Objects keep their owners, Service addresses and field managers; custom objects also keep their status.
-    Claims get their volumes back if these still exist.
-    The exit status is 0 only if every object exists in the end and works; this includes objects that controllers create again. An
-    existing object that differs from the backup is not changed, and the exit status is 3; to replace such an object, name it with
-    --overwrite. In a repository, the command uses the last state before the objects were deleted, unless you add --at. If it is
-    interrupted, run it again. Nothing is written to etcd directly.
+    Objects keep their owners, Service addresses and field managers; custom objects also keep their status. Claims get their
+    volumes back if these still exist. The exit status is 0 only if all objects exist in the end, including those that controllers
+    must create again. An existing object that differs from the backup is not changed, and the exit status is 3; to replace such
+    an object, name it with --overwrite. In a repository, the command uses the state before the latest series of deletions, unless
+    you add --at. After an interruption, run it again. Nothing is written to etcd directly.
 
     If the API server is down, use `backstay recover`; for keys without Kubernetes, `backstay restore-keys`.
     """

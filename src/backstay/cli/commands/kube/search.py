@@ -71,9 +71,9 @@ def command(
     limit: int,
     kube: KubeSettings,
 ) -> int | None:
-    """Find objects of SOURCE that contain TEXT. --label, --field and --jsonpath add further conditions.
+    """Find objects of SOURCE that meet all given conditions: TEXT, --label, --field and --jsonpath.
 
-    After SOURCE, write TEXT, or TYPE and TEXT. With --label, --field or --jsonpath, a single argument after SOURCE is the TYPE.
+    `pods nginx` finds the TEXT nginx in the TYPE pods. A lone argument is the TEXT; with one of these options, it is the TYPE.
     The exit status is 1 if nothing was found. Values of Secrets are searched and shown only with --show-secrets.
     """
     types, text = _words(words, has_others=bool(label or field or jsonpath))

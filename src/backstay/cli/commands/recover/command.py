@@ -46,14 +46,16 @@ _PATH = click.Path(path_type=Path, readable=False)
     sudo backstay recover --at yesterday --cluster-name control-plane-1
     # a new host: certificates, manifests and data
     sudo backstay recover --from s3://bucket/etcd --identity recovery-kit.txt
-    # after a power cut in the middle of it
+    # after a power cut
     sudo backstay recover --resume
     sudo backstay recover --rollback
     # unattended, over a cluster that still answers
     sudo backstay recover --from /backup/etcd.db --cluster-name control-plane-1 --yes
-    # three hosts: on cp2, then on cp1 with the line that cp2 printed, then on cp2 and cp3
+    # three hosts, of which two must agree: on cp2
     sudo backstay recover --stand-by --for cp1
+    # on cp1, with the line that cp2 printed
     sudo backstay recover --seen "$LINE"
+    # on cp2, then on cp3
     sudo backstay recover --join https://10.0.0.1:2379 --founder 8e9e05c52164694d
     # one broken member of a running cluster
     sudo backstay recover --join https://10.0.0.1:2379
@@ -89,7 +91,7 @@ _PATH = click.Path(path_type=Path, readable=False)
     "--before",
     default="",
     metavar="ID",
-    help="With --rollback: the id of the recovery to undo, if two recoveries of this host can be undone.",
+    help="With --rollback: return to the data from before the recovery ID, which --stand-by prints.",
 )
 @click.option(
     "--founder",
@@ -114,9 +116,8 @@ _PATH = click.Path(path_type=Path, readable=False)
     "--for",
     "whom",
     metavar="NAME",
-    help="With --stand-by: the etcd --name of the host that recovers the cluster. With --from: print the restore commands of "
-    f"this distribution ({', '.join(distribution.value for distribution in Distribution)}); not needed if this host runs "
-    "that distribution.",
+    help="With --stand-by, NAME is the etcd --name of the host that recovers the cluster. With --from, NAME is a distribution "
+    f"({', '.join(distribution.value for distribution in Distribution)}) to print restore commands for; default: this host's.",
 )
 @click.option("--plan", "plan_only", is_flag=True, help="The same as --dry-run.")
 @click.option(

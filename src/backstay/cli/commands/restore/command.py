@@ -43,7 +43,7 @@ from backstay.text.values import size_text
     examples="""
     backstay restore /mnt/backups --to restored.db --identity operator.key
     backstay restore s3://bucket/etcd --to /var/lib/etcd-new/ --at 2026-11-25T00:10 --identity operator.key
-    # any second, if `backstay archive` was running then
+    # one second that `backstay archive` has stored
     backstay restore /mnt/backups --to restored.db --at 2026-11-25T14:07:11 --identity operator.key
     # the revision right before the deletion of a key, if a backup has it
     backstay restore /mnt/backups --to restored.db --at before-delete:/registry/namespaces/shop -i operator.key
@@ -100,23 +100,22 @@ def command(
     only_plan: bool,
     encryption_config: Path | None,
 ) -> int:
-    """Restore a backup of REPO to a snapshot file, or to a data directory on which etcd starts. If --to ends with a slash, the
-    result is a data directory.
+    """Restore a backup of REPO to a snapshot file, or to a data directory on which etcd starts.
 
     Without --at, it restores the newest state: the last backup, and the later changes if REPO has an archive of them. The exit
     status is 3 if a gap in the archive hides newer changes.
 
     --at chooses another state: `yesterday`, a time, an id from `backstay list`, a revision between two backups, or
-    `before-delete:KEY`. A relative time such as `2h` chooses the last stored state before it. If no stored state matches,
-    the command names the nearest ones and restores nothing. It overwrites nothing.
-    The result gets its final name only after its hashes match those that the backup recorded.
+    `before-delete:KEY`. `2h` chooses the newest state that is at least two hours old. If nothing matches, the command names the
+    nearest states and restores nothing. It also refuses a time in a gap of the archive, even a relative time. It overwrites
+    nothing. The result gets its final name only after its hashes match those that the backup recorded.
 
     `before-delete:KEY` is the last state before the deletion of KEY began; a Kubernetes object is not Terminating yet in this
     state. The exit status is 3 if the object's namespace is already Terminating, or if backstay cannot tell because the value
     is encrypted.
 
-    If a data directory gets Kubernetes data, the revision is raised and older revisions are compacted, so that controllers drop
-    their caches and list all objects again.
+    When it restores Kubernetes data to a directory, the command raises the revision and compacts older ones, so that controllers
+    drop their caches and list all objects again.
 
     --companions DIR also restores the files that `backup --with-companions` stored, each at its path below DIR.
 

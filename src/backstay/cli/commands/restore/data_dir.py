@@ -96,7 +96,7 @@ def directory_options(function: CommandBody) -> CommandBody:
         add(["--initial-cluster"], metavar="NAME=URL,...", help="All members of the new cluster."),
         add(["--initial-cluster-token"], metavar="TEXT", help="A unique text, which gives the new cluster its own ids."),
         add(["--initial-advertise-peer-urls"], metavar="URL,...", help="This member's URLs, as in --initial-cluster."),
-        add(["--wal-dir"], metavar="DIR", help="The directory for its log; DIR/member/wal unless given."),
+        add(["--wal-dir"], metavar="DIR", help="Put the write-ahead log here instead of in member/wal."),
         SwitchOption(["--all-members"], default=False, section=SECTION, help="Create one directory NAME.etcd for each member."),
         add(["--bump-revision"], type=click.IntRange(0, _MOST), metavar="NUMBER",
             help="Raise the revision by NUMBER, and compact older revisions. Unless given: 1000000000 for Kubernetes, else 0."),

@@ -21,8 +21,8 @@ def report_merges(merges: Proven, reporting: Reporting) -> ExitStatus:
     if merges.unread:
         count = len(merges.unread)
         reporting.warn(
-            f"this command cannot decrypt {count} of the merged files. It keeps the original files until it "
-            "has verified the merged ones; add --identity FILE"
+            f"data files were merged into new files, and this command cannot decrypt {count} of the new files to verify them. "
+            "So it keeps the old files; add --identity FILE"
         )
     for found in merges.findings:
         reporting.warn(f"{found}; {found.remedy}", code=found.code)

@@ -32,13 +32,13 @@ from backstay.text.plural import counted
     metavar="TEXT",
     help="Why the backups must stay; everybody who can read the storage can read this text.",
 )
-@click.argument("points", metavar="BACKUP", nargs=-1)
+@click.argument("points", metavar="[BACKUP]...", nargs=-1)
 def undelete_backups(call: RepositoryCall, *, points: tuple[str, ...], everything: bool, reason: str) -> None:
-    """Keep backups that were marked for deletion, by their ids (`backstay list --expired`), as long as no sweep has
-    deleted them.
+    """Cancel the deletion of backups. Each BACKUP is an id from `backstay list --expired`.
 
-    This also works if only the older revisions in a backup were marked, or if a sweep has begun but has not deleted the backup
-    yet. The next `retention apply` may mark them again; `backstay hold add` protects a backup from every plan.
+    This works until a sweep has really deleted the backup. You can also name a backup that would lose only its history (the
+    revisions since the previous backup). The next `retention apply` may mark it again; `backstay hold add` protects a backup from
+    every plan.
     """
     if not reason.strip() or len(reason) > LONGEST_REASON:
         raise errors.USAGE.error(f"the text of --reason must have 1 to {LONGEST_REASON} characters")

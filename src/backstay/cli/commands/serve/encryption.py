@@ -36,8 +36,8 @@ class StoreEncryption:
             raise errors.USAGE.error(
                 "--without-key works only together with --encryption-config",
                 where="--without-key",
-                next_step="add --encryption-config with a file that has the key to use from now on. With --without-key, the "
-                "server starts without the values that the lost key has encrypted",
+                next_step="add --encryption-config with a file that has the key to use from now on. The key that you name in "
+                "--without-key counts as lost, and the values encrypted with it stay unreadable",
             )
         return cls(file, given_up) if file is not None else None
 

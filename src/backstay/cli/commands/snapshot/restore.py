@@ -58,7 +58,7 @@ class RestoreOutput:
     backstay snapshot restore backup.db --all-members new --initial-cluster a=http://h1:2380,b=http://h2:2380
     # a directory whose etcd no longer starts, with the writes that are only in its log
     sudo backstay snapshot restore /var/lib/etcd --data-dir /var/lib/etcd-new
-    # its database is destroyed: a backup, and all later writes from its log
+    # the database is destroyed: add the later writes in the log to a backup
     sudo backstay snapshot restore backup.db --roll-forward /var/lib/etcd --data-dir /var/lib/etcd-new
     """,
     failure=1,
@@ -146,20 +146,20 @@ def command(
     output: EtcdFormat,
     reporting: Reporting,
 ) -> None:
-    """Create data directories of a new cluster from SOURCE: a snapshot, also compressed, a bare db file, or a data directory.
+    """Create data directories of a new cluster from SOURCE: a snapshot (compressed or not), a bare db file, or a data directory.
 
     The database is rebuilt from the records of SOURCE, and compared with SOURCE; only then does the directory get its final name.
-    Nothing is overwritten. Every release of etcd from 3.4 to 3.7 starts on the result. Restore all members from the same source
-    with the same options. The report shows the hash of the keys (HashKV), which you can compare with `etcdctl endpoint hashkv`
-    after etcd has started.
+    Nothing is overwritten. Every release of etcd from 3.4 to 3.7 starts on the result. Restore all members from one source; only
+    their names, peer URLs and directories may differ. Before any write or compaction, `etcdctl endpoint hashkv` shows the HashKV
+    of the report.
 
     For a backup in a repository, use `backstay restore`; to restart a control plane on it, `backstay recover`.
     """
     if mark_compacted != bool(bump_revision):
         raise errors.USAGE.error(
             "--mark-compacted required if --revision-bump > 0",
-            next_step="specify both --bump-revision and --mark-compacted, or neither (the message above is the same as "
-            "etcdutl's, which calls the first option --revision-bump)",
+            next_step="specify both --bump-revision and --mark-compacted, or neither. The error repeats etcdutl's text, "
+            "which misspells --bump-revision",
         )
     if keep_revision and bump_revision:
         raise errors.USAGE.error(

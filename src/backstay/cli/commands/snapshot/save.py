@@ -81,7 +81,7 @@ _FORMATS = {EtcdFormat.JSON: Format.JSON, EtcdFormat.YAML: Format.YAML}
 )
 @switch_option("--replace", "replaces", help="Replace an existing snapshot after the new one is verified.")
 @unpacking_options
-@switch_option("--skip-hash-check", help="With --from: needed for a copy of `member/snap/db`, which has no SHA-256.")
+@switch_option("--skip-hash-check", help="Check no SHA-256, so that --from can be a copy of the file `member/snap/db`.")
 @click.argument("file", metavar="FILE|DIR/")
 @downloading("source")
 def command(
@@ -105,7 +105,7 @@ def command(
     remains. An existing file is replaced only with --replace, after the new one is verified. Without --endpoints, the etcd of
     this host is found automatically.
 
-    For encrypted backups on a schedule, use `backstay config init`; for one in a repository, `backstay backup`.
+    For encrypted backups on a schedule, use `backstay config init`; for a single backup, `backstay backup`.
     """
     clock = SystemClock()
     path = resolve_target(file, clock)

@@ -30,7 +30,7 @@ LEVELS = {str(level): level for level in Level if level is not Level.NONE}
     backstay snapshot verify backup.db
     backstay snapshot verify backup.db --level rebuilt
     backstay snapshot verify backup.db -o json | jq -r .reached
-    # check a copy of a member that may have lost writes
+    # also check whether this etcd release can lose writes
     backstay snapshot verify copied.db --etcd-version 3.5.1
     """
 )
@@ -51,7 +51,7 @@ def command(call: Call, *, file: Path, level: str, etcd_version: str, unpacking:
     listed     it exists and can be read
     intact     it is complete, and all its pages and keys are valid
     authentic  the SHA-256 at its end is correct
-    coherent   it is a database of etcd without missing revisions, and all parts match
+    coherent   it is a database of etcd with valid records and no missing revision
     rebuilt    a new file, built from its records, has the same content
 
     The exit status is 0 without problems, 3 with warnings, and 4 when the verification failed.
