@@ -25,8 +25,8 @@ Source = TypeVar("Source", contravariant=True)
 POINTS_DISPUTED = declare(
     "points-disputed",
     Severity.WARNING,
-    "A host has marked backups for deletion, or has announced their final deletion, although the retention rules say to keep "
-    "them. Their files still exist, and scheduled runs do not delete them.",
+    "A host has marked backups for deletion, although the retention rules say to keep them. Their files still exist, and "
+    "scheduled runs do not delete them.",
     "`backstay list REPO` shows which host marked the backups. To keep them, run `backstay retention undelete REPO --all "
     "--reason TEXT`. To delete them, shorten the retention in backstay.toml. If no administrator marked them, the key of "
     "that host may be stolen: revoke it with `backstay revoke REPO HOST --root-key KIT`, with the recovery kit as KIT",

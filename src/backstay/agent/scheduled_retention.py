@@ -35,8 +35,8 @@ from backstay.telemetry import Progress
 RETENTION_WAITS = declare(
     "retention-waits",
     Severity.WARNING,
-    "backstay did not mark old backups for deletion, because a safety check failed, and a person must confirm the plan. That "
-    "is expected once after you have shortened the retention.",
+    "backstay did not mark old backups for deletion, because a safety check failed, and a person must confirm the plan. This is "
+    "normal for the first deletion after you have shortened the retention.",
     "read the output of `backstay retention plan REPO`; if these backups may be deleted, run `backstay retention "
     "apply REPO --plan HASH` with the hash from that output, and with --allow CHECK for each safety check that failed",
 )

@@ -64,8 +64,8 @@ DRILL_FAILED = declare(
     Severity.ERROR,
     "The last test restore from one storage has failed. Until a test passes, backstay's automatic deletion of expired "
     "backups (`maintain = true` in backstay.toml) pauses in this storage.",
-    "run `backstay run --now` on the host that makes the backups, or `backstay verify REPO --level drilled --identity FILE`: "
-    "both repeat the test, and print what is wrong",
+    "repeat the test with `backstay verify REPO --level drilled --identity FILE`, which prints what is wrong. With `maintain = "
+    "true`, you can also repeat it with `backstay run --now` on the host that makes the backups",
 )
 DELETION_OVERDUE = declare(
     "deletion-overdue",
@@ -115,8 +115,8 @@ VERIFICATION_OLD = declare(
     Severity.WARNING,
     "The backups in one storage have not been verified for longer than the cluster's backup policy (`tier` in backstay.toml) "
     "allows.",
-    "run `backstay verify REPO --all`; then search the log of `backstay run` for the reason why the backups were "
-    "not verified",
+    "run `backstay verify REPO --all --identity FILE`, where FILE has a key that decrypts the backups; then search the log of "
+    "`backstay run` for the reason why the backups were not verified",
 )
 VERIFICATION_FAILED = declare(
     "verification-failed",

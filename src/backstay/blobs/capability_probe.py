@@ -40,8 +40,8 @@ STORE_KEEPS_OBJECTS = declare(
     Severity.NOTE,
     "These credentials cannot delete objects. So the small object that backstay wrote to test the storage stays there, and "
     "old backups must be deleted with other credentials.",
-    "if this is not intended, allow the credentials to delete objects. If it is meant to protect the backups from a thief, "
-    "also turn on versioning or object lock: otherwise the thief may overwrite them",
+    "if you did not intend this, allow the credentials to delete objects. If you want to protect the backups from somebody who "
+    "steals the credentials, also turn on versioning or object lock: otherwise the thief may overwrite the backups",
 )
 STORE_CLOCK_DIFFERS = declare(
     "store-clock-differs",

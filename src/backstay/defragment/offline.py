@@ -41,7 +41,7 @@ def database_of(directory: Path) -> Path:
         raise errors.SOURCE_NOT_FOUND.error(
             f"`{directory}` is not a data directory of etcd",
             where=str(path),
-            why="this file does not exist",
+            why="the directory has no file `member/snap/db`",
             next_step="specify the directory that etcd uses as --data-dir; to defragment running members, leave DIR out: "
             "`backstay defragment`",
         )

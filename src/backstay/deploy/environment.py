@@ -55,7 +55,7 @@ def _check_variables(file: Path) -> None:
     content = file.read_bytes()
     if marked_encoding(content):
         raise errors.USAGE.error(
-            "the file begins with a byte-order mark, so systemd would ignore at least its first variable",
+            "the file begins with a byte-order mark, so systemd cannot read its first line, and may ignore variables",
             where=str(file),
             next_step="save the file as UTF-8 without a byte-order mark (BOM)",
         )

@@ -22,7 +22,7 @@ INTERRUPTED = declare(
     "interrupted",
     ExitStatus.INTERRUPTED,
     Side.YOU,
-    "The command was interrupted. It left no incomplete files. If it was a recovery, finish it with "
+    "The command was interrupted. It left no incomplete files. Only a recovery is not simply run again: finish it with "
     "`backstay recover --resume`, or undo it with `backstay recover --rollback`.",
     "run the command again",
 )

@@ -76,7 +76,8 @@ DIRECTORY_SEVERAL_MEMBERS = declare(
     Side.YOU,
     "The data directory is from a cluster of several members, but `backstay serve` runs as a single member. So it cannot ask "
     "the other members which of the last entries in the write-ahead log were committed.",
-    "start etcd itself on the directory; or restore a snapshot of the cluster into a new directory with one member",
+    "start etcd itself on the directory. Or create a cluster of one member from a snapshot, with `backstay snapshot restore "
+    "FILE --data-dir NEW`, and serve NEW",
 )
 JOURNAL_STOPPED = declare(
     "journal-stopped",

@@ -99,8 +99,9 @@ MEMBERS_RUNNING = declare(
     Side.YOU,
     "Members of the old cluster still run on other hosts. If this host created a new cluster now, the newest writes to those "
     "members would be lost.",
-    "on each of these hosts, stop the member with `sudo backstay recover --stand-by --for NAME`. NAME is the --name of the "
-    "etcd on the host that shows this message. Or, to accept the loss, repeat your command with --cluster-name NAME",
+    "on each of these hosts, stop the member with `sudo backstay recover --stand-by --for NAME`. NAME is the --name of the etcd "
+    "on the host that shows this message. Then repeat your command here, with the --seen options that those hosts have printed. "
+    "Or, to accept the loss, repeat your command with --cluster-name NAME",
 )
 MEMBERS_UNACCOUNTED = declare(
     "members-unaccounted",
@@ -119,19 +120,20 @@ HOST_BOUND = declare(
     "This host is waiting for another host to create the new cluster, because somebody ran `backstay recover --stand-by --for` "
     "here. If etcd started here too, there could be two clusters with different data.",
     "choose one of three ways. (1) Finish the recovery on the other host; its report ends with the command to run here. (2) If "
-    "the other host has not created the cluster yet, you can create it here instead. On the other host, run `sudo backstay "
-    "recover --stand-by --for NAME`, with the name of your etcd member as NAME. That prints a --seen option: repeat your "
-    "command here with this option. (3) If the other host is lost for good, repeat your command with --gone MEMBER, where "
-    "MEMBER is the --name of the etcd on that host",
+    "the other host has not created the cluster yet, you can create it here instead. Let the other host wait for this one: run "
+    "`sudo backstay recover --stand-by --for NAME` there, where NAME is the --name of the etcd on the host that shows this "
+    "message. Then repeat your command here, with the --seen option that the other host has printed. (3) If the other host is "
+    "lost for good, repeat your command with --gone MEMBER, where MEMBER is the --name of the etcd on that host",
 )
 DIRECTORY_OUTDONE = declare(
     "directory-outdone",
     ExitStatus.REFUSED,
     Side.YOU,
-    "The data on another host is newer than the data to recover from, or differs from it. Writes that etcd has confirmed to "
-    "clients would be lost.",
-    "run the recovery on the host with the newer data; or, to accept the loss, add --cluster-name NAME, where NAME is the --name "
-    "of the etcd on this host",
+    "Another host has newer data than the data to recover from. Or it has different data at the same revision, so one of the "
+    "two copies is wrong. The recovery could lose writes that etcd has confirmed to clients.",
+    "if the other host has newer data, run the recovery there. If the revisions are equal, compare the copies with `backstay "
+    "kube diff A B`, and choose the right one. To confirm your choice and accept the loss, add --cluster-name NAME, where NAME "
+    "is the --name of the etcd on this host",
 )
 FOUNDER_UNKNOWN = declare(
     "founder-unknown",
@@ -170,8 +172,9 @@ ROLLBACK_REFUSED = declare(
     ExitStatus.REFUSED,
     Side.YOU,
     "backstay refused to undo a recovery. There are three possible reasons. (1) The recovered cluster runs on another host, so "
-    "this host cannot return to its old data alone. (2) This host can return to two different states. (3) The etcd member of "
-    "this host was removed from its cluster for good.",
+    "this host cannot return to its old data alone. (2) This host could go on with its present data, or with the data from "
+    "before an earlier recovery, and you have not said which. (3) The etcd member of this host was removed from its cluster for "
+    "good.",
     "in case 1, return all hosts to their old data: run `sudo backstay recover --stand-by` on every host, and after that "
     "`sudo backstay recover --rollback` on every host. In cases 2 and 3, the error shows the command to run",
 )

@@ -98,9 +98,9 @@ REPOSITORY_ROLLED_BACK = declare(
     Side.STORAGE,
     "The repository lacks backups or other files that this host saw there earlier. Somebody has deleted them, or has replaced "
     "the repository with an older copy or with another repository.",
-    "find out who changed the storage. If the change was intended, let this host forget the repository: in its --state-dir, "
-    "delete the subdirectory for this repository. Then run `backstay admit REPO --root-key FILE`, where FILE is the recovery "
-    "kit",
+    "find out who changed the storage. If the change was intended, let this host forget the repository. To do so, go to this "
+    "host's state directory (--state-dir; for root, the default is /var/lib/backstay), and delete the subdirectory that is "
+    "named after the repository's id. Then run `backstay admit REPO --root-key FILE`, where FILE is the recovery kit",
 )
 KEY_UNAVAILABLE = declare(
     "key-unavailable",
@@ -207,8 +207,9 @@ COPY_DIVERGED = declare(
     "copy-diverged",
     ExitStatus.TAMPERED,
     Side.STORAGE,
-    "The target is not a copy of the source: a file differs between the two, or the target has backups that the source "
-    "lacks. The copy has stopped, and has changed no file that existed at the target.",
+    "The target is not a copy of the source. Either a file differs between the two, or the target has backups that the source "
+    "has lost or never had. (Old backups that retention has deleted in the source do not cause this error.) The copy has "
+    "stopped, and has changed no file that existed at the target.",
     "find out which of the two repositories is correct; then copy the correct one to an empty location",
 )
 COMPANIONS_SEALED = declare(
@@ -267,8 +268,8 @@ LEASE_HELD = declare(
     Side.YOU,
     "Another host has locked this repository to delete old backups or to merge their files. If that host has crashed, its lock "
     "expires after a minute.",
-    "wait a minute and try again; if no other host is working, remove the lock. For example, if the error calls the lock "
-    "`lease 12`, run `backstay retention break-lease REPO 12`",
+    "wait a minute and try again. If you cannot wait, remove the lock, which stops the work of the other host. For example, if "
+    "the error calls the lock `lease 12`, run `backstay retention break-lease REPO 12`",
 )
 LEASE_LOST = declare(
     "lease-lost",

@@ -16,7 +16,8 @@ SETTING_UNSUPPORTED = declare(
     ExitStatus.USAGE,
     Side.YOU,
     "`backstay serve` does not start, because it does not support this setting of etcd.",
-    "remove the setting, or start real etcd on the same data directory",
+    "remove the setting, or start real etcd instead. If `backstay serve` has not encrypted the values (--encryption-config), "
+    "etcd can use the same data directory",
 )
 SEVERAL_MEMBERS_WANTED = declare(
     "several-members-wanted",
@@ -24,8 +25,8 @@ SEVERAL_MEMBERS_WANTED = declare(
     Side.YOU,
     "The settings describe a cluster of several members, or a new member of an existing cluster. "
     "`backstay serve` always runs as a single member.",
-    "start real etcd on every host; or, to start a single member with `backstay serve`, remove the other members from "
-    "--initial-cluster",
+    "to run several members, start real etcd on every host. To run a single member with `backstay serve`, remove the other "
+    "members from --initial-cluster, and omit --initial-cluster-state",
 )
 LISTENING_FAILED = declare(
     "listening-failed",

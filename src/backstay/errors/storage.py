@@ -131,8 +131,8 @@ BLOB_TOO_LARGE = declare(
     "blob-too-large",
     ExitStatus.STORAGE,
     Side.BACKSTAY,
-    "An object in the storage is larger than backstay expects. Or backstay asked the storage to protect an upload from "
-    "overwriting an existing object, but the upload is too large for this protection.",
+    "An object in the storage is larger than backstay expects. Or an upload must not overwrite an existing object, but the "
+    "storage can guarantee that only for smaller uploads.",
     "in your own program, write smaller objects or allow overwriting; if a command of backstay fails with this error, "
     "report a defect",
 )

@@ -52,8 +52,8 @@ DIRECTORY_NO_LOG = findings.declare(
 DIRECTORY_NO_DATABASE = findings.declare(
     "directory-no-database",
     Severity.WARNING,
-    "The database `member/snap/db` is missing, but the write-ahead log has all the data: etcd rebuilds the database from "
-    "the log at its next start.",
+    "The database `member/snap/db` is missing, but the write-ahead log has all the data. Because the directory has no raft "
+    "snapshots (.snap files), etcd rebuilds the database from the log at its next start.",
     "start etcd as usual; if you did not delete the database, find out who did",
 )
 DIRECTORY_DATABASE_LOST = findings.declare(

@@ -40,18 +40,18 @@ RAFT_SNAPSHOT_DAMAGED = findings.declare(
     Severity.WARNING,
     "A raft snapshot (a .snap file) is damaged. etcd up to 3.6 renames the file, and uses an older one or the whole "
     "write-ahead log; etcd 3.7 does not read .snap files.",
-    "nothing to do if etcd starts. If it does not, and other members run, join again, with the client address of one: "
-    "`sudo backstay recover --join URL`. If no member runs, create a new cluster from this directory: "
-    "`backstay snapshot restore DIR --data-dir NEW`",
+    "nothing to do if etcd starts. If etcd does not start and most members still work, run `sudo backstay recover --join URL` "
+    "with the client URL of one of them. If no member runs, create a new cluster from this directory: `backstay snapshot "
+    "restore DIR --data-dir NEW`",
 )
 RAFT_SNAPSHOT_MISSING = findings.declare(
     "raft-snapshot-missing",
     Severity.WARNING,
     "The write-ahead log refers to raft snapshots, but all their .snap files are missing or damaged. etcd up to 3.6 then "
     "starts only if the log is complete from its first entry; etcd 3.7 does not need the files.",
-    "nothing to do if etcd starts. If it does not, and other members run, join again, with the client address of one: "
-    "`sudo backstay recover --join URL`. If no member runs, create a new cluster from this directory: "
-    "`backstay snapshot restore DIR --data-dir NEW`",
+    "nothing to do if etcd starts. If etcd does not start and most members still work, run `sudo backstay recover --join URL` "
+    "with the client URL of one of them. If no member runs, create a new cluster from this directory: `backstay snapshot "
+    "restore DIR --data-dir NEW`",
 )
 
 _NAME = re.compile(r"([0-9a-f]{16})-([0-9a-f]{16})\.snap", re.ASCII)

@@ -343,8 +343,8 @@ RECORD_INVALID = findings.declare(
 RECORD_INCONSISTENT = findings.declare(
     "record-inconsistent",
     Severity.ERROR,
-    "A record was changed after etcd wrote it. Its revisions or its version number do not match its place in the database, or "
-    "do not match earlier records of the same key.",
+    "A record was changed after etcd wrote it. For example, the revision inside the record differs from the revision under "
+    "which it is stored. Or its version number does not follow from the earlier records of the same key.",
     _OTHER_SNAPSHOT,
 )
 REVISION_GAP = findings.declare(

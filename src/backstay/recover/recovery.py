@@ -317,7 +317,7 @@ class Recovery:
         before = journals.before(journal, self._tools.disk, self._tools.clock)
         if before is None or (before.is_finished and not is_of_several(before.plan)):
             raise errors.RECOVERY_ABSENT.error(
-                "no recovery was interrupted: this host only waits until it can join the recovered cluster",
+                "no recovery was interrupted: this host is stopped until you let it join the recovered cluster",
                 where=str(journal.path),
                 next_step="run `sudo backstay recover --join URL --founder ID` here; the report of the first recovered host "
                 "ends with this command. Or start this host with its old data: `backstay recover --rollback`",

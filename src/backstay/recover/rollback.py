@@ -42,7 +42,7 @@ def refuse_going_back_alone(plan: HostPlan, clock: Clock, next_step: str = "") -
         listed = _members_at(url, plan, clock)
         if listed is not None and not _belongs(plan, listed):
             raise errors.ROLLBACK_REFUSED.error(
-                f"cannot roll back only the member `{plan.cluster_name}`: the recovered cluster runs on another host",
+                f"the member `{plan.cluster_name}` cannot be rolled back alone: the recovered cluster runs on another host",
                 where=url,
                 why=f"the cluster there has members with these ids: {', '.join(sorted(listed))}",
                 next_step=next_step,
@@ -56,9 +56,9 @@ def ambiguous_rollback(plan: HostPlan, *, has_ended: bool) -> BackstayError:
     """
     now = "start this host again with its present data" if has_ended else "finish that recovery"
     return errors.ROLLBACK_REFUSED.error(
-        f"`{plan.cluster_name}` can return to two different states, and you have to choose one",
+        f"you have to choose with which data `{plan.cluster_name}` starts again",
         where=str(plan.data_directory),
-        why=f"one state is its present data; the other is the data from before the recovery {plan.id}, without any later writes",
+        why=f"it can keep its present data, or return to the data from before the recovery {plan.id}, without any later writes",
         next_step=f"to {now}, run `backstay recover --resume`; to return to the older data, run "
         f"`{suggest(OWN, 'backstay recover --rollback --before {}', plan.id)}` here, and roll back all other hosts too",
     )

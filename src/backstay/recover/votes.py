@@ -97,10 +97,10 @@ def refuse_bound(voter: Voter, votes: Collection[Vote], gone: Collection[str], n
         "exist",
         where=voter.name,
         why=f"`{typed}` was run on this host at {datetime.fromtimestamp(voter.voted_at, UTC):%H:%M} UTC",
-        next_step=f"finish the recovery on {founder}; its report ends with the command to run here. If {founder} has not "
-        f"created the cluster yet, you can change your decision in two steps. (1) On {founder}, run `{answer}`. (2) Here, "
-        f"repeat your command, and add the --seen option that step 1 printed. If {founder} is lost for good, repeat your "
-        f"command with `{fragment('--gone {}', founder)}`",
+        next_step=f"choose one of three ways. (1) Finish the recovery on {founder}; its report ends with the command to run "
+        f"here. (2) If {founder} has not created the cluster yet, you can create it here instead. On {founder}, run `{answer}`. "
+        f"Then repeat your command here, with the --seen option that {founder} has printed. (3) If {founder} is lost for good, "
+        f"repeat your command with `{fragment('--gone {}', founder)}`",
     )
 
 

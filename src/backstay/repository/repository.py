@@ -213,8 +213,8 @@ def require_recipients(recipients: Sequence[TrustedRecipient]) -> None:
     offline = sum(recipient.offline and not recipient.is_service for recipient in recipients)
     if count < FEWEST_RECIPIENTS or not offline:
         raise errors.RECIPIENTS_TOO_FEW.error(
-            f"the repository would have {counted(count, 'recipient')}, {offline} of them with an offline key; "
-            f"it needs at least {FEWEST_RECIPIENTS}, one of them with an offline key"
+            f"a repository needs at least {FEWEST_RECIPIENTS} recipients, and one of them must have an offline key; this one "
+            f"would have {counted(count, 'recipient')}, {offline} of them with an offline key"
         )
 
 

@@ -107,7 +107,7 @@ class SourceChooser(Closing):
         local = choice.local
         if member.files is not None and local.is_within(member.files) and is_locked(member.files.database):
             raise errors.DIRECTORY_IN_USE.error(
-                f"the best data to recover from is that of this host's etcd, but this etcd still runs: {choice.name}",
+                f"the best source for the recovery is {choice.name}, but this host's etcd still runs on this data",
                 where=str(member.files.directory),
                 next_step="if the cluster works, there is nothing to recover; if not, stop etcd, then run the same command again",
             )

@@ -42,7 +42,7 @@ ROW_BROKEN = declare(
     Severity.ERROR,
     "backstay tried to save space by merging the data files of consecutive backups, but the files do not fit together or "
     "cannot be read. Either a file is damaged or missing, or somebody with the signing key of a host has forged backups.",
-    "run `backstay check REPO`, which names the backups that cannot be read",
+    "run `backstay verify REPO --all --identity FILE`, which reads every backup, and names those that are damaged or incomplete",
 )
 
 _BROKEN = (errors.ChainBroken, errors.ObjectDamaged, errors.ObjectMissing)

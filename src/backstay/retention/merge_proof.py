@@ -130,5 +130,5 @@ def _require_recipients(repository: Repository, run: RunReference, originals: Se
             f"data files of backups were merged into one file, but {len(lost)} of the repository's keys cannot decrypt that "
             "file",
             where=run.name,
-            why="these keys can decrypt the original files",
+            why="the merged file would replace the original files, so these keys would lose backups that they can decrypt now",
         )

@@ -83,8 +83,8 @@ COMPACTION_AHEAD = findings.declare(
     Severity.NOTE,
     "The compact revision is higher than the revision of the newest record. This happens if the newest changes were "
     "deletions: the compaction removed their records.",
-    "nothing to do: etcd continues from the compact revision. But if the compaction was interrupted, use at least etcd "
-    "3.4.32 or 3.5.14: older releases continue from a lower revision",
+    "usually nothing to do: etcd continues from the compact revision. If backstay also reports `compaction-unfinished`, start "
+    "this data only with etcd 3.4.32, 3.5.14 or newer: older releases continue from a lower revision",
 )
 LEASE_MISSING = findings.declare(
     "lease-missing",

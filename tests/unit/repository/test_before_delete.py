@@ -99,7 +99,7 @@ def test_an_older_object_of_the_same_name_does_not_stand_in() -> None:
         cluster.write([(key, value)])
     cluster.compact(cluster.revision)
     repo.back_up(cluster)
-    with pytest.raises(errors.PointNotFound, match="Terminating in every stored state"):
+    with pytest.raises(errors.PointNotFound, match="every stored version of the object is already Terminating"):
         found(repo)
 
 

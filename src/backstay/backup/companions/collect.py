@@ -25,8 +25,9 @@ COMPANION_LEFT_OUT = declare(
     "companion-left-out",
     Severity.WARNING,
     "A file that a restore of the control plane may need was not stored with the backup.",
-    "allow the user who runs the backup to read the file; if backstay runs in a pod, add the file's path to `companions` in "
-    "backstay.toml, so that the pod mounts the file; if the file is too large, save a copy yourself",
+    "if the file is unreadable, allow the user who runs the backup to read it. If the file is too large, save a copy yourself. "
+    "If backstay runs in a pod that does not mount the file, add the file's path to `companions` in backstay.toml; then "
+    "generate the manifests again with `backstay deploy`, and apply them",
 )
 LAYOUT_INCOMPLETE = declare(
     "companions-incomplete",

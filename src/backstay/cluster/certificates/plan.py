@@ -140,8 +140,8 @@ def make_plan(wish: PkiOptions, now: datetime) -> PkiPlan:
         raise errors.PKI_UNFIT.error(
             "cannot create certificates, because the key of the certificate authority is missing",
             where=str(AUTHORITY.key_in(wish.directory)),
-            next_step="copy the key to this path, and run the same command again (after that, you can remove the key); or specify "
-            "an empty directory, to create a new certificate authority there",
+            next_step=f"copy the key to {AUTHORITY.key_in(wish.directory)}, and run the same command again (after that, you can "
+            "remove the key); or specify an empty directory, to create a new certificate authority there",
         )
     return plan
 
@@ -184,8 +184,8 @@ def _present(kind: CertificateKind, directory: Path) -> tuple[x509.Certificate |
         raise errors.PKI_UNFIT.error(
             f"the key of the certificate `{where}` is missing",
             where=str(kind.key_in(directory)),
-            next_step="copy the key to this path; or move the certificate to another directory, and run the same command again to "
-            "create a new certificate and key",
+            next_step=f"copy the key to {kind.key_in(directory)}; or move the certificate to another directory, and run the same "
+            "command again to create a new certificate and key",
         )
     if certificate is not None and key is not None and not generate.is_key_of(key, certificate):
         raise errors.PKI_UNFIT.error(

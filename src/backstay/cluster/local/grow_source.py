@@ -104,8 +104,8 @@ def _refuse_old_requests(directory: Path, program: EtcdProgram) -> None:
             f"etcd {program.version} cannot start with `{directory}`",
             where=str(log_directory),
             why="the write-ahead log contains entries of etcd 3.5 or older, which this release does not support",
-            next_step="specify an etcd 3.6 program with --etcd FILE; or create a directory with a new log, "
-            f"`{suggest(OWN, _RESTORE, directory)}`, and start the cluster with --from NEW",
+            next_step=f"specify an etcd 3.6 program with --etcd FILE. Or run `{suggest(OWN, _RESTORE, directory)}`, which "
+            "creates a directory with a new log; then start the cluster with --from NEW",
         )
 
 

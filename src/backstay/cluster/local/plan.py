@@ -161,7 +161,7 @@ def _restoring(cluster: LocalCluster, unpacking: Unpacking | None, progress: Pro
 def _growing(cluster: LocalCluster, grown: GrownDirectory, options: UpOptions) -> UpPlan:
     if grown.has_users and not options.user:
         raise errors.USAGE.error(
-            f"the data in `{cluster.source}` has etcd users, so only a user with the role root can add members",
+            f"the data in `{cluster.source}` has authentication enabled, so only a user with the role root can add members",
             next_step="add --user root:PASSWORD",
         )
     first, *others = cluster.members

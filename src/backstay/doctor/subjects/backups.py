@@ -53,8 +53,8 @@ ON_DATA_DISK = declare(
 PLAIN = declare(
     "backups-plain",
     Severity.NOTE,
-    "Backups on this host are not encrypted. Whoever can read these files can read every Secret that the cluster had "
-    "when they were saved.",
+    "Backups on this host are not encrypted. Whoever can read these files can read the cluster's data in them, including every "
+    "Secret that the API server has not encrypted.",
     "save encrypted backups with `sudo backstay snapshot rotate DIR --keep 30d --encrypt-to KEY`, where KEY is a public "
     "SSH key or a public key of the program `age`; then delete the unencrypted files",
 )

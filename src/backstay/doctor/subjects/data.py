@@ -56,10 +56,12 @@ DATA_ELSEWHERE = declare(
 DATA_UNMOUNTED = declare(
     "data-unmounted",
     Severity.ERROR,
-    "etcd's data exists only inside its container, because the manifest mounts no directory of the host at --data-dir. "
-    "If the container is deleted, all data is lost.",
-    "while etcd runs, save its data with `sudo backstay snapshot save FILE`; then correct --data-dir or its volume mount "
-    "in the manifest, and restore the data with `sudo backstay recover --from FILE`",
+    "etcd's data exists only inside its container, because the manifest mounts no directory of the host at --data-dir. If the "
+    "container is deleted, this member loses all its data.",
+    "while etcd runs, save its data with `sudo backstay snapshot save FILE`. Then correct --data-dir or its volume mount in the "
+    "manifest; etcd restarts without data. If most members still work, run `sudo backstay recover --join URL` with the client "
+    "URL of one of them. If this is the only member, run `sudo backstay recover --from FILE --cluster-name NAME`, where NAME is "
+    "the --name of this etcd",
 )
 LOG_ELSEWHERE = declare(
     "log-elsewhere",

@@ -39,7 +39,8 @@ MOUNT_BLOCKS = declare(
     Severity.ERROR,
     "doctor cannot finish its checks, because it waits for a mounted file system whose server does not answer. If etcd's data "
     "or settings are on it, etcd hangs too.",
-    "start the server of this file system, or repair the network to it; do not restore a backup, because nothing is lost",
+    "start the server of this file system, or repair the network to it; then run doctor again. Until then, do not restore a "
+    "backup: etcd's data may be intact",
 )
 CHECKS_UNFINISHED = declare(
     "checks-unfinished",
@@ -95,8 +96,9 @@ BACKUP_DISK_LOW = declare(
     "backup-disk-low",
     Severity.WARNING,
     "The disk with the backups has space for fewer than two more backups, so the next backups may fail.",
-    "free space on this disk, or keep fewer backups: `backstay snapshot rotate DIR --keep 14d` saves a new backup and "
-    "deletes backups that are older than 14 days, but only those that this command has made, and never the newest three",
+    "free space on this disk, or keep fewer backups. If `backstay snapshot rotate` makes the backups, shorten its --keep, as in "
+    "`backstay snapshot rotate DIR --keep 14d`. That command needs space for one more backup, because it saves before it "
+    "deletes. It deletes only backups from its own earlier runs, and never the newest three",
 )
 FILE_SYSTEM_UNSUITABLE = declare(
     "file-system-unsuitable",

@@ -33,8 +33,8 @@ TWO_CLUSTERS = declare(
 CLUSTER_EMPTIED = declare(
     "cluster-emptied",
     Severity.ERROR,
-    "etcd has created a new, empty cluster, because its disk was emptied: Kubernetes looks healthy, but all its objects "
-    "are gone. A backup of the old cluster has far more data.",
+    "etcd has created a new, empty cluster, because its disk was emptied: Kubernetes looks healthy, but all its objects are "
+    "gone. doctor has concluded this from a backup, which has a far higher revision than the running cluster.",
     "if the old cluster still works on other hosts, join it: `sudo backstay recover --join URL`. If it does not, run `sudo "
     "backstay recover` on a host that still has the old data. If no host has it, run `sudo backstay recover` here to restore "
     "a backup",
@@ -149,17 +149,17 @@ MEMBER_DOUBLED = declare(
     "The cluster lists two members with the same name or the same peer address. Often one of them belongs to a host that was "
     "replaced; an upgrade to etcd 3.6 can also bring back a removed member. The cluster now tolerates fewer failures, and new "
     "members may not be able to join.",
-    "`backstay ctl endpoint status --cluster -w table` shows the IDs of the members that run; if it shows only one of the two, "
-    "remove the other from the cluster; if it shows both, give one of them another --name",
+    "`sudo backstay ctl endpoint status --cluster -w table` shows the IDs of the members that run; if it shows only one of the "
+    "two, remove the other from the cluster; if it shows both, give one of them another --name",
 )
 MEMBER_LIST_DAMAGED = declare(
     "member-list-damaged",
     Severity.ERROR,
     "etcd panics at each start, because the list of members in its data contradicts its write-ahead log. This can happen after "
     "a restore or a reset of the cluster, and through defects of etcd 3.5. The keys and values are not affected.",
-    "if most members still work, copy the data of one of them: `sudo backstay recover --join URL`, where URL is its client "
-    "address; otherwise run `sudo backstay recover --from DIR`, where DIR is the data directory; this keeps all keys "
-    "with their current values, and writes a new list of members",
+    "if most members still work, run `sudo backstay recover --join URL` with the client URL of one of them. If they do not, run "
+    "`sudo backstay recover --from DIR`, where DIR is the data directory. That recovery keeps all keys with their current "
+    "values, and writes a new list of members",
 )
 PEER_URL_DEFAULT = declare(
     "peer-url-default",

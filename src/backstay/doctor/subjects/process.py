@@ -83,9 +83,10 @@ PROGRAM_UNUSABLE = declare(
 CONTAINER_UNUSABLE = declare(
     "container-unusable",
     Severity.ERROR,
-    "docker has created etcd's container, but cannot start it. Often the command after the name of the image begins with a flag, "
-    "and not with `etcd`.",
-    "read docker's error message, and correct the problem that it names",
+    "docker has created etcd's container, but cannot start it. A common cause is that the word `etcd` is missing before etcd's "
+    "flags, so docker takes the first flag for the name of the program.",
+    "read docker's error message, and correct the problem that it names. If docker tries to run a flag as a program, write "
+    "`etcd` between the name of the image and the flags",
 )
 OUT_OF_MEMORY = declare(
     "out-of-memory",

@@ -69,9 +69,9 @@ MEMBERS_MOVED = declare(
     Severity.ERROR,
     "etcd waits for the other members at the addresses that are stored in its data, but --initial-cluster names other "
     "addresses. Either all hosts have got new addresses, or the data is left over from an earlier installation.",
-    "if you need the data, choose one member to recover the cluster. Stop the control plane of every host with `sudo backstay "
-    "recover --stand-by --for NAME`, where NAME is that member. Then follow the printed steps. If the data is left over, give "
-    "etcd an empty data directory on each host",
+    "if you need the data, choose one member to recover the cluster. Run `sudo backstay recover --stand-by --for NAME` on every "
+    "host, including the chosen one; NAME is the name of the chosen member. This stops the control planes. Then follow the "
+    "printed steps. If the data is left over, give etcd an empty data directory on each host",
 )
 HASHES_DIFFER = declare(
     "hashes-differ",
@@ -85,9 +85,9 @@ ALARM_CORRUPT = declare(
     "alarm-corrupt",
     Severity.ERROR,
     "etcd refuses writes, because its members hold different data (alarm CORRUPT).",
-    "find the member with a different hash. Save a healthy member with `sudo backstay snapshot save FILE --skip-other-members`. "
-    "On the differing host, run `sudo backstay recover --join URL` with a healthy member's URL. Then run "
-    "`sudo backstay ctl alarm disarm`",
+    "find the member whose hash differs from the others. On the host of a healthy member, save a snapshot with `sudo backstay "
+    "snapshot save FILE --skip-other-members`. On the host of the differing member, run `sudo backstay recover --join URL` with "
+    "a healthy member's URL. Then run `sudo backstay ctl alarm disarm`",
 )
 
 

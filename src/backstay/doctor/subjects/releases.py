@@ -27,8 +27,8 @@ RELEASE_LOSES_DATA = declare(
     Severity.WARNING,
     "This release of etcd has a known defect: without any error message, a member can lose data, or its data can "
     "differ from that of the other members.",
-    "upgrade to the newest patch release of the same minor version, one member after the other; then compare the data of "
-    "the members with `backstay ctl endpoint hashkv --cluster`",
+    "upgrade to the newest patch release of the same minor version, one member after the other; then compare the data of the "
+    "members with `sudo backstay ctl endpoint hashkv --cluster`",
 )
 RELEASE_DEFECT = declare(
     "release-defect",
@@ -67,7 +67,8 @@ V2_CONTENT = declare(
 V2_CONTENT_AHEAD = declare(
     "v2-content-ahead",
     Severity.WARNING,
-    "The data still has keys of the old v2 API. The present release of etcd starts with these keys, but etcd 3.6 does not.",
+    "The data still has keys of the old v2 API. The release of etcd that you run now accepts them, but etcd 3.6 refuses to "
+    "start while they exist.",
     "before the upgrade to etcd 3.6, delete the v2 keys with a client of the v2 API, and wait until etcd has written its next "
     'raft snapshot (its log then says "saved snapshot")',
 )

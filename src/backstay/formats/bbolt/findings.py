@@ -56,19 +56,22 @@ SINGLE_CHILD = findings.declare(
     Severity.WARNING,
     "An inner page of the database refers to fewer than two other pages. `bbolt check` accepts this, but etcd can panic "
     "when it deletes a key there.",
-    "create a new database from this file: `backstay snapshot restore FILE --data-dir DIR`",
+    "create a new database from this file: `backstay snapshot restore FILE --data-dir DIR`. If the file is a copy of "
+    "`member/snap/db`, add --skip-hash-check",
 )
 FREELIST_DAMAGED = findings.declare(
     "bbolt-freelist-damaged",
     Severity.ERROR,
     "The list of free pages in the database cannot be decoded, or lists a page twice, or a page that does not exist.",
-    "create a new database from this file: `backstay snapshot restore FILE --data-dir DIR`",
+    "create a new database from this file: `backstay snapshot restore FILE --data-dir DIR`. If the file is a copy of "
+    "`member/snap/db`, add --skip-hash-check",
 )
 PAGE_LOST = findings.declare(
     "bbolt-page-lost",
     Severity.ERROR,
     "A page of the database is neither in use nor in the list of free pages, so its space is wasted.",
-    "create a new database from this file: `backstay snapshot restore FILE --data-dir DIR`",
+    "create a new database from this file: `backstay snapshot restore FILE --data-dir DIR`. If the file is a copy of "
+    "`member/snap/db`, add --skip-hash-check",
 )
 BUCKET_DAMAGED = findings.declare(
     "bbolt-bucket-damaged",

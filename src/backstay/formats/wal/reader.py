@@ -384,17 +384,19 @@ LOG_METADATA_MISSING = findings.declare(
 LOG_STATE_MISSING = findings.declare(
     "log-state-missing",
     Severity.WARNING,
-    "The write-ahead log does not record which of its entries were committed (raft's hard state). No entry is missing, but "
-    "etcd up to 3.6 never becomes ready on such a log. In a cluster of several members, the last entries may be writes that "
-    "were never committed.",
-    "create a new data directory from this one: `backstay snapshot restore DIR --data-dir NEW`",
+    "The write-ahead log does not record which of its entries were committed (raft's hard state). No entry is missing, but etcd "
+    "up to 3.6 never becomes ready on such a log.",
+    "create a new data directory from this one: `backstay snapshot restore DIR --data-dir NEW`. If the cluster has several "
+    "members, that command leaves out the writes that are only in the log, because they may never have been committed. To keep "
+    "those writes, add --adopt-log",
 )
 LOG_SEGMENT_MISSING = findings.declare(
     "log-segment-missing",
     Severity.ERROR,
     "A file of the write-ahead log (.wal) is missing; etcd refuses to start.",
-    "put the missing file back. If it is lost and most members still work, run `sudo backstay recover --join URL` with the "
-    "client URL of one of them. Otherwise restore the newest snapshot that passes `backstay snapshot verify FILE`",
+    "put the missing file back. If the file is lost, you have two ways. If most members still work, run `sudo backstay recover "
+    "--join URL` with the client URL of one of them. If they do not, restore the newest snapshot that passes `backstay snapshot "
+    "verify FILE`",
 )
 LOG_SEGMENT_NAME = findings.declare(
     "log-segment-name",

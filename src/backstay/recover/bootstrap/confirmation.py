@@ -63,10 +63,10 @@ def refuse_living_majority(facts: RecoverFacts) -> None:
         where=url,
         why="etcd there answers requests that need a majority of the members",
         next_step=f"to keep all data, let this host join the cluster: `{suggest(OWN, 'sudo backstay recover --join {}', url)}`. "
-        f"To return all hosts to older data instead: (1) On each of the other hosts, run `{_vote_here(facts)}`, which prints a "
-        "line that begins with --seen. (2) Here, repeat your command, and add these lines. If you cannot do step 1, "
-        f"add `{fragment('--cluster-name {}', facts.cluster_name)}` to your command; the newest writes on the other hosts are "
-        "then lost",
+        "To return all hosts to older data instead, and lose the newer writes: (1) On each of the other hosts, run "
+        f"`{_vote_here(facts)}`, which prints a line that begins with --seen. (2) Here, repeat your command, and add these "
+        f"lines. If you cannot do step 1, add `{fragment('--cluster-name {}', facts.cluster_name)}` to your command. etcd then "
+        "keeps running on the other hosts, separately from the new cluster",
     )
 
 

@@ -142,8 +142,9 @@ def exchange(work: Work[RecoverPlan]) -> Result:
             f"etcd on {name} has started in the meantime, so the data of this host was not replaced",
             where=url,
             why="if this host started etcd too, there would be two clusters with different data",
-            next_step=f"if {name} belongs to a recovered cluster, run `backstay recover --rollback` here, then join that "
-            f"cluster; if not, run `{vote}` on {name}, then `backstay recover --resume` here",
+            next_step="find out whether somebody has already recovered the cluster on another host. If so, run "
+            f"`backstay recover --rollback` here, then join that cluster. If not, stop etcd on {name}: run `{vote}` there. "
+            "Then run `backstay recover --resume` here",
         )
     return control_plane.exchange(work)
 

@@ -58,7 +58,7 @@ def put_in_place(exchange: DirectoryExchange, disk: Disk) -> None:
     if exchange.is_done:
         if not exchange.live.exists():
             raise errors.SOURCE_NOT_FOUND.error(
-                "the restored data has disappeared: neither directory exists",
+                "the restored data has disappeared: it is neither in its temporary directory nor in etcd's data directory",
                 where=f"{exchange.restored}, {exchange.live}",
                 next_step="undo this recovery with `backstay recover --rollback`, then begin a new one",
             )

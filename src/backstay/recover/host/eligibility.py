@@ -67,7 +67,7 @@ def refuse_unwritable(directory: Path) -> None:
         raise errors.HOST_REFUSED.error(
             "this user may not stop the control plane and move its files",
             where=str(existing),
-            why="the user has no permission to write there",
+            why=f"the user has no permission to write in {existing}",
             next_step="run the same command with sudo",
         )
 

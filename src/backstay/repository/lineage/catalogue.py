@@ -319,7 +319,7 @@ def _require_follows(repository: Repository, before: Manifest | None, manifest: 
     wanted = "" if manifest.sequence == 1 else before.sha256 if before is not None else manifest.previous
     if manifest.previous != wanted:
         raise errors.CHAIN_BROKEN.error(
-            f"in the signed list of backups, `{manifest.where}` does not follow the entry before it",
+            f"the signed list of backups is broken: `{manifest.where}` has a wrong hash of the entry before it",
             where=manifest.where,
         )
     return manifest

@@ -46,8 +46,10 @@ def before_delete(timeline: Timeline, name: str, *, only_backups: bool = False) 
     if terminating is not None:
         raise errors.POINT_NOT_FOUND.error(
             f"the repository has no state from before the deletion of `{name}`",
-            why=f"the object is Terminating in every stored state, since revision {terminating.mod_revision} or earlier",
-            next_step="use an older backup from another repository, or choose a state from `backstay list REPO`",
+            why=f"every stored version of the object is already Terminating, since revision {terminating.mod_revision} or "
+            "earlier",
+            next_step="use an older backup from another repository; or accept that the object is Terminating, and choose a "
+            "backup from `backstay list REPO`",
         )
     raise errors.POINT_NOT_FOUND.error(
         f"no backup contains the key `{name}`",

@@ -144,7 +144,7 @@ def break_lease(store: BlobStore, number: int, *, now: datetime) -> None:
             why=why,
             next_step="nothing to do: the repository is not locked"
             if state.ended or not state.number
-            else f"if no other host is working, give the number {state.number}",
+            else f"to remove the current lock, give the number {state.number}",
         )
     put_once(store, _name(number, "broken"), _content(now))
 
@@ -154,7 +154,8 @@ def _held(store: BlobStore, number: int) -> errors.BackstayError:
     return errors.LEASE_HELD.error(
         f"another host has locked the repository (maintenance lease {number}) to delete old backups or merge their files",
         where=store.location,
-        next_step=f"wait a minute and try again; if no other host is working, remove the lock with `{end}`",
+        next_step="wait a minute and try again. If you cannot wait, stop the work of the other host: remove the lock with "
+        f"`{end}`",
     )
 
 

@@ -133,7 +133,8 @@ def decode_trust(data: bytes, number: int, repository: str, root: tuple[str, ...
     fields = open_document(document.fields, "trust", where, repository, newest=_WITH_ROLES)
     if fields.number("number") != number or fields.text("previous", f"({object_names.SHA256})?") != previous:
         raise errors.CHAIN_BROKEN.error(
-            f"`{where}` (a version of the list of trusted hosts) has a wrong number, or a wrong hash of the previous version",
+            f"`{where}` (a version of the list of trusted hosts) has a wrong version number, or a wrong hash of the previous "
+            "version",
             where=where,
             next_step="find out who can write to the storage, and use another copy of the repository",
         )

@@ -50,7 +50,7 @@ def _zip_entries(archive: zipfile.ZipFile, where: str) -> Iterator[_Entry]:
             raise errors.DECRYPTION_FAILED.error(
                 "the archive has a password",
                 where=where,
-                next_step=f"unpack it with `unzip {where}`, which asks for the password, and specify the unpacked file",
+                next_step=f"unpack it with `7z x {where}`, which asks for the password, and specify the unpacked file",
             )
         if member.compress_type == zipfile.ZIP_LZMA:  # Python's zipfile cannot limit the memory that this needs
             raise errors.FORMAT_INVALID.error(

@@ -180,7 +180,9 @@ def copy_database(disk: Disk, source: Path, path: Path, progress: Progress) -> N
             while chunk := original.read(_COPY_BYTES):
                 if written[position : position + len(chunk)] != chunk:
                     raise errors.RESTORE_UNPROVEN.error(
-                        "the copy of the new database for another member differs from the original", where=str(path)
+                        "backstay copied the restored database into the directory of another member, but the copy has different "
+                        "bytes",
+                        where=str(path),
                     )
                 position += len(chunk)
 

@@ -69,7 +69,7 @@ def _refuse_log_among_data(directory: Path, log_directory: Path) -> None:
     data, log = directory.absolute(), log_directory.absolute()
     if log in (data, data / "member", data / "member" / "snap"):
         raise errors.TARGET_EXISTS.error(
-            f'the restore expected "{log_directory}" to be empty for the write-ahead log, but it will contain the new database',
+            f'--wal-dir overlaps the directory of the new database: the restore expected "{log_directory}" to be empty',
             where=str(log_directory),
             next_step="set --wal-dir to a separate directory, or omit it",
         )

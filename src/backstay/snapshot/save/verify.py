@@ -42,8 +42,7 @@ HASH_NOT_COMPARED = findings.declare(
     Severity.WARNING,
     "The keys in the saved file could not be compared with those of the member, because the member did not return their "
     "hash (HashKV). All other checks were made.",
-    "if authentication is on, save as a user with the role root: only such users may request the hash; otherwise remove "
-    "the cause that this warning reports, and save again",
+    "remove the cause that this warning reports, and save again",
 )
 MEMBER_NOT_COMPARED = findings.declare(
     "member-not-compared",
@@ -134,7 +133,7 @@ def _hashes_of(store: OpenedStore, inspection: Inspection) -> hash_check.FileHas
 def _refuse_differences(source: HashSource, own: Comparison, others: Sequence[Comparison]) -> None:
     if own.verdict is Verdict.DIFFERENT:
         raise errors.SNAPSHOT_INVALID.error(
-            "the keys in the new snapshot differ from those of the member that was copied",
+            "the keys in the new snapshot differ from those of the member that sent it",
             where=str(source),
             why=own.why,
             next_step="save from another member, and compare all members with `etcdctl endpoint hashkv --cluster`",
