@@ -118,11 +118,11 @@ def snapshot(state: Path) -> Iterator[Line]:
     with started(state, path) as console:
         yield console.page("snapshot: start and first page", "/", None, with_start=True)
     with started(state, path) as console:
-        yield console.page("snapshot: first page, from the printed link on", "/", 1.0)
+        yield console.page("snapshot: first page, without the start", "/", 1.0)
         yield from _lists(console, "snapshot", f"/{path.name}", 0.3)
         newest = kubernetes_store.RECORDS_PER_GIB + 1
         changes = f"/{path.name}/changes?from={newest - kubernetes_store.LIVE_PER_GIB // 100}&to={newest}"
-        yield console.page("snapshot: difference, 1 % of the objects written", changes, 3.0)
+        yield console.page("snapshot: changes to 1 % of the objects", changes, 3.0)
 
 
 def repository(state: Path) -> Iterator[Line]:
@@ -130,17 +130,17 @@ def repository(state: Path) -> Iterator[Line]:
     directory = console_inputs.two_backups()
     _into_cache(directory)
     with started(state, directory / "repository", "--identity", directory / "identity") as console:
-        yield console.page("repository: start and Backups", "/", None, with_start=True)
-        yield console.page("repository: first look inside", "/busy/objects", None)
+        yield console.page("repository: start and list of backups", "/", None, with_start=True)
+        yield console.page("repository: first list of objects", "/busy/objects", None)
         yield from _lists(console, "repository", "/busy", None)
-        yield console.page("repository: difference, 1 % of the objects written", "/busy/changes", None)
+        yield console.page("repository: changes to 1 % of the objects", "/busy/changes", None)
 
 
 def backups(state: Path) -> Iterator[Line]:
     """Check 14 of the specification."""
     directory = console_inputs.many_backups()
     with started(state, directory / "repository", "--identity", directory / "identity") as console:
-        line = console.page("1,000 backups: start and Backups", "/", None, with_start=True)
+        line = console.page("1,000 backups: start and list of backups", "/", None, with_start=True)
         assert "1,000 backups since" in console.body
         assert "no backup for 41 h" in console.body
         assert line.page_bytes < MOST_PAGE_BYTES
@@ -199,7 +199,10 @@ def main(arguments: Sequence[str]) -> int:
     parser.add_argument("--parts", default=",".join(PARTS), help="which parts to measure")
     parser.add_argument("--write", action="store_true", help=f"put the table into {DOCUMENT.name}")
     chosen, load = parser.parse_args(arguments), os.getloadavg()[0]
-    rows = ["| page | seconds | processor seconds | private MiB so far | kB |", "|---|---:|---:|---:|---:|"]
+    rows = [
+        "| page | seconds | processor seconds | peak private MiB since the start | size of the page, kB |",
+        "|---|---:|---:|---:|---:|",
+    ]
     print(*rows, sep="\n")
     missed = 0
     for name in chosen.parts.split(","):

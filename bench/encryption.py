@@ -72,6 +72,7 @@ def main(arguments: list[str]) -> int:
     text = table(found)
     method = f"Medians of {chosen.rounds * TURNS} turns of {OPTIONS['seconds']} s."
     text += f"\n\n{surroundings.machine()}; {surroundings.load()}. {method}"
+    text += "\nThe last column is the median of the ratios in the single turns, so it can differ from the ratio of the two medians."
     print(text)
     if chosen.write:
         put_section("encryption", text)
@@ -83,7 +84,7 @@ def table(found: Mapping[tuple[str, str], list[load.Figures]]) -> str:
     lines = [
         "## Encryption at rest",
         "",
-        "| 1 KiB, 16 streams | plain store | encrypted | etcd, plain | encrypted : plain |",
+        "| values of 1 KiB, 16 calls at a time | plain store | encrypted | etcd, plain | encrypted / plain |",
         "| --- | --- | --- | --- | --- |",
     ]
     for job in JOBS:

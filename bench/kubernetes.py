@@ -134,7 +134,7 @@ def _table(
     ]
     words = {
         "listing": "list names, kinds, sizes",
-        "decode": "typed decode, real objects",
+        "decode": "decode the protobuf of objects from a real cluster",
         "read": "read and decode everything",
     }
     for name, each in found.items():
@@ -146,10 +146,10 @@ def _table(
         f"the machine had a load of {os.getloadavg()[0]:.0f} on {os.cpu_count()} processors.\n\n"
         + "\n".join(rows)
         + "\n\n"
-        f"`kube get` of one Pod of that store, whole process: {get_seconds:.2f} s, of which {get_processor:.2f} s of the "
-        "processor.\n\n"
-        f"`kube diff` of two such stores, {diff['objects']:,.0f} objects of which differ: {diff['seconds']:.1f} s of the "
-        f"processor, {diff['private'] / (1 << 20):.0f} MiB private."
+        f"`kube get` of one Pod of that store takes {get_seconds:.2f} s. It uses {get_processor:.2f} s of processor time, "
+        "summed over all processors.\n\n"
+        f"`kube diff` of two such stores that differ in {diff['objects']:,.0f} objects uses {diff['seconds']:.1f} s of "
+        f"processor time and {diff['private'] / (1 << 20):.0f} MiB of private memory."
     )
 
 

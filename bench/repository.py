@@ -110,17 +110,17 @@ def points(chosen: argparse.Namespace, directory: Path, results: Results) -> Non
     base = runs["base"][0] * whole
     theirs = mean(after - before for before, after in pairwise(restic_bytes[2:])) * whole
     rows = [
-        ("the file", size * whole, size * whole),
+        ("the snapshot file", size * whole, size * whole),
         ("zstd -3 of the file", packed[0] * whole, mean(packed) * whole),
         ("restic 0.14", restic_bytes[1] * whole, theirs),
-        ("**backstay**, state", base, state * whole),
-        ("**backstay**, history in the snapshot", 0.0, history * whole),
+        ("**backstay**: the current keys and values", base, state * whole),
+        ("**backstay**, in addition: the old revisions (not counted for the first backup)", 0.0, history * whole),
     ]
     results.say("### The size of a backup\n")
     results.say(
         f"A generated busy cluster, measured at {chosen.scale:g} of its size; the figures are scaled up to the full size."
     )
-    results.say("\n| what | first, MB | each further, MB |\n|---|---:|---:|")
+    results.say("\n| what | first backup, MB | each further backup, MB |\n|---|---:|---:|")
     for what, first, each in rows:
         results.say(f"| {what} | {first:,.1f} | {each:,.2f} |")
     results.say(
@@ -128,8 +128,9 @@ def points(chosen: argparse.Namespace, directory: Path, results: Results) -> Non
     )
     total = extrapolated(base, state * whole, history * whole, merged[-1] * whole / MERGED)
     results.say(
-        f"The next table is calculated for {POINTS:,} backups: one every quarter of an hour for ninety days. It assumes a full"
-        f" backup every day, and whenever the changes since the last one are {RATIO:g} times its size.\n"
+        f"The next table is calculated for {POINTS:,} backups: one every quarter of an hour for ninety days. It assumes at least"
+        f" one full backup a day. A full backup comes sooner if the changes have grown to {RATIO:g} times the size of the last"
+        " full backup.\n"
     )
     results.say("| kept | GB |\n|---|---:|")
     for what, size_gb in (
@@ -143,8 +144,8 @@ def points(chosen: argparse.Namespace, directory: Path, results: Results) -> Non
     results.say()
     cpu = mean(each.processor_seconds for each in measured[1:])
     results.say(
-        f"A backup from the file of {size / MIB:.0f} MiB: CPU {cpu:.2f} s, "
-        f"private {max(each.private_bytes for each in measured) / MIB:.0f} MiB.\n"
+        f"One backup of the measured snapshot file ({size / MIB:.0f} MiB) uses {cpu:.2f} s of processor time and "
+        f"{max(each.private_bytes for each in measured) / MIB:.0f} MiB of private memory.\n"
     )
 
 
@@ -188,11 +189,12 @@ def chain(chosen: argparse.Namespace, directory: Path, results: Results) -> None
     restored = place.restore(directory / "restored.db")
     verified = place.verify()
     results.say(
-        f"### The longest chain\n\nA store of {size / MIB:.0f} MiB, {len(runs['state'])} incremental backups after a full one, "
-        f"{(runs['base'][0] + sum(runs['state'])) / MB:.0f} MB read:\n"
+        f"### The longest chain\n\nA *chain* is a full backup and the incremental backups after it. "
+        f"This one has {len(runs['state'])} incremental backups of a store of {size / MIB:.0f} MiB. "
+        f"A restore of the last one reads {(runs['base'][0] + sum(runs['state'])) / MB:.0f} MB.\n"
     )
     results.say("| command | seconds | CPU s | private MiB |\n|---|---:|---:|---:|")
-    for what, each in (("restore to a file", restored), ("verify, rebuilt", verified)):
+    for what, each in (("restore to a file", restored), ("`verify --level rebuilt`", verified)):
         results.say(f"| {what} {_row(each)} |")
     results.say()
 
@@ -217,7 +219,7 @@ def living(chosen: argparse.Namespace, directory: Path, results: Results) -> Non
         )
     verified = place.verify()
     results.say(f"### A running etcd of {store.label} while a client puts\n")
-    results.say("| command | seconds | CPU s | private MiB | puts/s before | during |")
+    results.say("| command | seconds | CPU s | private MiB | puts/s before the command | puts/s during it |")
     results.say("|---|---:|---:|---:|---:|---:|")
     for what, each, rates in (("backup", busy, losses[0]), ("etcdctl snapshot save", saved, losses[1])):
         before, during = mean(rate[0] for rate in rates), mean(rate[1] for rate in rates)

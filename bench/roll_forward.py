@@ -54,9 +54,15 @@ MOST_PRIVATE_BYTES = 300 << 20
 
 _SECTION = """## Rolling a backup forward
 
-{mb} MB of log; the machine had a load of {load:.0f} on {cores} processors. *etcd* replays the same log at its start. *roll* proves
-the log and writes a snapshot, *witness* also compares an intact database, and *restore* is `snapshot restore --roll-forward`.
-*overlap* compares the whole log with a backup from its end.
+{mb} MB of etcd's log are added to a backup. The machine had a load of {load:.0f} on {cores} processors.
+The first column has the number of log entries, and their kind: writes of Kubernetes, puts of 64 bytes (*small*), or puts of
+100 kB (*large*). The jobs are:
+
+* *etcd*: etcd replays the log at its start.
+* *roll*: backstay proves that the log continues the backup, applies the log, and writes a snapshot.
+* *restore*: `snapshot restore --roll-forward` does the same, but writes a data directory.
+* *witness*: like *roll*, but the member's database is intact, so backstay also compares the result with that database.
+* *overlap*: like *roll*, but the backup already has every write in the log. backstay only compares the log with the backup.
 
 """
 _BACKUP_REVISION = 2

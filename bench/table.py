@@ -15,9 +15,14 @@ LARGEST_REPEATED = 4 << 30
 """Each command runs only once on a larger store."""
 INTRODUCTION = """## Snapshots and data directories
 
-Whole processes. Times are medians, and memory is the worst run, without the mapped pages of files, which the kernel takes back when
-memory is short. *Ratio* is ours / theirs: below 1 we are faster. *CPU* and *private* have our figure first.
-Both sides run in turns and read from a warm page cache. The stores are made by `bench/stores.py` from a seed.
+Each row compares a command of backstay (*ours*) with the command in the last column (*theirs*). Times are medians, from the start
+of the process to its end. *Ratio* is ours / theirs: below 1, backstay is faster.
+
+*Private* memory is the memory that a process needs for itself. It does not include mapped files, whose pages the kernel takes back
+when memory is short. The table shows the highest value of all runs. In a cell such as "13, 8", the first figure is ours, and the
+second is theirs.
+
+The two commands run in turns, and their input is in the page cache. `bench/stores.py` generates the stores from a seed.
 """
 
 

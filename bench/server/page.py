@@ -13,8 +13,8 @@ _SCALE = {"/s": 1.0, "µs": 1e6, "ms": 1e3, "s": 1.0, "MiB": 1 / (1 << 20)}
 
 _HEAD = """# Performance
 
-`backstay serve` compared with {peer}, on the same machine. Both wait until each write is on the disk. *Ratio* is ours / etcd's:
-for rates (/s) more than 1 is better, for times and memory less than 1.
+This page begins with `backstay serve` and its Rust extension, compared with {peer} on the same machine. Both wait until each write
+is on the disk. *Ratio* is our figure divided by etcd's. For rates (/s), more than 1 is better; for times and memory, less than 1.
 
 {table}
 
@@ -23,8 +23,20 @@ for rates (/s) more than 1 is better, for times and memory less than 1.
 {machine}; {load}. Medians of at least {rounds} rounds. The two servers took turns at each job, and
 finished their background work in between. Some jobs were measured over one connection and over sixteen: the table shows the worse
 ratio. All features were on: log synced to disk, quota, leases, metrics, checkpoints.
-For the two rows about a full store, both servers had `--snapshot-count=1000`, so that checkpoints ran all the time.
+
+A *checkpoint* saves the state of the store, so that the server can shorten its log. For the row about checkpoints and the row about
+memory, both servers had `--snapshot-count=1000`, so that checkpoints ran all the time.
+
 `python -m bench.server --write` measures again and updates this page."""
+
+_ABOUT_DETAILS = """Each column *etcd* has etcd's figure for the column to its left. *p50* is the median time of a call,
+and *p99* is the 99th percentile. The jobs are:
+
+* *put 16 over 1*: 16 puts at a time, over 1 connection. The other rows with *over* have the same form.
+* *update*: updates and lists as an API server sends them, with 50 watchers.
+* *watch 50*, *watch 500*: puts, while 50 or 500 watchers receive every event.
+* *with mTLS*: 64 calls at a time, with certificates on both sides.
+* *checkpoint*: 16 puts at a time, while checkpoints run."""
 
 _DETAILS = (("rate", 1, ",.0f"), ("p50", 1e3, ".2f"), ("p99", 1e3, ".1f"), ("processor", 1e6, ".0f"))
 _DETAIL_HEADS = ("calls/s", "etcd", "p50 ms", "etcd", "p99 ms", "etcd", "CPU µs a call", "etcd")
@@ -58,8 +70,8 @@ def details(record: Record) -> str:
     rows = [(cell, *_details(record, cell)) for cell in record.cells() if record.knows(cell, "rate")]
     if not rows:
         return ""
-    table = _table(("calls at a time, over connections", *_DETAIL_HEADS), rows)
-    return f"## The server's calls one by one\n\n{table}"
+    table = _table(("job", *_DETAIL_HEADS), rows)
+    return f"## The server's calls one by one\n\n{_ABOUT_DETAILS}\n\n{table}"
 
 
 def _details(record: Record, cell: str) -> Iterator[str]:
