@@ -100,7 +100,7 @@ def ctl_page() -> str:
     for ctx in below:
         if not isinstance(ctx.command, click.Group):
             lines += ["", *command_lines(ctx, {}, without=SHARED)]
-    lines += ["", "## What all of them take"]
+    lines += ["", "## Shared options"]
     for title in SHARED:
         lines += ["", *_options_table(title, shared[title])]
     return "\n".join(lines) + "\n"

@@ -17,7 +17,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
 REFERENCE = ("docs/reference/commands.md", "docs/reference/ctl.md")
-SHARED = "What all of them take"
+SHARED = "Shared options"
 COMMON = "Common options"
 _ALSO = re.compile(r"^Also takes the common options: .*$", re.MULTILINE)
 _LINK = re.compile(r"\(#([a-z-]+)\)")

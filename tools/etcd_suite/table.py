@@ -160,7 +160,10 @@ def write(report: Report) -> None:
 
 def render(report: Report) -> str:
     """The generated part of the document."""
-    lines = ["| package | form | one-member cases | etcd passes | backstay passes of those |", "|---|---|---|---|---|"]
+    lines = [
+        "| package | form | cases with one member | passed by etcd | passed by both etcd and backstay |",
+        "|---|---|---|---|---|",
+    ]
     for package in PACKAGES:
         for form in FORMS:
             rows = [row for row in report.rows if (row.package, row.form) == (package, form)]

@@ -72,7 +72,7 @@ LAST_VERIFIED = Metric(
 )
 WAITING = Metric(
     "backstay_oldest_unverified_timestamp_seconds",
-    "Since when the oldest unverified backup of a copy has been waiting for verification.",
+    "The earliest time at which a backup in a copy began to wait for its next verification.",
     _COPY,
 )
 RTO_MEASURED = Metric(

@@ -297,8 +297,8 @@ OF_KUBELET = (
     Signature(_FAILS, ("running with swap on is not supported",),
         "turn swap off, also in /etc/fstab; then restart the kubelet"),
     Signature(_FAILS, ("failed to load kubelet config file",),
-        "`sudo kubeadm init phase kubelet-start --config FILE` writes the file again; FILE is the kubeadm configuration of "
-        "this cluster. Without --config, kubeadm writes its defaults"),
+        "`sudo kubeadm init phase kubelet-start --config FILE` writes the kubelet's configuration again; FILE is the kubeadm "
+        "configuration of this cluster. Without --config, kubeadm writes its defaults"),
     Signature(_FAILS, ("is different from docker cgroup driver",),
         "in the kubelet's configuration, set `cgroupDriver:` to the driver that docker uses"),
     Signature(_FAILS, ("not run on a host using cgroup v1",),

@@ -101,7 +101,7 @@ def database(facts: Facts) -> Iterator[Finding]:
     elif problem is not None and not isinstance(problem, errors.SourceNotFound):
         yield DATABASE_DAMAGED.at(where, str(problem), remedy=remedy)
     if damage := [finding for finding in stored.findings if finding.severity is Severity.ERROR]:
-        more = f", and {len(damage) - 1} more" if len(damage) > 1 else ""
+        more = f"; {len(damage)} problems in all" if len(damage) > 1 else ""
         evidence = f"{damage[0].code}: {damage[0].sentence}{more}"
         yield DATABASE_DAMAGED.at(where, evidence, offset=damage[0].offset, remedy=remedy)
     else:  # warnings about a damaged database only follow from the damage; `snapshot verify` lists them

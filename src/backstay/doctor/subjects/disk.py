@@ -140,8 +140,8 @@ DISK_UNMOUNTED = declare(
 LOG_DIRECTORY_MOUNTED = declare(
     "log-directory-mounted",
     Severity.ERROR,
-    "etcd cannot create its write-ahead log. The directory in --wal-dir must not be a mount point, and etcd must be allowed to "
-    "write to its parent, because etcd creates the directory under another name and renames it.",
+    "etcd cannot create its write-ahead log. etcd has to replace the directory that --wal-dir names. That fails if this "
+    "directory is a mount point, or if the directory above it is not writable.",
     "append a subdirectory to --wal-dir: for example, change /wal to /wal/log",
 )
 SYNC_SLOW = declare(

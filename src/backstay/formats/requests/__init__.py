@@ -2,7 +2,7 @@
 
     InternalRaftRequest     1 ID, then one body: 3 range ... 11 lease_checkpoint, 1000 auth_enable ... 9900
                             100 header {1 ID, 2 username, 3 auth_revision}, written in the order of numbers
-    v2 Request              has no header, and varints in fields 5 to 17, where an InternalRaftRequest has messages
+    v2 Request              has no header; its field 5 is a varint, where an InternalRaftRequest has a message
 
     22 06 0a 01 61 12 01 31 a2 06 03 08 d2 09      body 4: Put {key "a", value "1"}, header {ID 1234}
 

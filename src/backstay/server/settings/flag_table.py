@@ -51,7 +51,7 @@ _MEMBER = (
     Flag("initial-election-tick-advance", _SWITCH, "true", "Shorten the first election.", _ACCEPTED, _NO_RAFT),
     Flag("listen-peer-urls", _URLS, "http://localhost:2380", "Where peers connect.", _ACCEPTED, _NO_PEERS),
     Flag("listen-client-urls", _URLS, "http://localhost:2379", "Where clients connect, gRPC and HTTP on one port."),
-    Flag("listen-client-http-urls", _URLS, "", "Serve HTTP only here, not on the client URLs."),
+    Flag("listen-client-http-urls", _URLS, "", "Move HTTP from the client URLs to these URLs."),
     Flag(
         "max-snapshots",
         _NUMBER,
@@ -87,7 +87,7 @@ _MEMBER = (
         "max-concurrent-streams",
         _NUMBER,
         "math.MaxUint32",
-        "The most open calls on a connection; with the Rust extension, at most 100000.",
+        "The limit of open calls per connection; the Rust extension caps it at 100000.",
     ),
     Flag("grpc-keepalive-min-time", _DURATION, "5s", "How often a client may ping."),
     Flag("grpc-keepalive-interval", _DURATION, "2h", "Ping a client after this time without data; 0: never."),
@@ -118,7 +118,7 @@ _CLUSTERING = (
     Flag("initial-advertise-peer-urls", _URLS, "http://localhost:2380", "This member's peer URLs, for a new store."),
     Flag("initial-cluster", _TEXT, "default=http://localhost:2380", "The member itself: NAME=PEER-URL."),
     Flag(
-        "initial-cluster-state", _TEXT, "new", "Whether to create a cluster or join one.", choices=("new", "existing")
+        "initial-cluster-state", _TEXT, "new", "`existing` refuses to create a new store.", choices=("new", "existing")
     ),
     Flag(
         "initial-cluster-token",

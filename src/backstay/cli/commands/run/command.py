@@ -165,7 +165,7 @@ def command(
     given. With --identity it makes no backups: it only tests and deletes the backups of other hosts.
 
     The exit status is 3 when only some repositories got their backup, 8 when none did, 12 when etcd could not be read, and
-    75 while another run of the cluster is active.
+    75 while this host is still busy with an earlier run.
 
     For one backup without backstay.toml, use `backstay backup`. `backstay deploy` starts this command for you.
     """
