@@ -228,7 +228,7 @@ def served_backup(root: Path, patch: pytest.MonkeyPatch) -> Iterator[None]:
 
 
 def automated(root: Path, patch: pytest.MonkeyPatch) -> Iterator[None]:
-    """A served cluster with a few keys, three empty places, and the backstay.toml that names them, in the current directory."""
+    """A served cluster after its first backup to three places, of which `far` has no repository."""
     for place in ("srv/near", "srv/far", "srv/files", "etc/backstay", "var/lib/node_exporter"):
         (root / place).mkdir(parents=True)
     patch.setenv("PATH", "/nowhere")  # the page shows a maintainer without an etcd to drill on
@@ -238,6 +238,8 @@ def automated(root: Path, patch: pytest.MonkeyPatch) -> Iterator[None]:
                 client.kv.put(f"/registry/configmaps/default/settings-{number}".encode(), b"value" * 50)
         (root / "backstay.toml").write_text(_AUTOMATED.format(root=root, address=etcd.address), encoding="utf-8")
         patch.chdir(root)
+        assert run(["init", "near", "--new-identity", "operator.key", "--recovery-kit", "kit-near"], {}) == 0
+        assert run(["run", "--once"], {}) == 3
         yield
 
 

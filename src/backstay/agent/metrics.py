@@ -72,7 +72,7 @@ LAST_VERIFIED = Metric(
 )
 WAITING = Metric(
     "backstay_oldest_unverified_timestamp_seconds",
-    "The earliest time at which a backup in a copy began to wait for its next verification.",
+    "Each backup in a copy has been verified, or was made, at this time or later.",
     _COPY,
 )
 RTO_MEASURED = Metric(

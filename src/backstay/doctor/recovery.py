@@ -161,7 +161,7 @@ def ask_the_others(facts: Facts) -> Decision:
 def bootstrap_from_survivors(facts: Facts) -> Command:
     """With the lines of --seen: stop all members, and create the cluster again on the host with the newest data."""
     chosen = best(facts.survivors)
-    again = "the command below prints the new state of that host: pass it to `backstay doctor --seen`"
+    again = "the command below prints a line: run `backstay doctor` again, and give it this line with --seen"
     if (running := _in_use(facts)) is not None:
         return _on(running, facts, suggest(OWN, "sudo backstay recover --stand-by --for {}", running.name, note=again))
     chosen = chosen or facts.survivors[0]
@@ -186,8 +186,8 @@ def describe_survivors(facts: Facts) -> str:
         return f"Most members are lost. Which member has the newest data cannot be determined while the etcd of {running.name} runs"
     if (chosen := best(facts.survivors)) is None:
         return "No member has intact data: only a backup can bring the cluster back"
-    host, compared = "this host" if chosen is facts.survivors[0] else chosen.name, len(facts.survivors)
-    return f"The cluster should be recovered on {host}, because none of the {compared} members that were compared has newer data"
+    host = "this host" if chosen is facts.survivors[0] else chosen.name
+    return f"The cluster should be recovered on {host}, because no other known member has newer data"
 
 
 def continue_alone(facts: Facts, gone: Iterable[str], note: str = "") -> Command:

@@ -46,7 +46,7 @@ DIRECTORY_NO_LOG = findings.declare(
     "The write-ahead log in `member/wal` is missing, and with it the newest writes. If etcd starts on this directory, it "
     "accepts new writes and loses them, or never becomes ready.",
     "do not start etcd on this directory. If most members still work, run `sudo backstay recover --join URL` with the client "
-    "URL of one of them. Otherwise build a new data directory NEW from the database in the broken directory DIR: `backstay "
+    "URL of one of them. Otherwise build a new data directory NEW from the database in the broken directory DIR: `sudo backstay "
     "snapshot restore DIR/member/snap/db --skip-hash-check --data-dir NEW`",
 )
 DIRECTORY_NO_DATABASE = findings.declare(

@@ -27,8 +27,8 @@ DATABASE_BEHIND_SNAPSHOT = findings.declare(
     "(`failed to recover v3 backend from snapshot`), but the write-ahead log may still have the missing writes.",
     "if most members still work, run `sudo backstay recover --join URL` with the client URL of one of them. If they do not, run "
     "`sudo backstay recover --from DIR`, where DIR is this data directory. That recovery adds the writes from the log to the "
-    "database. To get the repaired data in a new directory without a recovery, run `backstay snapshot restore DIR --data-dir "
-    "NEW`",
+    "database. To get the repaired data in a new directory without a recovery, run `sudo backstay snapshot restore DIR "
+    "--data-dir NEW`",
 )
 
 

@@ -140,8 +140,8 @@ DISK_UNMOUNTED = declare(
 LOG_DIRECTORY_MOUNTED = declare(
     "log-directory-mounted",
     Severity.ERROR,
-    "etcd cannot create its write-ahead log. etcd has to replace the directory that --wal-dir names. That fails if this "
-    "directory is a mount point, or if the directory above it is not writable.",
+    "etcd cannot create its write-ahead log, because the directory in --wal-dir is a mount point, or because the directory "
+    "above it is not writable.",
     "append a subdirectory to --wal-dir: for example, change /wal to /wal/log",
 )
 SYNC_SLOW = declare(

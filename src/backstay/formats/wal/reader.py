@@ -366,7 +366,7 @@ LOG_ENDS_EARLY = findings.declare(
     "The write-ahead log has lost its last entries, which the cluster had already committed. If etcd starts on this directory, it "
     "panics, never becomes ready, or accepts writes and loses them.",
     "do not start etcd on this directory. If most members still work, run `sudo backstay recover --join URL` with the client "
-    "URL of one of them. Otherwise build a new data directory NEW from the database in the broken directory DIR: `backstay "
+    "URL of one of them. Otherwise build a new data directory NEW from the database in the broken directory DIR: `sudo backstay "
     "snapshot restore DIR/member/snap/db --skip-hash-check --data-dir NEW`",
 )
 LOG_METADATA_MISMATCH = findings.declare(
