@@ -46,7 +46,7 @@ UNSEEN: tuple[UndetectedBytes, ...] = (
         "user key",
         560,
         453,
-        "if a key has only one record, it could have any name; with several records, a changed name is noticed",
+        "the name of a key in etcd; `verify` notices a change only if the key has other records to compare with",
     ),
     UndetectedBytes(
         "version", 27, 1, "a compaction has removed the key's earlier records, so the right number is unknown"
@@ -55,7 +55,7 @@ UNSEEN: tuple[UndetectedBytes, ...] = (
         "revision key",
         513,
         22,
-        "a record's revision and its number within the transaction; a compaction leaves gaps, so a changed number "
+        "the revision under which a record is stored; a compaction leaves gaps between revisions, so a changed number "
         "can look valid",
     ),
     UndetectedBytes("lease: a value", 13, 2, "the time to live; " + _NOTHING_COVERS),
@@ -70,7 +70,11 @@ UNSEEN: tuple[UndetectedBytes, ...] = (
     ),
     UndetectedBytes("meta: term", 8, 8, "only the write-ahead log shows the right term; a restore writes a new value"),
     UndetectedBytes(
-        "meta: confState", 52, 10, "a JSON field with a changed name is ignored; a restore writes a new value"
+        "meta: confState",
+        52,
+        10,
+        "this entry is JSON, and a field with a changed name just looks like an unknown field; "
+        "a restore writes a new value",
     ),
 )
 
@@ -81,7 +85,7 @@ def findings_of(data: bytes) -> list[Finding] | FormatError:
         inspection = inspect_database(open_database(data))
     except FormatError as problem:
         return problem
-    # The trailer is as good as right: computing it anew for each of thousands of files proves nothing more.
+    # The trailer is as good as right: computing it again for each of thousands of files proves nothing more.
     checks = judge(dataclasses.replace(inspection, trailer=Trailer.RIGHT), Level.COHERENT)
     return [finding for check in checks for finding in check.findings]
 
@@ -117,6 +121,7 @@ The table lists these changes. We took a small snapshot with every kind of conte
 bbolt is the library that writes etcd's database. The file consists of pages; the first two, the meta pages, are its header.
 A record is one version of one key. A bucket is a section of the
 database: for example, the row "meta: term" is about the entry `term` in the bucket `meta`.
+"lease: a value" is about the content of any entry in the bucket `lease`.
 
 | kind of byte | bytes | undetected changes | reason |
 | --- | ---: | ---: | --- |

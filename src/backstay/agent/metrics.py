@@ -72,7 +72,7 @@ LAST_VERIFIED = Metric(
 )
 WAITING = Metric(
     "backstay_oldest_unverified_timestamp_seconds",
-    "Each backup in a copy has been verified, or was made, at this time or later.",
+    "When the most overdue backup in a copy was last verified, or made if it was never verified.",
     _COPY,
 )
 RTO_MEASURED = Metric(
@@ -81,7 +81,7 @@ RTO_MEASURED = Metric(
 POINTS = Metric("backstay_points", "How many backups a copy has.", _COPY)
 DISPUTED = Metric(
     "backstay_points_disputed",
-    "How many backups in a copy are marked for deletion or listed as deleted, although the tier says to keep them.",
+    "How many backups in a copy somebody has tried to delete, although the tier says to keep them.",
     _COPY,
 )
 MAINTAINED = Metric(
