@@ -213,8 +213,13 @@ def main(arguments: Sequence[str]) -> int:
                 print(rows[-1], "misses its goal" if line.is_missed else "", flush=True)
     if chosen.write:
         about = (
-            f"The snapshot and the two backups of the repository have 190,000 objects (1.2 GiB). Each of the 100 clusters has "
-            f"{console_inputs.BACKUPS_OF_EACH} backups. The machine had a load of {load:.0f} on {os.cpu_count()} processors."
+            "We measured the console with four inputs. Each row of the table begins with the name of its input:\n\n"
+            "* *snapshot*: a snapshot file of 1.2 GiB, with 190,000 objects.\n"
+            "* *repository*: a repository with two backups of these objects.\n"
+            "* *1,000 backups*: a repository with 1,000 small backups.\n"
+            "* *100 clusters*: 100 repositories, one for each cluster, "
+            f"with {console_inputs.BACKUPS_OF_EACH} small backups in each.\n\n"
+            f"The machine had a load of {load:.0f} on {os.cpu_count()} processors."
         )
         put_section("console", "\n\n".join(("## The console", about, "\n".join(rows))))
     return int(missed > 0)

@@ -114,17 +114,21 @@ def points(chosen: argparse.Namespace, directory: Path, results: Results) -> Non
         ("zstd -3 of the file", packed[0] * whole, mean(packed) * whole),
         ("restic 0.14", restic_bytes[1] * whole, theirs),
         ("**backstay**: the current keys and values", base, state * whole),
-        ("**backstay**, in addition: the old revisions (not counted for the first backup)", 0.0, history * whole),
     ]
     results.say("### The size of a backup\n")
     results.say(
-        f"A generated busy cluster, measured at {chosen.scale:g} of its size; the figures are scaled up to the full size."
+        f"A generated busy cluster is backed up every quarter of an hour. We measured it at {chosen.scale:g} of its size,"
+        " and scaled the figures up to the full size."
     )
     results.say("\n| what | first backup, MB | each further backup, MB |\n|---|---:|---:|")
     for what, first, each in rows:
         results.say(f"| {what} | {first:,.1f} | {each:,.2f} |")
+    results.say(f"| **backstay**, in addition: the old revisions | not measured | {history * whole:,.2f} |")
     results.say(
-        f"\nIf {MERGED} backups are merged into one, their changes take {merged[-1] * whole / MERGED:.2f} MB for each.\n"
+        f"\nIf you keep only one backup in {MERGED}, you can [merge the data files of all {MERGED}]"
+        "(guide/retention.md#save-space)."
+        f" The current keys and values then take {merged[-1] * whole / MERGED:.2f} MB for each quarter of an hour,"
+        f" instead of {state * whole:.2f} MB.\n"
     )
     total = extrapolated(base, state * whole, history * whole, merged[-1] * whole / MERGED)
     results.say(
