@@ -30,15 +30,15 @@ from backstay.resolve.repositories import read_root_key, remember_trust
 )
 @switch_option(
     "--maintainer",
-    help="Create the key with which `run --identity` and `retention` sign, instead of the key for backups.",
+    help="Create a key for deleting backups (`retention`, `run --identity`). `backup` does not use this key.",
 )
 def admit(call: RepositoryCall, *, root_key: Path, writer: str, maintainer: bool) -> None:
     """Create a signing key for this host, keep it in --state-dir, and make REPO trust it. That needs the root key from the
     recovery kit, which this host does not store.
 
     Each host signs its backups with its own key, so that you can revoke one host (`backstay revoke`) and keep the others. On a
-    revoked host, this command creates a new key. If `backstay maintainers` has limited who may delete backups, the new key can
-    only add backups, unless you add --maintainer.
+    revoked host, this command creates a new key. If `backstay maintainers` has limited who may delete backups, this command grants
+    that right only with --maintainer.
     """
     root = read_root_key(root_key)
     label = require_label(writer or (socket.gethostname() or "this host") + ("-maintainer" if maintainer else ""))

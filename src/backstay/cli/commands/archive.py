@@ -75,9 +75,9 @@ def command(
     crash or an outage, the command continues where it stopped, if etcd still has the later revisions. Otherwise it leaves a gap
     and makes a new backup.
 
-    While REPO is unreachable, up to 2 GiB of changes wait in --state-dir. Without REPO, the command archives every cluster of
-    backstay.toml whose tier (section [tiers.NAME]) sets `archive`, or only the one in --cluster. `backstay run` also writes the
-    archive of its cluster.
+    While REPO is unreachable, up to 2 GiB of changes wait in --state-dir. If you omit the argument REPO, the command archives each
+    cluster for which backstay.toml sets `archive`. `backstay run` archives such a cluster too, unless you give it --once or
+    --identity.
 
     If you can afford to lose the changes since the last backup, `backstay run` without an archive is enough.
     """

@@ -70,7 +70,7 @@ NAMES = {check.name: check for check in ALL}
     "--seen",
     multiple=True,
     metavar="LINE",
-    help="Compare data with another host; `backstay recover --look` prints LINE there. Repeatable.",
+    help="Compare data with the host on which `backstay recover --look` printed LINE. Repeatable.",
 )
 @click.option("--probe", is_flag=True, help="Also measure fsync on the data disk (writes and removes one small file).")
 @click.option(
@@ -78,7 +78,7 @@ NAMES = {check.name: check for check in ALL}
 )
 @click.option("--verbose", is_flag=True, help="List each finding in full, and what doctor examined.")
 @click.option("--fix", is_flag=True, help="Repair the cause, after you confirm the plan.")
-@click.option("--cause", default="", help="With --fix: make the repair only if doctor finds this cause.")
+@click.option("--cause", default="", help="With --fix: the one cause to repair; `-o json` prints its name.")
 @click.option("--undo", is_flag=True, help="Take the last repair back.")
 @unpacking_options
 @downloading("snapshot")
@@ -104,9 +104,9 @@ def command(
 
     The command works even if the API server and etcd are down, and changes nothing without --fix or --undo.
 
-    --fix saves what it will change, makes the repair, and compares etcd's keys with those from before. If etcd is then in a
-    worse state, --fix undoes the repair. --yes alone allows two repairs: freeing space after the alarm NOSPACE, and correcting
-    the permissions of etcd's data and private keys. For others, add --cause.
+    --fix saves what it will change, makes the repair, and compares etcd's keys with those from before. If etcd is then in a worse
+    state, --fix undoes the repair. Without --cause, `--fix --yes` makes only two repairs: freeing space after the alarm NOSPACE,
+    and correcting the permissions of etcd's data and private keys.
 
     The exit status is 0 when nothing is wrong, 3 with warnings, and 4 with errors; after --fix, it is that of a new diagnosis.
 

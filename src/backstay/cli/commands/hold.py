@@ -138,7 +138,7 @@ def list_holds(call: RepositoryCall, *, ended: bool) -> None:
 def remove(call: RepositoryCall, *, hold: str, reason: str) -> None:
     """End the protection of a backup of REPO. HOLD is an id from `backstay hold list`. The repository records who ended it.
 
-    `retention sweep` still keeps the backup for one more day, or for as long as its --grace says.
+    Even if the backup has expired, `retention sweep` keeps it for one more day by default.
     """
     now = call.now()
     if not reason.strip() or len(reason) > LONGEST_REASON:

@@ -62,7 +62,7 @@ _Listed: TypeAlias = Entry | DeletedKey | KeyValue
 @click.option(
     "--values",
     is_flag=True,
-    help="Also print the values. JSON has them as text, or in base64 if they are not text; those of Secrets are hidden.",
+    help="Also print the values, except those of Secrets. With `-o json`, binary values are printed in base64.",
 )
 @click.option(
     "--containing",

@@ -42,10 +42,10 @@ _POINT = re.compile(r"([0-9a-f]{16})-([1-9][0-9]{0,15})")
 )
 @click.argument("writer")
 def revoke(call: RepositoryCall, *, writer: str, since: tuple[str, ...], root_key: Path) -> None:
-    """Stop trusting the host WRITER; give its name in the repository, or its key. What the host has stored so far stays valid,
-    unless you add --from BACKUP. Then BACKUP and the host's later backups are no longer listed or restored, nor are the changes
-    that it archived after its last valid backup. Their files stay as evidence. Backups of other hosts stay valid. Use --dry-run
-    first: it lists the backups and the periods that you could no longer restore.
+    """Stop trusting a host. WRITER is its name in REPO, or its key. What the host has stored so far stays valid, unless you add
+    --from BACKUP. Then backstay no longer lists or restores BACKUP and the host's later backups. You also lose the host's archived
+    changes, except those in a valid backup. The files stay as evidence. Backups of other hosts stay valid. Use --dry-run first: it
+    lists the backups and the periods that you could no longer restore.
     """
     root = read_root_key(root_key)
     with call.opened() as opened:

@@ -65,7 +65,7 @@ def unpacking_options(function: CommandBody) -> CommandBody:
         ["--identity", "-i"],
         multiple=True,
         metavar="FILE",
-        help="A key file, to read a snapshot encrypted with the tool `age`; may be repeated.",
+        help="A key file, if the input is encrypted with the tool `age`; may be repeated.",
     )
     parameters = [parameter, adopt_log_parameter(), source_wal_dir_parameter()]
     return attach(function, parameters, Family("unpacking", _unpacking))

@@ -32,9 +32,9 @@ _DOES_NOT_MAINTAIN = "only `backstay run --identity`; with `maintain = true`, by
 def explain(call: Call, *, cluster: str, config: str) -> None:
     """Show the schedule, the retention and the repositories of CLUSTER, or of every cluster in the configuration.
 
-    The RPO is the longest time whose changes you may lose. Backups are scheduled to finish within this time. The line `Missing`
-    lists recommended copies that are not configured: on a second storage system, at a second site, in an object store, or
-    readable without backstay.
+    The RPO is the goal of the schedule: with an RPO of 1h, you should lose at most one hour of changes. The line `Missing` lists
+    recommended copies that are not configured: on a second storage system, at a second site, in an object store, or readable
+    without backstay.
     """
     path = chosen_file(config)
     configuration = load(path)

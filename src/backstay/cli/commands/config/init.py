@@ -138,11 +138,11 @@ def command(
 ) -> None:
     """Write FILE (backstay.toml unless given) for the etcd of this host, and create the repositories that it names.
 
-    Then `backstay deploy systemd --start` starts the backups. The host also tests a restore each day, and deletes expired backups.
+    Then `backstay deploy systemd --start` starts the backups. The host also tests a restore daily, and deletes expired backups.
 
-    The command also writes operator.key, and a recovery kit for each repository. Move these files away from this host, because
-    they decrypt the backups. The command changes no existing file. On a terminal, it asks for missing options. With --alert, it
-    sends a test message.
+    The command also writes operator.key, and a recovery kit for each repository. These files decrypt the backups, so move them off
+    this host; the daily test works without them. The command overwrites no file. On a terminal, it asks for missing options. With
+    --alert, it sends a test message.
 
     To create only a repository, or to choose its keys yourself, use `backstay init`.
     """

@@ -121,7 +121,7 @@ def put(*, ctl: Ctl, words: tuple[str, ...], **flags: Any) -> None:
 @flag(
     "--range",
     "is_range",
-    help="Confirm that you mean to delete a range. Without this option, the command first waits two seconds.",
+    help="Skip the warning and the two-second wait that come before a deletion with RANGE_END.",
 )
 def delete(*, ctl: Ctl, words: tuple[str, ...], is_range: bool, **flags: Any) -> None:
     """Delete KEY, or the keys of a range."""

@@ -151,7 +151,7 @@ LOCK_TTL_SECONDS = 10
     """
 )
 @arguments("NAME [-- PROGRAM [ARGS]...]")
-@number("--ttl", default=LOCK_TTL_SECONDS, help="The seconds until the lock is free after this command was killed.")
+@number("--ttl", default=LOCK_TTL_SECONDS, help="If this command is killed, the lock expires within INT seconds.")
 def lock(*, ctl: Ctl, words: tuple[str, ...], ttl: int) -> int:
     """Hold the lock NAME until interrupted, or while PROGRAM runs.
 

@@ -66,8 +66,8 @@ def command(
     objects stored under a wrong key, and expiring certificates.
 
     Older revisions are checked too, because anybody with a snapshot can read them. The exit status is 4 for errors and 3 for
-    warnings. --remedy writes a new EncryptionConfiguration, and does not change the cluster. The new file also gets the old keys
-    from --encryption-config; --remedy fails if stored values need a key that is not there.
+    warnings. --remedy writes a new EncryptionConfiguration, and does not change the cluster. If values are already encrypted, add
+    --encryption-config with the API server's file: --remedy copies the old encryption keys.
     """
     from backstay.cli.output.findings import exit_status, findings_plain, findings_table
     from backstay.kube.audit import Terms

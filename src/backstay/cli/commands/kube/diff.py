@@ -100,7 +100,7 @@ def diff(
     itself at another revision. Values of Secrets are hidden unless you add --show-secrets, but differences are reported. The exit
     status is 3 if no object in either source matches the types, names and namespace that you gave.
 
-    To see only what you must restore after an accident, use `backstay kube lost`.
+    To see what an accident has deleted or changed, use `backstay kube lost`.
     """
     from backstay.kube.compare import shown
     from backstay.kube.compare.changes import changes

@@ -42,9 +42,7 @@ _LIVE = "live"
 @kube_options
 @click.option("--from", "first", required=True, metavar="SOURCE", help="The old state: a snapshot, a repository, ...")
 @click.option("--to", "last", default="live", show_default=True, metavar="SOURCE", help="The new state.")
-@click.option(
-    "--to-revision", type=click.IntRange(min=1), help="The revision of the new state, unless that is a repository."
-)
+@click.option("--to-revision", type=click.IntRange(min=1), help="Read the source of --to at this revision.")
 @click.option("--namespace", "-n", help="Only objects of this namespace.")
 @click.option("--show-secrets", is_flag=True, help="Print the values of Secrets too.")
 @click.argument("types", metavar="[TYPE]...", nargs=-1)
@@ -61,10 +59,10 @@ def lost(
 ) -> int | None:
     """Show objects that were deleted, changed or created between --from and --to, and the volumes of deleted claims.
 
-    A Terminating object counts as deleted. To compare a repository with `live`, the command uses the state before the latest
-    series of deletions, unless you add --at. The exit status is 3 if objects were deleted, changed, or created again with
-    different content; new objects alone do not cause it. The exit status is 2 if no object in either source matches the given
-    types and namespace. `backstay kube restore` brings objects back.
+    A Terminating object counts as deleted. If you compare a repository with `live`, the command goes back to before the last
+    deletion. It prints which state it uses; --at chooses another. The exit status is 3 if objects were deleted, changed, or created
+    again with different content; new objects alone do not cause it. The exit status is 2 if no object in either source matches the
+    given types and namespace. `backstay kube restore` brings objects back.
 
     To see every difference, also in objects that controllers create, use `backstay kube diff`.
     """

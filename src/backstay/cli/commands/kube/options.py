@@ -170,8 +170,8 @@ def kube_options(function: CommandBody) -> CommandBody:
                help="The API server's --encryption-provider-config, or the key file of `backstay serve`, to decrypt values; "
                "may be repeated."),
         Option(["--kms-keys"], type=file, metavar="FILE", section=KUBERNETES,
-               help="A YAML file, to decrypt values without the KMS plugin. The field `keys` has the plugin's keys by id. "
-               "The field `unwrapped` has pairs of encrypted and decrypted data keys."),
+               help="A YAML file with keys, to decrypt values without the KMS plugin. For its format, see "
+               "docs/reference/kubernetes-sources.md."),
         Option(["--kms-socket"], default="", metavar="SOCKET", section=KUBERNETES,
                help="The socket of the KMS plugin, if it differs from the socket in --encryption-config."),
         Option(["--kubernetes-version"], default="", metavar="1.34", section=KUBERNETES,

@@ -82,11 +82,11 @@ def command(
 ) -> int | None:
     """Restore deleted objects from SOURCE into the running cluster, through its API server.
 
-    Objects keep their owners, Service addresses and field managers; custom objects also keep their status. Claims get their
-    volumes back if these still exist. The exit status is 0 only if all objects exist in the end, including those that controllers
-    must create again. An existing object that differs from the backup is not changed, and the exit status is 3; to replace such
-    an object, name it with --overwrite. In a repository, the command uses the state before the latest series of deletions, unless
-    you add --at. After an interruption, run it again. Nothing is written to etcd directly.
+    Objects keep their owners, Service addresses and field managers; custom objects also keep their status. Claims get their volumes
+    back if these still exist. The exit status is 0 only if all objects exist in the end, including those that controllers must
+    create again. An existing object that differs from the backup is not changed, and the exit status is 3; to replace it, name it
+    with --overwrite. With a repository, the command goes back to before the last deletion of selected objects. It prints which
+    state it uses; --at chooses another. You can rerun an interrupted restore.
 
     If the API server is down, use `backstay recover`; for keys without Kubernetes, `backstay restore-keys`.
     """

@@ -61,7 +61,7 @@ _NO_SHELL = click.option(
 @click.option("--blind", is_flag=True, help="Start a random lab, and do not show its title.")
 @click.argument("name", required=False)
 def start(call: Call, *, name: str | None, etcd: Path | None, length: str, no_shell: bool, blind: bool) -> None:
-    """Create the broken state of NAME, start the clock, and open a shell in it.
+    """Set up the practice lab NAME, open a shell there, and start the clock.
 
     Without a name, it starts the next unsolved lab. Everything runs in one directory and on loopback, and stops by itself. The
     shell is cut off from your own clusters, if the kernel allows network namespaces. Without a real etcd, the lab uses

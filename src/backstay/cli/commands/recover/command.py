@@ -51,7 +51,7 @@ _PATH = click.Path(path_type=Path, readable=False)
     sudo backstay recover --rollback
     # unattended, over a cluster that still answers
     sudo backstay recover --from /backup/etcd.db --cluster-name control-plane-1 --yes
-    # three hosts, of which two must agree: on cp2
+    # three hosts: on cp2, allow cp1 to recover
     sudo backstay recover --stand-by --for cp1
     # on cp1, with the line that cp2 printed
     sudo backstay recover --seen "$LINE"
@@ -91,7 +91,7 @@ _PATH = click.Path(path_type=Path, readable=False)
     "--before",
     default="",
     metavar="ID",
-    help="With --rollback: return to the data from before the recovery ID, which --stand-by prints.",
+    help="With --rollback: the finished recovery to undo. Run --stand-by first; it prints the ID.",
 )
 @click.option(
     "--founder",

@@ -117,8 +117,8 @@ def policy_options(function: CommandBody) -> CommandBody:
                help="Keep one backup per interval EVERY, for the period FOR: 1d:7d keeps seven daily backups. May be repeated; "
                "default: backstay.toml, else 15m:7d 1h:30d 1d:90d 1mo:1y."),
         Option(["--all-within"], metavar="PERIOD", section=POLICY,
-               help="Keep all backups younger than PERIOD, and the revisions between them; default: derived from "
-               "backstay.toml, else 7d."),
+               help="Keep all backups younger than PERIOD. Default: computed from `keep` and `archive` in backstay.toml, "
+               "else 7d."),
         Option(["--minimum-points"], type=click.IntRange(1), section=POLICY,
                help=f"Keep at least this many backups; {DEFAULT.minimum_points} unless given."),
         Option(["--zone"], metavar="NAME", section=POLICY,

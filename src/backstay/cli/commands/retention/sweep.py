@@ -54,8 +54,8 @@ def sweep_marked(call: RepositoryCall, *, grace: str, allow_many: bool, only_dec
     """Delete from REPO what nobody needs: backups that were marked for deletion at least a day ago, files that `retention merge`
     has replaced, and leftovers of interrupted backups.
 
-    The command first records what it will delete in a signed document. It keeps locked files, and all files that a remaining or
-    protected backup, or a running restore, needs.
+    The command first records what it will delete in a signed document. It keeps files that the storage has locked, and files needed
+    by a remaining backup or a running restore.
 
     Somebody may have marked backups with a stolen key. So if REPO is in backstay.toml, the command deletes a marked backup only
     if the rules in that file do not keep it. If REPO is not in that file, the command refuses (exit status 9) to delete more than

@@ -36,9 +36,8 @@ from backstay.text.plural import counted
 def undelete_backups(call: RepositoryCall, *, points: tuple[str, ...], everything: bool, reason: str) -> None:
     """Cancel the deletion of backups. Each BACKUP is an id from `backstay list --expired`.
 
-    This works until a sweep has really deleted the backup. You can also name a backup that would lose only its history (the
-    revisions since the previous backup). The next `retention apply` may mark it again; `backstay hold add` protects a backup from
-    every plan.
+    This works until `retention sweep` has deleted the backup. The next `retention apply` may mark the backup for deletion again;
+    `backstay hold add` prevents that. If only the older revisions in a backup are marked, name that backup to keep them.
     """
     if not reason.strip() or len(reason) > LONGEST_REASON:
         raise errors.USAGE.error(f"the text of --reason must have 1 to {LONGEST_REASON} characters")

@@ -113,8 +113,8 @@ def command(
 
     With --encryption-config, values are encrypted on disk, in backups and in snapshots; clients notice nothing.
 
-    SIGTERM and SIGINT finish running calls and stop; SIGHUP reads the certificates and keys again. -o only sets the output format
-    of --dry-run.
+    SIGTERM and SIGINT stop the server; requests get 5 seconds to finish. SIGHUP reloads certificates and keys. -o applies only to
+    --dry-run.
 
     For a real etcd, also with several members, use `backstay cluster up`.
     """

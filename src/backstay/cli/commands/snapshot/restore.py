@@ -74,7 +74,8 @@ class RestoreOutput:
     "--initial-cluster",
     metavar="NAME=URL,...",
     default=f"{members.DEFAULT_NAME}={members.DEFAULT_PEER_URLS}",
-    help=f"All members of the new cluster; {members.DEFAULT_NAME}={members.DEFAULT_PEER_URLS} unless given.",
+    help=f"All members of the new cluster. Unless given: one member, named `{members.DEFAULT_NAME}`, "
+    f"at {members.DEFAULT_PEER_URLS}.",
 )
 @click.option(
     "--initial-cluster-token",
@@ -150,8 +151,7 @@ def command(
 
     The database is rebuilt from the records of SOURCE, and compared with SOURCE; only then does the directory get its final name.
     Nothing is overwritten. Every release of etcd from 3.4 to 3.7 starts on the result. Restore all members from one source; only
-    their names, peer URLs and directories may differ. Before any write or compaction, `etcdctl endpoint hashkv` shows the HashKV
-    of the report.
+    their names, peer URLs and directories may differ.
 
     For a backup in a repository, use `backstay restore`; to restart a control plane on it, `backstay recover`.
     """

@@ -56,7 +56,7 @@ _FORMATS = {EtcdFormat.JSON: Format.JSON, EtcdFormat.YAML: Format.YAML}
     backstay snapshot save /var/backups/etcd.db --replace
     backstay --endpoints=https://10.0.0.1:2379,https://10.0.0.2:2379 snapshot save backup.db
     backstay snapshot save backup.db --dry-run
-    backstay snapshot save backup.db -o json | jq .revision
+    backstay snapshot save backup.db -w json | jq .revision
     """,
 )
 @connection_options
@@ -76,12 +76,12 @@ _FORMATS = {EtcdFormat.JSON: Format.JSON, EtcdFormat.YAML: Format.YAML}
     "--from",
     "source",
     type=click.Path(readable=False),
-    metavar="DIR",
-    help="Save the data directory of a stopped member, including its log.",
+    metavar="PATH",
+    help="Read a stopped member's data directory and log, or a snapshot file.",
 )
 @switch_option("--replace", "replaces", help="Replace an existing snapshot after the new one is verified.")
 @unpacking_options
-@switch_option("--skip-hash-check", help="Check no SHA-256, so that --from can be a copy of the file `member/snap/db`.")
+@switch_option("--skip-hash-check", help="With --from: skip the SHA-256 check; needed for a copy of `member/snap/db`.")
 @click.argument("file", metavar="FILE|DIR/")
 @downloading("source")
 def command(
@@ -105,7 +105,7 @@ def command(
     remains. An existing file is replaced only with --replace, after the new one is verified. Without --endpoints, the etcd of
     this host is found automatically.
 
-    For encrypted backups on a schedule, use `backstay config init`; for a single backup, `backstay backup`.
+    For an encrypted backup, use `backstay backup`; to schedule such backups, use `backstay config init`.
     """
     clock = SystemClock()
     path = resolve_target(file, clock)
