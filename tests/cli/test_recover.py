@@ -216,7 +216,7 @@ def test_a_full_disk_is_refused_before_anything_stops(
     status, said = refusal(node.root, capsys, "--from", snapshot, "--yes")
     assert status == ExitStatus.STORAGE
     assert "has too little free space for the restored data" in said
-    assert "next: delete or move files on this disk" in said
+    assert "next: make room on this disk" in said
     assert not node.path(DIRECTORY).exists()
 
 

@@ -128,9 +128,13 @@ def test_all_members_at_once(source: str, tmp_path: Path, capsys: pytest.Capture
         (["--all-members=occupied", THREE], 1, "occupied"),
         (["--name="], 1, 'couldn\'t find local name "" in the initial cluster configuration'),
         (["--initial-advertise-peer-urls="], 1, "URL scheme must be http, https, unix, or unixs"),
-        (["--data-dir=new", "--wal-dir=new"], 1, 'expected "new" to be empty'),
-        (["--data-dir=new", "--wal-dir=new/member"], 1, 'expected "new/member" to be empty'),
-        (["--data-dir=new", "--wal-dir=new/member/snap"], 1, 'expected "new/member/snap" to be empty'),
+        (["--data-dir=new", "--wal-dir=new"], 1, '--wal-dir "new" would also contain the new database'),
+        (["--data-dir=new", "--wal-dir=new/member"], 1, '--wal-dir "new/member" would also contain the new database'),
+        (
+            ["--data-dir=new", "--wal-dir=new/member/snap"],
+            1,
+            '--wal-dir "new/member/snap" would also contain the new database',
+        ),
     ],
 )
 def test_a_refused_restore_has_etcds_exit_status_and_changes_nothing(

@@ -121,7 +121,8 @@ VERIFICATION_OLD = declare(
 VERIFICATION_FAILED = declare(
     "verification-failed",
     Severity.ERROR,
-    "A backup failed a check and has not passed that check since. It may not be possible to restore this backup.",
+    "A backup failed a check and has not passed that check since. It may not be possible to restore this backup. A failed test "
+    "restore has another code, `drill-failed`.",
     "run `backstay verify REPO --all --level rebuilt --identity FILE` to see the reason (FILE has the private key of the "
     "backups); restore only backups that pass this verification",
 )

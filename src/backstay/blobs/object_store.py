@@ -109,7 +109,7 @@ class ObjectBlobStore:
             self._put_at_once(name, path, beginning, create_only=create_only)
             return len(beginning)
         if create_only:
-            why = f"for objects of more than {SINGLE_REQUEST_BYTES} bytes, this storage cannot refuse to overwrite existing objects"
+            why = f"this storage offers protection against overwriting only for uploads of up to {SINGLE_REQUEST_BYTES} bytes"
             raise errors.BLOB_TOO_LARGE.error(f"cannot create `{name}`", where=self.location, why=why)
         return self._put_in_parts(name, path, chain((beginning,), rest))
 

@@ -140,14 +140,14 @@ def decode_header(data: bytes, where: str) -> Header:
     if magic != MAGIC:
         if magic[:4] == MAGIC[:4]:
             raise errors.REPOSITORY_NEWER.error(
-                f"this release cannot read the object `{where}`", where=where, why=f"its format is {magic!r}"
+                f"this release of backstay cannot read the file `{where}`", where=where, why=f"its format is {magic!r}"
             )
         raise damaged(where, "it does not begin like an object of backstay")
     if kind not in ObjectClass.__members__.values() or suite not in Suite.__members__.values():
         raise errors.REPOSITORY_NEWER.error(
-            f"this release cannot read the object `{where}`",
+            f"this release of backstay cannot read the file `{where}`",
             where=where,
-            why=f"the object has type {kind} and encryption method {suite}",
+            why=f"its header names a file type ({kind}) or an encryption method ({suite}) that this release does not know",
         )
     return Header(ObjectClass(kind), Suite(suite), EpochId(day, random), salt, prefix, commitment, image)
 

@@ -68,7 +68,9 @@ def read_signing_keys(text: str, where: str) -> tuple[SigningKey, ...]:
             why = f"it has {len(digits)} digits after {SIGNING_KEY} instead of {SIGNING_DIGITS}"
             if len(digits) == SIGNING_DIGITS:
                 why = "one of its digits is not 0 to 9 or a to f"
-            raise errors.SIGNING_KEY_INVALID.error("the signing key is mistyped", where=f"{where}:{line}", why=why)
+            raise errors.SIGNING_KEY_INVALID.error(
+                "the signing key has a typing mistake", where=f"{where}:{line}", why=why
+            )
         found.append(SigningKey(bytes.fromhex(digits)))
     if not found:
         raise errors.SIGNING_KEY_INVALID.error(

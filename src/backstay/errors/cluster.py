@@ -11,7 +11,8 @@ ENDPOINT_UNREACHABLE = declare(
     ExitStatus.SOURCE_UNREACHABLE,
     Side.CLUSTER,
     "No connection to the endpoint: nothing listens there, or the network blocks it.",
-    "check that etcd runs and the address and port are right: `ss -ltn | grep 2379`",
+    "check that the address and port are right, and that etcd runs there; on etcd's host, `ss -ltn` lists the ports on which "
+    "programs listen",
     retryable=True,
 )
 ENDPOINT_TLS = declare(
@@ -178,8 +179,8 @@ DEFRAGMENT_REFUSED = declare(
     "defragment-refused",
     ExitStatus.REFUSED,
     Side.CLUSTER,
-    "A member answers no requests while it is defragmented, so all other members must be healthy. At least one of them is "
-    "not healthy.",
+    "backstay refuses to defragment the cluster, because a member is not healthy. A defragmentation blocks one member at a "
+    "time, and the cluster needs the other members during that time.",
     "repair or remove the unhealthy member, then try again; `backstay doctor` shows what is wrong with the cluster",
 )
 DEFRAGMENT_UNFINISHED = declare(

@@ -22,8 +22,9 @@ INTERRUPTED = declare(
     "interrupted",
     ExitStatus.INTERRUPTED,
     Side.YOU,
-    "The command was interrupted. It left no incomplete files. Only a recovery is not simply run again: finish it with "
-    "`backstay recover --resume`, or undo it with `backstay recover --rollback`.",
+    "The command was interrupted. It left no incomplete files. You can run the command again, unless it was a recovery that "
+    "had begun to change this host. Finish such a recovery with `backstay recover --resume`, or undo it with `backstay recover "
+    "--rollback`.",
     "run the command again",
 )
 MEMORY_EXHAUSTED = declare(

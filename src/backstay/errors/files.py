@@ -45,7 +45,8 @@ LOG_INVALID = declare(
     "The write-ahead log of the data directory is missing or damaged. A crash leaves at most an unfinished last write, which "
     "does not cause this error; a faulty disk can.",
     "do not delete the directory. If most members still work, run `sudo backstay recover --join URL` with the client URL of "
-    "one of them. Otherwise restore the newest snapshot that passes `backstay snapshot verify FILE` into a new directory",
+    "one of them. Otherwise restore the newest undamaged snapshot into a new directory; `backstay snapshot verify FILE` shows "
+    "whether a snapshot is damaged",
 )
 DIRECTORY_INCONSISTENT = declare(
     "directory-inconsistent",

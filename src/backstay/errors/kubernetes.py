@@ -106,16 +106,16 @@ RESTORE_REFUSED = declare(
     Side.CLUSTER,
     "Some objects cannot be restored as they are: the API server refuses them, or they cannot be read. All other "
     "objects are restored.",
-    "if an object is encrypted, add --encryption-config; otherwise print it with "
-    "`backstay kube export SOURCE TYPE/NAME -n NAMESPACE -o -` (for a Secret, add --show-secrets), "
-    "correct it, and apply it with kubectl",
+    "if an object is encrypted, add --encryption-config. Otherwise print the object with `backstay kube export SOURCE "
+    "TYPE/NAME -n NAMESPACE -o -`, correct it, and apply it with kubectl. If your restore command or its output has an --at "
+    "option, add that option to the export. For a Secret, also add --show-secrets",
 )
 RESTORE_CONFLICT = declare(
     "restore-conflict",
     ExitStatus.WARNINGS,
     Side.YOU,
     "Some objects in the cluster differ from the backup. The restore did not change them.",
-    "show the differences with `backstay kube diff SOURCE live`; to replace an object, add --overwrite TYPE/NAME",
+    "to see the differences, repeat the restore with --dry-run; to replace an object, add --overwrite TYPE/NAME",
 )
 KUBERNETES_KEY = declare(
     "kubernetes-key",

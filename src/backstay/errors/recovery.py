@@ -119,11 +119,11 @@ HOST_BOUND = declare(
     Side.YOU,
     "This host is waiting for another host to create the new cluster, because somebody ran `backstay recover --stand-by --for` "
     "here. If etcd started here too, there could be two clusters with different data.",
-    "choose one of three ways. (1) Finish the recovery on the other host; its report ends with the command to run here. (2) If "
-    "the other host has not created the cluster yet, you can create it here instead. Let the other host wait for this one: run "
-    "`sudo backstay recover --stand-by --for NAME` there, where NAME is the --name of the etcd on the host that shows this "
-    "message. Then repeat your command here, with the --seen option that the other host has printed. (3) If the other host is "
-    "lost for good, repeat your command with --gone MEMBER, where MEMBER is the --name of the etcd on that host",
+    "suppose that this host is cp2, and waits for the host cp1. Choose one of three ways. (1) Finish the recovery on cp1; its "
+    "report ends with the command to run on cp2. (2) If cp1 has not created the cluster yet, swap the roles of the two hosts. "
+    "First run `sudo backstay recover --stand-by --for cp2` on cp1, so that cp1 waits for cp2. That command prints a --seen "
+    "option. Then repeat your command on cp2, and add that option. (3) If cp1 is lost for good, repeat your command on cp2 "
+    "with --gone cp1. In your commands, replace cp1 and cp2 with the --name of the etcd on each host",
 )
 DIRECTORY_OUTDONE = declare(
     "directory-outdone",
@@ -131,9 +131,10 @@ DIRECTORY_OUTDONE = declare(
     Side.YOU,
     "Another host has newer data than the data to recover from. Or it has different data at the same revision, so one of the "
     "two copies is wrong. The recovery could lose writes that etcd has confirmed to clients.",
-    "if the other host has newer data, run the recovery there. If the revisions are equal, compare the copies with `backstay "
-    "kube diff A B`, and choose the right one. To confirm your choice and accept the loss, add --cluster-name NAME, where NAME "
-    "is the --name of the etcd on this host",
+    "there are two cases. (1) If the other host has newer data, run the recovery there. To recover the older data anyway, and "
+    "lose the newer writes, add --cluster-name NAME. (2) If the revisions are equal, compare the copies with `backstay kube "
+    "diff A B`. Then recover from the correct copy, and add --cluster-name NAME. In both cases, NAME is the --name of the etcd "
+    "on the host where you run the recovery",
 )
 FOUNDER_UNKNOWN = declare(
     "founder-unknown",
@@ -172,11 +173,11 @@ ROLLBACK_REFUSED = declare(
     ExitStatus.REFUSED,
     Side.YOU,
     "backstay refused to undo a recovery. There are three possible reasons. (1) The recovered cluster runs on another host, so "
-    "this host cannot return to its old data alone. (2) This host could go on with its present data, or with the data from "
-    "before an earlier recovery, and you have not said which. (3) The etcd member of this host was removed from its cluster for "
-    "good.",
-    "in case 1, return all hosts to their old data: run `sudo backstay recover --stand-by` on every host, and after that "
-    "`sudo backstay recover --rollback` on every host. In cases 2 and 3, the error shows the command to run",
+    "this host cannot return to its old data alone. (2) Somebody began a recovery on this host, and later ran `backstay "
+    "recover --stand-by` here. backstay does not know whether you want to undo only the stand-by, or the recovery too. (3) The "
+    "etcd member of this host was removed from its cluster for good.",
+    "if the recovered cluster runs on another host, roll back all hosts: first run `sudo backstay recover --stand-by` on every "
+    "host, and then `sudo backstay recover --rollback` on every host. In the other cases, the error shows the command to run",
 )
 REPAIR_REFUSED = declare(
     "repair-refused",

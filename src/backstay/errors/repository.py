@@ -23,7 +23,8 @@ REPOSITORY_UNSAFE = declare(
     "repository-unsafe",
     ExitStatus.REFUSED,
     Side.STORAGE,
-    "The storage cannot refuse a write to a file that already exists, so two hosts could overwrite each other's backups.",
+    "The storage lacks a feature that backstay needs: to write a file only if the file does not exist yet. Without this "
+    "feature, two hosts could overwrite each other's backups.",
     "use another storage; or, if only one host will ever write to this storage, add --single-writer",
 )
 REPOSITORY_NEWER = declare(
@@ -39,9 +40,10 @@ RECIPIENTS_TOO_FEW = declare(
     Side.YOU,
     "An encrypted repository needs two recipients (keys that open the backups), one of them kept offline. If "
     "the only key were lost, all backups would be lost too.",
-    "add a recipient. For a new repository, use `backstay init REPO --recipient AGE1`. For an existing one, use `backstay "
-    "recipient add REPO LABEL AGE1 --root-key KIT`; add --offline if you keep this key offline. AGE1 is the public key, and "
-    "KIT is the recovery kit",
+    "add a recipient. For a new repository, use `backstay init REPO --recipient AGE1`, where AGE1 is the recipient's public "
+    "key. For an existing repository, use `backstay recipient add REPO LABEL AGE1 --root-key KIT --identity FILE`. KIT is the "
+    "recovery kit, and FILE has a private key that already opens the backups. Add --offline if you keep the private key of the "
+    "new recipient offline",
 )
 OBJECT_DAMAGED = declare(
     "object-damaged",
@@ -218,8 +220,8 @@ COMPANIONS_SEALED = declare(
     Side.YOU,
     "The certificates and other files in this backup are encrypted, and none of the given identities (private keys) "
     "can decrypt them.",
-    "run `backstay show REPO` to see who can decrypt these files, and give the private key of one of these recipients "
-    "with --identity FILE",
+    "run `backstay show REPO --at ID`, where ID is the id of this backup, to see which recipients can decrypt these files. "
+    "Then give the private key of one of these recipients with --identity FILE",
 )
 COMPANIONS_MISSING = declare(
     "companions-missing",

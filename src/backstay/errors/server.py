@@ -62,7 +62,7 @@ STORE_DEFECT = declare(
     "store-defect",
     ExitStatus.ERROR,
     Side.BACKSTAY,
-    "The server stopped because of a bug in backstay. All acknowledged writes are on disk. A request that got no answer may or "
-    "may not have been applied.",
+    "The server stopped because of a bug in backstay. No acknowledged write was lost. A request that got no answer may or may "
+    "not have been applied.",
     "start the server again, and report the bug with the server's log",
 )

@@ -131,8 +131,9 @@ BLOB_TOO_LARGE = declare(
     "blob-too-large",
     ExitStatus.STORAGE,
     Side.BACKSTAY,
-    "An object in the storage is larger than backstay expects. Or an upload must not overwrite an existing object, but the "
-    "storage can guarantee that only for smaller uploads.",
+    "There are two possible reasons. (1) An object in the storage is larger than backstay expects. (2) A program has tried to "
+    "upload more than 64 MiB with protection against overwriting. The storage offers this protection only for uploads of up to "
+    "64 MiB.",
     "in your own program, write smaller objects or allow overwriting; if a command of backstay fails with this error, "
     "report a defect",
 )

@@ -67,7 +67,8 @@ DIRECTORY_PROXY = findings.declare(
     "directory-proxy",
     Severity.ERROR,
     "The directory has both a `member` and a `proxy` directory; etcd refuses to start.",
-    "if this host is a member of the cluster, move `proxy` out of the directory; otherwise move `member` out",
+    "if this host is a member of the cluster, move the subdirectory `proxy/` out of the data directory; otherwise move the "
+    "subdirectory `member/` out",
 )
 DIRECTORY_MODE_WRONG = findings.declare(
     "directory-mode",

@@ -358,14 +358,16 @@ RECORD_UNUSUAL = findings.declare(
     Severity.WARNING,
     "A record can be read, but etcd would have encoded it differently. It may be damaged, or another program "
     "may have written it.",
-    "restore this file only if `backstay hashkv FILE` prints the same hash as `etcdctl endpoint hashkv` on a healthy member, "
-    "at the same revision and the same compact revision",
+    "compare this file with a healthy member. Run `backstay hashkv FILE --as 3.5.21`, with the member's version of etcd in "
+    "place of 3.5.21. On the member, run `etcdctl endpoint hashkv --rev N`, where N is the revision of the file. Restore the "
+    "file only if both commands print the same hash, and the compact revisions are equal too",
 )
 TOMBSTONE_STRAY = findings.declare(
     "tombstone-stray",
     Severity.WARNING,
     "A record deletes a key that did not exist. The record itself does no harm. But etcd does not write such records, "
     "so the file may be damaged.",
-    "restore this file only if `backstay hashkv FILE` prints the same hash as `etcdctl endpoint hashkv` on a healthy member, "
-    "at the same revision and the same compact revision",
+    "compare this file with a healthy member. Run `backstay hashkv FILE --as 3.5.21`, with the member's version of etcd in "
+    "place of 3.5.21. On the member, run `etcdctl endpoint hashkv --rev N`, where N is the revision of the file. Restore the "
+    "file only if both commands print the same hash, and the compact revisions are equal too",
 )

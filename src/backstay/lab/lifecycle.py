@@ -244,7 +244,7 @@ class Practice:
             current.attempt.answered = True
             current.attempt.held += 1
             current.attempt.held_since = now()
-            current.attempt.note("answered the opening question", now())
+            current.attempt.note("you gave the right answer to the lab's question", now())
         current.keep()
         return why
 

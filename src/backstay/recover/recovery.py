@@ -317,10 +317,12 @@ class Recovery:
         before = journals.before(journal, self._tools.disk, self._tools.clock)
         if before is None or (before.is_finished and not is_of_several(before.plan)):
             raise errors.RECOVERY_ABSENT.error(
-                "no recovery was interrupted: this host is stopped until you let it join the recovered cluster",
+                "there is no interrupted recovery to resume",
                 where=str(journal.path),
-                next_step="run `sudo backstay recover --join URL --founder ID` here; the report of the first recovered host "
-                "ends with this command. Or start this host with its old data: `backstay recover --rollback`",
+                why="this host is stopped only because somebody ran `backstay recover --stand-by` here",
+                next_step="to let this host join the recovered cluster, run `sudo backstay recover --join URL --founder ID` "
+                "here; the report of the first recovered host ends with this command. To start this host with its old data "
+                "instead, run `backstay recover --rollback`",
             )
         _refuse_rolling_back(before)
         work = self._work(journal, None)

@@ -42,9 +42,10 @@ def refuse_going_back_alone(plan: HostPlan, clock: Clock, next_step: str = "") -
         listed = _members_at(url, plan, clock)
         if listed is not None and not _belongs(plan, listed):
             raise errors.ROLLBACK_REFUSED.error(
-                f"the member `{plan.cluster_name}` cannot be rolled back alone: the recovered cluster runs on another host",
+                f"cannot roll back the member `{plan.cluster_name}` while the recovered cluster runs on another host",
                 where=url,
-                why=f"the cluster there has members with these ids: {', '.join(sorted(listed))}",
+                why="after a rollback, this host would not belong to that cluster, whose members have the ids "
+                f"{', '.join(sorted(listed))}",
                 next_step=next_step,
             )
 
@@ -56,9 +57,9 @@ def ambiguous_rollback(plan: HostPlan, *, has_ended: bool) -> BackstayError:
     """
     now = "start this host again with its present data" if has_ended else "finish that recovery"
     return errors.ROLLBACK_REFUSED.error(
-        f"you have to choose with which data `{plan.cluster_name}` starts again",
+        f"backstay does not know whether to start `{plan.cluster_name}` with its present data or with its older data",
         where=str(plan.data_directory),
-        why=f"it can keep its present data, or return to the data from before the recovery {plan.id}, without any later writes",
+        why=f"the older data is from before the recovery {plan.id}, and has none of the later writes",
         next_step=f"to {now}, run `backstay recover --resume`; to return to the older data, run "
         f"`{suggest(OWN, 'backstay recover --rollback --before {}', plan.id)}` here, and roll back all other hosts too",
     )

@@ -107,8 +107,9 @@ class SourceChooser(Closing):
         local = choice.local
         if member.files is not None and local.is_within(member.files) and is_locked(member.files.database):
             raise errors.DIRECTORY_IN_USE.error(
-                f"the best source for the recovery is {choice.name}, but this host's etcd still runs on this data",
+                "etcd still runs on this host, and may change files that the recovery needs",
                 where=str(member.files.directory),
+                why=f"the best source for the recovery uses files of this etcd: {choice.name}",
                 next_step="if the cluster works, there is nothing to recover; if not, stop etcd, then run the same command again",
             )
         return replace(
@@ -185,8 +186,9 @@ class SourceChooser(Closing):
             raise errors.COMPANIONS_MISSING.error(
                 "this host has no control plane, and the backup lacks the manifests and certificates to install one",
                 where=backup,
-                next_step="copy /etc/kubernetes from the lost host or from another backup, then run the same command again; "
-                "or get the data alone with `backstay restore REPO --to FILE`",
+                next_step="copy /etc/kubernetes to this host from another backup, or from the disk of the old host if you can "
+                "still read that disk. Then run the same command again. To get only etcd's data, run `backstay restore REPO "
+                "--to FILE`",
             )
         added = missing_certificate(staged, etcd.name, self._clock.now())
         if not added:

@@ -223,7 +223,10 @@ def opened_repository(
             explain_location(problem, location)
             raise
         if not repository.is_sealed:
-            reporter.warn("this repository is NOT encrypted: anyone who can read the storage can read every Secret")
+            reporter.warn(
+                "this repository is NOT encrypted: anyone who can read the storage can read the backups, which may "
+                "contain Secrets in plain text"
+            )
         seen = seen_state(access, repository)
         seen.require_seen(repository)
         more = asked_identities(access, repository)

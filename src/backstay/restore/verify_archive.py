@@ -23,8 +23,8 @@ ARCHIVE_UNREAD = declare(
     "archive-unread",
     Severity.WARNING,
     "A part of the archive of changes was not verified, because none of the given private keys can decrypt it.",
-    "add --identity FILE with a key that decrypts it. If no key does, a file may be missing in the repository's folder "
-    "`keys/`, which has the encrypted data keys: get that file from another copy of the repository",
+    "add --identity FILE for each private key that you have. If this warning remains, the repository's folder `keys/` may be "
+    "incomplete. Compare that folder with `keys/` in another copy of the repository, and copy the missing files from there",
 )
 
 

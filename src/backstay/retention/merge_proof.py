@@ -127,8 +127,8 @@ def _require_recipients(repository: Repository, run: RunReference, originals: Se
     lost = set.intersection(*(readers(original) for original in originals)) - readers(run)
     if lost:
         raise errors.POINT_UNPROVEN.error(
-            f"data files of backups were merged into one file, but {len(lost)} of the repository's keys cannot decrypt that "
-            "file",
+            f"backstay ignores a file with the merged data of several backups, because {len(lost)} of the repository's "
+            "recipients cannot decrypt it",
             where=run.name,
-            why="the merged file would replace the original files, so these keys would lose backups that they can decrypt now",
+            why="these recipients can decrypt the original files, so backstay keeps the originals, and no backup is lost",
         )

@@ -60,10 +60,10 @@ HOT_COPY = findings.declare(
 REACHABLE_FEW = findings.declare(
     "reachable-few",
     Severity.WARNING,
-    "Only a small part of the file is in use. Either most keys were deleted, or the file was copied while etcd was writing "
-    "to it.",
-    "check with `backstay snapshot status FILE` that the revision and the number of keys are plausible; after many "
-    "deletions, `backstay defragment` makes the database smaller",
+    "Only a small part of the file is in use. This is normal after a compaction has removed many deleted or overwritten "
+    "values. But it can also mean that the file was copied while etcd was writing to it.",
+    "check with `backstay snapshot status FILE` that the revision and the number of keys are plausible. After a compaction, "
+    "`backstay defragment` makes etcd's database smaller",
 )
 COMPACTION_MARKERS = findings.declare(
     "compaction-markers-inverted",

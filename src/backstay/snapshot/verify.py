@@ -34,7 +34,8 @@ TRAILER_MISSING = findings.declare(
     Severity.WARNING,
     "The file has no SHA-256 at its end, so backstay cannot check whether the file has changed since it was saved. It is a "
     "copy of `member/snap/db`, or an incomplete snapshot.",
-    "use a file from `backstay snapshot save FILE` if you have one; to restore this file, add `--skip-hash-check`",
+    "use a file from `backstay snapshot save FILE` if you have one; if this file is a complete copy of `member/snap/db`, you "
+    "can restore it with `--skip-hash-check`",
 )
 TRAILER_WRONG = findings.declare(
     "snapshot-trailer-wrong",

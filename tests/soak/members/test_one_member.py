@@ -146,7 +146,7 @@ def test_all_but_one_leave_and_return(hosts: Hosts) -> None:
     assert recover(stays, "--leave", "cp1")["remaining"] != ["cp2"]
     others[1].kubelet.pause()
     others[1].kubelet.kill_all()
-    assert "create a new cluster from its data" in refused(stays, "--leave", "cp3")
+    assert "create a new cluster from the data of this host" in refused(stays, "--leave", "cp3")
     others[1].kubelet.go_on()
     others[1].wait_ready()
     recover(others[1], "--leave", "cp3")

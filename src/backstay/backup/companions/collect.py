@@ -27,7 +27,7 @@ COMPANION_LEFT_OUT = declare(
     "A file that a restore of the control plane may need was not stored with the backup.",
     "if the file is unreadable, allow the user who runs the backup to read it. If the file is too large, save a copy yourself. "
     "If backstay runs in a pod that does not mount the file, add the file's path to `companions` in backstay.toml; then "
-    "generate the manifests again with `backstay deploy`, and apply them",
+    "repeat the `deploy` command that generated the manifests, and apply the new manifests",
 )
 LAYOUT_INCOMPLETE = declare(
     "companions-incomplete",

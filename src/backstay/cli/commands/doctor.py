@@ -28,6 +28,7 @@ from backstay.doctor.rule import Check
 from backstay.doctor.subjects import releases
 from backstay.durable import LocalDisk
 from backstay.errors import ExitStatus
+from backstay.errors.suggest import fragment
 from backstay.host import LocalHost
 from backstay.recover.bootstrap.survivors import parse as parse_survivor
 from backstay.resolve.clusters import host_root
@@ -201,8 +202,8 @@ def _fix_plan(executor: Executor, facts: Facts, diagnosis: Diagnosis, cause: str
         )
     elif diagnosis.repair is not None:
         call.reporting.warn(
-            "nothing was changed: --yes alone does not allow this repair; also name the problem with --cause, as the line NEXT "
-            "in doctor's report shows"
+            "nothing was changed, because --yes alone does not allow this repair; to allow it, also add "
+            f"{fragment('--cause {}', diagnosis.cause)}"
         )
     else:
         call.reporting.note("--fix has nothing to repair here")

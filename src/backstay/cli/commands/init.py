@@ -19,6 +19,7 @@ from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.tables import columns, pairs
 from backstay.crypto.key_slots import identity_of
 from backstay.durable import LocalDisk, write_durable
+from backstay.errors.suggest import OWN, suggest
 from backstay.resolve.new_repository import identity_text, make_repository
 
 
@@ -59,10 +60,13 @@ from backstay.resolve.new_repository import identity_text, make_repository
 @click.option(
     "--writer", default="", metavar="LABEL", help="The name of this host in the repository; unless given, the hostname."
 )
-@switch_option("--plaintext", help="Do not encrypt. Anyone who can read the storage can read every Secret.")
+@switch_option(
+    "--plaintext",
+    help="Do not encrypt. Anyone who can read the storage can read the backups, which may contain Secrets in plain text.",
+)
 @switch_option(
     "--single-writer",
-    help="Confirm that only one host will ever write; needed for storages that cannot refuse to overwrite a file.",
+    help="Confirm that only one host will ever write; needed if the storage cannot protect files against overwriting.",
 )
 def command(
     call: RepositoryCall,
@@ -134,8 +138,9 @@ def command(
         for path in filter(None, (new_identity, recovery_kit)):
             if path.exists():
                 call.reporting.warn(
-                    f"backstay wrote secret keys to `{path}` before the error; if {call.location} now has a repository, "
-                    "keep the file, because the repository needs these keys; otherwise delete the file"
+                    f"backstay wrote secret keys to `{path}` before the error. The repository may have been created anyway, and "
+                    f"would then need these keys. Delete the file only if `{suggest(OWN, 'backstay list {}', call.location)}` "
+                    "says that there is no repository"
                 )
         raise
     if plaintext:

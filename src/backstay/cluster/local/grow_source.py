@@ -58,8 +58,9 @@ def read_directory(directory: Path, program: EtcdProgram) -> GrownDirectory:
                     f"cannot start a local cluster from `{directory}`: it belongs to a cluster of {len(members)} members",
                     where=str(directory),
                     why=f"its members are {names}; the data of one member alone may be incomplete",
-                    next_step="save a snapshot of the cluster, and specify that file with --from; if only this member is left, run "
-                    f"`{suggest(OWN, _RESTORE, directory)}`, and specify --from NEW",
+                    next_step="save a snapshot of the cluster, and specify that file with --from. If only this member is left, "
+                    f"run `{suggest(OWN, _RESTORE, directory)}`, where NEW is the name of a directory to create. Then start the "
+                    "cluster with --from NEW",
                 )
             _refuse_old_requests(directory, program)
             hashed = hash_kv_of(store, Revision(0), rule_of(program.version))
@@ -104,8 +105,9 @@ def _refuse_old_requests(directory: Path, program: EtcdProgram) -> None:
             f"etcd {program.version} cannot start with `{directory}`",
             where=str(log_directory),
             why="the write-ahead log contains entries of etcd 3.5 or older, which this release does not support",
-            next_step=f"specify an etcd 3.6 program with --etcd FILE. Or run `{suggest(OWN, _RESTORE, directory)}`, which "
-            "creates a directory with a new log; then start the cluster with --from NEW",
+            next_step="specify an etcd 3.6 program with --etcd FILE. Or make a copy of the data with a new log: run "
+            f"`{suggest(OWN, _RESTORE, directory)}`, where NEW is the name of a directory to create. Then start the cluster "
+            "with --from NEW",
         )
 
 

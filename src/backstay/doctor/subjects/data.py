@@ -42,7 +42,7 @@ LOG_EMPTY = declare(
     Severity.ERROR,
     "etcd was interrupted at its first start, so its write-ahead log has no list of members. Now it ignores --initial-cluster, "
     "and never elects a leader. It has never stored a key.",
-    "move `member` out of the data directory, and restart etcd; `sudo backstay doctor --fix` does both",
+    "move the subdirectory `member/` out of the data directory, and restart etcd; `sudo backstay doctor --fix` does both",
 )
 DATA_ELSEWHERE = declare(
     "data-elsewhere",

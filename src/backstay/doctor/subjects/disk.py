@@ -53,8 +53,9 @@ DISK_FULL = declare(
     "disk-full",
     Severity.ERROR,
     "The disk with etcd's data is full, so etcd stops. The file that etcd was writing may be damaged.",
-    "delete old logs, images or backups on this file system, then start etcd; if etcd does not start, run `sudo backstay "
-    "doctor` again",
+    "make room on this file system: for example, move old backups to another disk, or remove container images that you can "
+    "download again. Do not delete any file of etcd, not even an old .wal file. Then start etcd; if etcd does not start, run "
+    "`sudo backstay doctor` again",
 )
 DISK_LOW = declare(
     "disk-low",
@@ -96,9 +97,9 @@ BACKUP_DISK_LOW = declare(
     "backup-disk-low",
     Severity.WARNING,
     "The disk with the backups has space for fewer than two more backups, so the next backups may fail.",
-    "free space on this disk, or keep fewer backups. If `backstay snapshot rotate` makes the backups, shorten its --keep, as in "
-    "`backstay snapshot rotate DIR --keep 14d`. That command needs space for one more backup, because it saves before it "
-    "deletes. It deletes only backups from its own earlier runs, and never the newest three",
+    "free space on this disk, or keep fewer backups. If `snapshot rotate` makes the backups, shorten its --keep, as "
+    "in `backstay snapshot rotate DIR --keep 14d`. That command needs space for one more backup, because it saves before it "
+    "deletes. By default, it deletes only backups from its own earlier runs, and keeps the newest three",
 )
 FILE_SYSTEM_UNSUITABLE = declare(
     "file-system-unsuitable",

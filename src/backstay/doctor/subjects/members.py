@@ -147,8 +147,8 @@ MEMBER_DOUBLED = declare(
     "member-doubled",
     Severity.WARNING,
     "The cluster lists two members with the same name or the same peer address. Often one of them belongs to a host that was "
-    "replaced; an upgrade to etcd 3.6 can also bring back a removed member. The cluster now tolerates fewer failures, and new "
-    "members may not be able to join.",
+    "replaced; an upgrade to etcd 3.6 can also bring back a removed member. If one of the two does not run, the cluster "
+    "tolerates fewer failures, and new members may not be able to join.",
     "`sudo backstay ctl endpoint status --cluster -w table` shows the IDs of the members that run; if it shows only one of the "
     "two, remove the other from the cluster; if it shows both, give one of them another --name",
 )

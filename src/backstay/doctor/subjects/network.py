@@ -97,7 +97,8 @@ OTHER_CLIENTS = declare(
     "other-clients",
     Severity.NOTE,
     "Programs other than the API server and etcd are connected to etcd's client port.",
-    "check that each of these programs needs etcd: network plugins and monitoring are allowed to connect, but applications are not",
+    "check that each of these programs needs etcd. Some network plugins and monitoring tools need it, but applications should "
+    "not use the etcd of Kubernetes",
 )
 
 _LISTEN = "listen-peer-urls"

@@ -30,15 +30,15 @@ QUOTA_EXCEEDED = declare(
     "quota-exceeded",
     Severity.ERROR,
     "The database has reached its quota: etcd refuses new data until somebody frees space and disarms the alarm.",
-    "run `sudo backstay doctor --fix`, which compacts and defragments the database, then disarms the alarm; `sudo "
-    "backstay keys live --sizes` shows what fills the database",
+    "run `sudo backstay doctor --fix`, which compacts and defragments the database, then disarms the alarm; if the database "
+    "stays large, look for large values with `sudo backstay keys live --sizes`",
 )
 QUOTA_LOW = declare(
     "quota-low",
     Severity.WARNING,
     "The database is close to its quota. When it reaches the quota, etcd refuses new data.",
-    "free space with `sudo backstay defragment --compact`, or raise --quota-backend-bytes; `sudo backstay keys live "
-    "--sizes` shows what fills the database",
+    "free space with `sudo backstay defragment --compact`, or raise --quota-backend-bytes; if the database stays large, look "
+    "for large values with `sudo backstay keys live --sizes`",
 )
 FRAGMENTED = declare(
     "fragmented",

@@ -60,9 +60,10 @@ V2_CONTENT = declare(
     "v2-content",
     Severity.ERROR,
     "etcd 3.6 does not start, because the data still has keys of the old v2 API (`disallowed custom content in v2store`).",
-    "go back to etcd 3.5 with --enable-v2, and delete the v2 keys (etcdctl 3.5 with ETCDCTL_API=2); upgrade again only after "
-    "each member has logged `saved snapshot`; in a cluster of one member, you can instead run `sudo backstay recover --from "
-    "DIR`, where DIR is the data directory; this removes the v2 keys, and keeps all other keys with their current values",
+    "choose one of two ways. (1) Go back to etcd 3.5 with --enable-v2, and delete the v2 keys (etcdctl 3.5 with "
+    "ETCDCTL_API=2). Upgrade again only after each member has logged `saved snapshot`. (2) If the cluster has only one member, "
+    "stay with etcd 3.6, and run `sudo backstay recover --from DIR`, where DIR is the data directory. This command removes the "
+    "v2 keys, and keeps all other keys with their current values",
 )
 V2_CONTENT_AHEAD = declare(
     "v2-content-ahead",

@@ -337,7 +337,8 @@ def _owner(metadata: Metadata | None) -> str:
 
 _RESTORE_SNAPSHOT = (
     "do not delete the directory. If most members still work, run `sudo backstay recover --join URL` with the client URL of "
-    "one of them. Otherwise restore the newest snapshot that passes `backstay snapshot verify FILE` into a new directory"
+    "one of them. Otherwise restore the newest undamaged snapshot into a new directory; `backstay snapshot verify FILE` shows "
+    "whether a snapshot is damaged"
 )
 
 LOG_TORN_TAIL = findings.declare(

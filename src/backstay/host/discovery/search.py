@@ -30,8 +30,8 @@ INSTALLATION_UNREADABLE = declare(
     "installation-unreadable",
     Severity.WARNING,
     "A configuration file of an etcd on this host cannot be read, or has a mistake.",
-    "correct the file, or run the command with sudo if only root may read the file; or name the member "
-    "with --endpoints, --cacert, --cert and --key",
+    "correct the file; if only root may read it, run the command with sudo. To connect without this file, specify etcd's "
+    "address and the certificates with --endpoints, --cacert, --cert and --key",
 )
 
 ETCD_MANIFESTS = ("etcd.yaml", "etcd.yml", "etcd.json", "etcd.manifest", "etcd-pod.yaml")

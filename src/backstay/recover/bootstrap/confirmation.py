@@ -62,11 +62,12 @@ def refuse_living_majority(facts: RecoverFacts) -> None:
         f"backstay does not create a new cluster, because the cluster still works on {names}",
         where=url,
         why="etcd there answers requests that need a majority of the members",
-        next_step=f"to keep all data, let this host join the cluster: `{suggest(OWN, 'sudo backstay recover --join {}', url)}`. "
-        "To return all hosts to older data instead, and lose the newer writes: (1) On each of the other hosts, run "
-        f"`{_vote_here(facts)}`, which prints a line that begins with --seen. (2) Here, repeat your command, and add these "
-        f"lines. If you cannot do step 1, add `{fragment('--cluster-name {}', facts.cluster_name)}` to your command. etcd then "
-        "keeps running on the other hosts, separately from the new cluster",
+        next_step="choose one of three ways. (1) To keep all data, let this host join the cluster: "
+        f"`{suggest(OWN, 'sudo backstay recover --join {}', url)}`. (2) To return all hosts to older data, and lose the newer "
+        f"writes, first run `{_vote_here(facts)}` on each of the other hosts. That command stops etcd there, and prints a "
+        "--seen option. Then repeat your command here, and add these options. (3) If you want the older data but cannot run "
+        f"commands on the other hosts, add `{fragment('--cluster-name {}', facts.cluster_name)}` to your command. In this case, "
+        "the old cluster keeps running on those hosts, separately from the new cluster",
     )
 
 

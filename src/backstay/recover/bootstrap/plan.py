@@ -294,8 +294,8 @@ def _why_offline(facts: RecoverFacts, options: RecoverOptions) -> str:
             f"the disk of `{facts.data_directory}` has too little free space for the restored data",
             where=facts.disk.mount_point,
             why=f"{size_text(needed)} are needed, but only {size_text(facts.disk.available)} are free",
-            next_step="delete or move files on this disk that etcd does not need, such as old logs, container images and "
-            "backups; then run the same command again",
+            next_step="make room on this disk: for example, move old backups to another disk, or remove container images that "
+            "you can download again. Do not delete any file of etcd, not even an old .wal file. Then run the same command again",
         )
     if options.program is None:
         return "no etcd program was found on this host (specify one with --etcd)"

@@ -142,9 +142,9 @@ def exchange(work: Work[RecoverPlan]) -> Result:
             f"etcd on {name} has started in the meantime, so the data of this host was not replaced",
             where=url,
             why="if this host started etcd too, there would be two clusters with different data",
-            next_step="find out whether somebody has already recovered the cluster on another host. If so, run "
-            f"`backstay recover --rollback` here, then join that cluster. If not, stop etcd on {name}: run `{vote}` there. "
-            "Then run `backstay recover --resume` here",
+            next_step=f"find out whether somebody has already recovered the cluster, on {name} or on any other host. If somebody "
+            "has, run `backstay recover --rollback` here, and then let this host join that cluster. If nobody has, run "
+            f"`{vote}` on {name} to stop its etcd, and then run `backstay recover --resume` here",
         )
     return control_plane.exchange(work)
 

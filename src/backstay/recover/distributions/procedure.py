@@ -113,8 +113,8 @@ class Reset:
         return errors.COMPANIONS_MISSING.error(
             f"the restore of {self.distribution.title} needs {what}, and neither the backup nor this host has them",
             where=str(self.source),
-            next_step=f"run the command on a control-plane host that still has its files. Otherwise specify {own_backup}, or "
-            f"a backup that was made with `{fragment('--with-companions {}', self.distribution.value)}`",
+            next_step=f"run the command on a control-plane host that still has {what}. Otherwise specify {own_backup}, or a "
+            f"backup that was made with `{fragment('--with-companions {}', self.distribution.value)}`",
         )
 
 

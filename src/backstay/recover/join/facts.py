@@ -159,7 +159,7 @@ def _refuse_old_cluster(options: JoinOptions, members: Sequence[Member], host: H
     founder, old = voter_of(host, found.cluster_name).founder, set(known_ids(found.data_directory).values())
     if founder and (left := [member for member in members if member.member_id in old]):
         raise errors.HOST_BOUND.error(
-            f"this host must not join the old cluster: --stand-by has made it wait for the new cluster of {founder}",
+            f"this host must not join the old cluster, because you decided with --stand-by that {founder} creates a new cluster",
             where=options.url,
             why=f"the cluster at this URL is the old one: {left[0].name} was already a member before the recovery",
             next_step=f"when {founder} has created the new cluster, join it: the recovery report on {founder} ends with the "

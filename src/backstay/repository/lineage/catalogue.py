@@ -319,8 +319,9 @@ def _require_follows(repository: Repository, before: Manifest | None, manifest: 
     wanted = "" if manifest.sequence == 1 else before.sha256 if before is not None else manifest.previous
     if manifest.previous != wanted:
         raise errors.CHAIN_BROKEN.error(
-            f"the signed list of backups is broken: `{manifest.where}` has a wrong hash of the entry before it",
+            f"the signed list of backups is broken: its entry `{manifest.where}` does not continue the entry before it",
             where=manifest.where,
+            why="each entry must contain the hash of the previous entry, but this entry contains a different hash",
         )
     return manifest
 

@@ -48,7 +48,8 @@ LOG_ENTRY_UNUSABLE = findings.declare(
     "backstay cannot apply an entry of the write-ahead log: the entry cannot be decoded, has an unknown request, or needs a "
     "record that the database does not have. etcd panics on such an entry. Later entries were not read.",
     "do not delete the directory. If most members still work, run `sudo backstay recover --join URL` with the client URL of "
-    "one of them. Otherwise restore the newest snapshot that passes `backstay snapshot verify FILE` into a new directory",
+    "one of them. Otherwise restore the newest undamaged snapshot into a new directory; `backstay snapshot verify FILE` shows "
+    "whether a snapshot is damaged",
 )
 PASSWORD_LOST = findings.declare(
     "password-lost",
@@ -100,7 +101,8 @@ def open_directory(
                 why=mismatch,
                 next_step=(NEXT_STEP_IF_FOREIGN if foreign else "")
                 if file is not None
-                else "restore the newest snapshot that passes `backstay snapshot verify FILE` into a new directory",
+                else "restore the newest undamaged snapshot into a new directory; `backstay snapshot verify FILE` shows whether "
+                "a snapshot is damaged",
             )
         if file is None:
             found.append(

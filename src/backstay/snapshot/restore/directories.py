@@ -69,8 +69,9 @@ def _refuse_log_among_data(directory: Path, log_directory: Path) -> None:
     data, log = directory.absolute(), log_directory.absolute()
     if log in (data, data / "member", data / "member" / "snap"):
         raise errors.TARGET_EXISTS.error(
-            f'--wal-dir overlaps the directory of the new database: the restore expected "{log_directory}" to be empty',
+            f'--wal-dir "{log_directory}" would also contain the new database',
             where=str(log_directory),
+            why="etcd needs a separate directory for its write-ahead log",
             next_step="set --wal-dir to a separate directory, or omit it",
         )
 

@@ -68,7 +68,8 @@ def answers_only_of(member_id: MemberId, ask: Callable[[Revision], HashKV]) -> C
         if answer.member_id not in (None, 0, member_id):
             why = f"member {hex_id(answer.member_id)} answers at this address, not member {hex_id(member_id)}"
             raise errors.REQUEST_REFUSED.error(
-                "the wrong member answered",
+                f"cannot compare the snapshot with the data of member {hex_id(member_id)}, because its address leads to another "
+                "member",
                 why=why,
                 next_step=f"add a working address of member {hex_id(member_id)} to --endpoints",
             )

@@ -193,8 +193,8 @@ def _tell_schedule(schedule: str, deployment: Deployment, reporting: Reporting) 
     if deployment.schedule:
         reporting.warn(
             f"according to backstay.toml, backups start {deployment.schedule}. --schedule only sets when the CronJob checks "
-            "whether a backup is due. A backup or retry that is due waits for the next check, so it can be late. To avoid this, "
-            "leave --schedule out"
+            "whether a backup is due. So a backup can be late, because it starts only at the next check. The same holds for a "
+            "new attempt after a failure. To avoid these delays, leave --schedule out"
         )
         return
     if times := first_times(schedule):

@@ -87,8 +87,8 @@ def command(
     if reading.as_stored:
         count, why = reading.as_stored, reading.why_as_stored
         call.reporting.warn(
-            "objects shown in their stored API version, because backstay cannot convert them: "
-            f"{count}; the first: {why}",
+            f"objects that backstay cannot convert are shown in their stored API version ({count} in all); the first of them is "
+            f"{why}",
             code="not-converted",
             count=count,
         )

@@ -188,8 +188,8 @@ def _choose(call: RepositoryCall, repository: Repository, at: str | None, cluste
     catalogue = read_candidates(repository, LATEST if at is None else at, cluster)
     if at is not None and catalogue.damage and catalogue.is_named(at):
         call.reporting.warn(
-            f"the repository is damaged: {catalogue.damage[0]}; the restore continues, because backstay needs no other "
-            "backup to verify the one that you named"
+            f"the repository is damaged: {catalogue.damage[0]}; the restore continues, because the backup that you named can be "
+            "verified on its own"
         )
     else:
         catalogue.require_sound()

@@ -203,9 +203,9 @@ def _run(
         if is_maintainer and (tests or is_requested):
             option = "--test" if tests else "--now"
             raise errors.USAGE.error(
-                f"{option} cannot be used with an identity (private key): with an identity, `run` makes no backups, but only "
-                "tests existing backups and deletes expired ones",
+                f"{option} cannot be used with an identity (private key)",
                 where=option,
+                why=f"{option} makes a backup, but with an identity, `run` only tests existing backups and deletes expired ones",
                 next_step="leave out --identity and --passphrase, and unset BACKSTAY_IDENTITY and BACKSTAY_PASSPHRASE",
             )
         if is_maintainer:

@@ -98,7 +98,8 @@ class ServedBackup:
             _log.info("rebuilding a backup", extra=fields(point=chosen.point.id, scratch=str(scratch)))
             if not repository.is_sealed:
                 _log.warning(
-                    "the repository is not encrypted: anyone who can read the storage can read every Secret",
+                    "the repository is not encrypted: anyone who can read the storage can read the backups, which may contain "
+                    "Secrets in plain text",
                     extra=fields(repository=repository.store.location),
                 )
             clock, silent = SystemClock(), SilentProgress()

@@ -158,8 +158,8 @@ def command(
     if mark_compacted != bool(bump_revision):
         raise errors.USAGE.error(
             "--mark-compacted required if --revision-bump > 0",
-            next_step="specify both --bump-revision and --mark-compacted, or neither. The error repeats etcdutl's text, "
-            "which misspells --bump-revision",
+            next_step="specify both --bump-revision and --mark-compacted, or neither. There is no option --revision-bump: that "
+            "name is a mistake in etcdutl's message, which backstay repeats",
         )
     if keep_revision and bump_revision:
         raise errors.USAGE.error(
