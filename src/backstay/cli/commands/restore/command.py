@@ -108,7 +108,7 @@ def command(
     --at chooses another state: `yesterday`, a time, an id from `backstay list`, a revision between two backups, or
     `before-delete:KEY`. `2h` means two hours ago, and chooses the last state up to that time. If a time is in a gap of the archive,
     or if nothing matches, the command names the nearest states and restores nothing. A restore overwrites nothing. The result gets
-    its final name only after its hashes match those that the backup recorded.
+    its final name only after it has been verified.
 
     `before-delete:KEY` is the last state before the deletion of KEY began; a Kubernetes object is not Terminating yet in this
     state. The exit status is 3 if the object's namespace is already Terminating, or if backstay cannot tell because the value
