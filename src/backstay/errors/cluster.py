@@ -142,7 +142,8 @@ PKI_UNFIT = declare(
     Side.YOU,
     "The certificates and keys in a directory do not fit together: a key is missing or wrong, or certificates come from different "
     "authorities. Nothing was written.",
-    "move the file that the message names to another directory; `backstay pki show DIR` lists all files",
+    "`backstay pki show DIR` lists all files. Move each certificate and key that does not fit to another directory, and repeat "
+    "your command",
 )
 CLUSTER_ABSENT = declare(
     "cluster-absent",

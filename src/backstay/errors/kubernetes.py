@@ -87,9 +87,9 @@ NAMESPACE_ENDING = declare(
     ExitStatus.TRANSIENT,
     Side.CLUSTER,
     "The namespace is still being deleted, and the API server refuses new objects in the namespace until the deletion ends.",
-    "wait until the deletion ends, then run the same command again. Be aware that waiting can destroy data: controllers may "
-    "delete cloud disks, resources of Argo CD applications, and whatever else belongs to the objects in the namespace. "
-    "To skip that cleanup and end the deletion, remove the finalizers of these objects",
+    "wait until the deletion ends, then run the same command again. The deletion can destroy data outside of etcd. To save the "
+    "disk of a volume, set its reclaim policy to Retain now. To skip the cleanup of a controller such as Argo CD, remove that "
+    "controller's finalizer from the object",
     retryable=True,
 )
 RESTORE_INCOMPLETE = declare(

@@ -151,8 +151,8 @@ VALUES_SEALED = findings.declare(
     Severity.NOTE,
     "`backstay serve --encryption-config` encrypted the values in this snapshot. You can restore the snapshot without the "
     "encryption keys, but you need these keys to read the values.",
-    "do not delete the file with the encryption keys while you keep this snapshot; to test that file, read one value: "
-    "`backstay get FILE KEY --encryption-config KEYFILE`",
+    "do not delete the file with the encryption keys while you keep this snapshot; to test it, read the value of one etcd key: "
+    "`backstay get SNAPSHOT KEY --encryption-config FILE`",
 )
 SALVAGED = findings.declare(
     "snapshot-salvaged",

@@ -41,7 +41,7 @@ def maintainers(call: RepositoryCall, *, writers: tuple[str, ...], root_key: Pat
     """Choose the hosts that may maintain REPO: delete old backups, and run `hold remove`. Each WRITER is the name or key of one
     such host.
 
-    backstay then lets the key of any other host only add backups, even if the key is stolen. Without a WRITER, the command lists
+    Other hosts can then add backups, but not delete them, even with a stolen key. Without a WRITER, the command lists
     the rights of each host. Until you name a maintainer, every host may maintain REPO.
 
     Hosts with an older release of backstay cannot use REPO afterwards. So the first time, the command lists all hosts that write

@@ -124,9 +124,8 @@ LEARNER_WAITS = declare(
 LEARNER_NOT_STARTED = declare(
     "learner-not-started",
     Severity.WARNING,
-    "A learner (a new member that does not vote yet) was added, but has never started. Often a join was interrupted. "
-    "By default, etcd allows only one learner. So kubeadm and backstay cannot add another host, because they add each "
-    "host as a learner.",
+    "A learner (a new member that does not vote yet) was added, but has never started. Often a join was interrupted. By "
+    "default, etcd allows only one learner, so no other host can join as a learner.",
     "start etcd on the host of this learner, or remove the learner with `sudo backstay doctor --fix`",
 )
 MEMBERS_DIFFER_FROM_MANIFEST = declare(

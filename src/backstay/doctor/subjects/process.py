@@ -52,8 +52,8 @@ CREDENTIALS_REFUSED = declare(
     "credentials-refused",
     Severity.ERROR,
     "etcd answers, but the TLS handshake or the login fails with the credentials that doctor uses.",
-    "run `sudo backstay doctor`, because only root can read etcd's TLS keys; or name other credentials with "
-    "--cacert, --cert and --key, or with --user",
+    "run `sudo backstay doctor`, so that doctor can read etcd's TLS keys; or name other credentials with --cacert, --cert and "
+    "--key, or with --user",
 )
 PROCESSOR_UNSUPPORTED = declare(
     "processor-unsupported",

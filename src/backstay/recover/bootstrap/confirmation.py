@@ -77,8 +77,8 @@ def _refuse_running(facts: RecoverFacts) -> None:
         raise errors.MEMBERS_RUNNING.error(
             f"members of the old cluster still run: {names}",
             where=client_url_of(facts.running[0].member, facts.etcd),
-            next_step=f"run `{_vote_here(facts)}` on each of these hosts, which stops etcd there and prints a --seen option; "
-            "then repeat your command here with these options. Or, to discard their newest writes, add "
+            next_step=f"run `{_vote_here(facts)}` on each of these hosts. That stops etcd there, and prints a --seen option. "
+            "Then repeat your command here, and add each printed option. To discard the newest writes of these hosts instead, add "
             f"{fragment('--cluster-name {}', facts.cluster_name)}",
         )
 

@@ -142,9 +142,8 @@ def exchange(work: Work[RecoverPlan]) -> Result:
             f"etcd on {name} has started in the meantime, so the data of this host was not replaced",
             where=url,
             why="if this host started etcd too, there would be two clusters with different data",
-            next_step=f"find out whether somebody has already recovered the cluster, on {name} or on any other host. If somebody "
-            "has, run `backstay recover --rollback` here, and then let this host join that cluster. If nobody has, run "
-            f"`{vote}` on {name} to stop its etcd, and then run `backstay recover --resume` here",
+            next_step=f"to continue, run `{vote}` on {name}, and then `backstay recover --resume` here. But if somebody has "
+            "already recovered the cluster on another host, run `backstay recover --rollback` here instead, and join that cluster",
         )
     return control_plane.exchange(work)
 

@@ -191,7 +191,7 @@ def down(call: Call, *, directory: Path | None, name: str | None, purge: bool) -
     """Stop every member with SIGTERM and wait; `backstay cluster up` starts them again.
 
     The command checks the start time of each process, so it never signals another program that got the same PID. --purge deletes
-    only files that the cluster created: a data directory that you gave with --from stays.
+    only files that the cluster created: a data directory that you gave to `cluster up --from` stays.
     """
     plan = plan_down(load_cluster(cluster_directory(directory, name)), purge=purge)
     if call.dry_run:
