@@ -72,7 +72,8 @@ LAST_VERIFIED = Metric(
 )
 WAITING = Metric(
     "backstay_oldest_unverified_timestamp_seconds",
-    "When the most overdue backup in a copy was last verified, or made if it was never verified.",
+    "The oldest of the times at which the backups in a copy were last verified. A backup that was never verified counts with "
+    "its own time.",
     _COPY,
 )
 RTO_MEASURED = Metric(

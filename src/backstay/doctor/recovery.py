@@ -161,7 +161,7 @@ def ask_the_others(facts: Facts) -> Decision:
 def bootstrap_from_survivors(facts: Facts) -> Command:
     """With the lines of --seen: stop all members, and create the cluster again on the host with the newest data."""
     chosen = best(facts.survivors)
-    again = "the command below prints an option --seen; add this option when you run `backstay doctor` again"
+    again = "the command below prints a new --seen option for its host; run `backstay doctor` again with it"
     if (running := _in_use(facts)) is not None:
         return _on(running, facts, suggest(OWN, "sudo backstay recover --stand-by --for {}", running.name, note=again))
     chosen = chosen or facts.survivors[0]
@@ -187,7 +187,7 @@ def describe_survivors(facts: Facts) -> str:
     if (chosen := best(facts.survivors)) is None:
         return "No member has intact data: only a backup can bring the cluster back"
     host = "this host" if chosen is facts.survivors[0] else chosen.name
-    return f"The cluster should be recovered on {host}, because no other known member has newer data"
+    return f"The cluster has lost its majority. The best remaining data is on {host}"
 
 
 def continue_alone(facts: Facts, gone: Iterable[str], note: str = "") -> Command:

@@ -53,8 +53,8 @@ DIRECTORY_INCONSISTENT = declare(
     ExitStatus.VERIFICATION_FAILED,
     Side.STORAGE,
     "The database and the write-ahead log of the data directory do not match: for example, the database is newer than the log.",
-    "restore only the database, without the log: `backstay snapshot restore DIR/member/snap/db "
-    "--skip-hash-check --data-dir NEW`",
+    "restore only the database, without the log: `backstay snapshot restore DIR/member/snap/db --skip-hash-check --data-dir "
+    "NEW`. Add this member's --name, --initial-cluster and --initial-advertise-peer-urls, and then start etcd on NEW",
 )
 ROLL_FORWARD_UNPROVEN = declare(
     "roll-forward-unproven",

@@ -47,7 +47,8 @@ DIRECTORY_NO_LOG = findings.declare(
     "accepts new writes and loses them, or never becomes ready.",
     "do not start etcd on this directory. If most members still work, run `sudo backstay recover --join URL` with the client "
     "URL of one of them. Otherwise build a new data directory NEW from the database in the broken directory DIR: `sudo backstay "
-    "snapshot restore DIR/member/snap/db --skip-hash-check --data-dir NEW`",
+    "snapshot restore DIR/member/snap/db --skip-hash-check --data-dir NEW`. Add this member's --name, --initial-cluster and "
+    "--initial-advertise-peer-urls, and then start etcd on NEW",
 )
 DIRECTORY_NO_DATABASE = findings.declare(
     "directory-no-database",

@@ -180,7 +180,7 @@ def _judge_contents(kit: Kit) -> list[Finding]:
     if providers := (kit.providers or frozenset()) - {*store_keys}:
         text = ", ".join(sorted(providers))
         if ENCRYPTION not in kit.kinds:
-            found.append(KIT_ENCRYPTION_MISSING.at(where, f"values are encrypted by {text}"))
+            found.append(KIT_ENCRYPTION_MISSING.at(where, f"no key for the values encrypted by {text}"))
         if "kms" in providers:
             found.append(KIT_NEEDS_SERVICE.at(where, f"values are encrypted by {text}"))
     for name in sorted(layouts & {name for name, layout in LAYOUTS.items() if TOKEN in layout.needed}):

@@ -128,8 +128,7 @@ OTHER_DISK = declare(
     Severity.ERROR,
     "The wrong disk is mounted at etcd's data directory: instead of etcd's data, doctor has found an operating system there. "
     "After a reboot, a name in /etc/fstab, such as /dev/sdb, may belong to another disk.",
-    "find etcd's disk with `lsblk -f`, name it by its UUID in /etc/fstab, and mount it; do not change owners or modes below "
-    "this directory, because they belong to the operating system",
+    "find etcd's disk with `lsblk -f`, name it by its UUID in /etc/fstab, and mount it; change nothing on the wrong disk",
 )
 DISK_UNMOUNTED = declare(
     "disk-unmounted",

@@ -78,7 +78,7 @@ PROGRAM_UNUSABLE = declare(
     Severity.ERROR,
     "systemd cannot run the program in etcd's unit: for example, the program is not executable, or a file, directory or user "
     "that the unit names does not exist.",
-    "create what systemd's message names, or correct etcd's unit and run `sudo systemctl daemon-reload`; then start etcd",
+    "create the missing file, directory or user, or correct etcd's unit and run `sudo systemctl daemon-reload`; then start etcd",
 )
 CONTAINER_UNUSABLE = declare(
     "container-unusable",

@@ -61,8 +61,8 @@ MEMBER_NOT_STARTED = declare(
     Severity.WARNING,
     "A voting member was added to the cluster, but its etcd has never started. The member counts for the quorum, so the "
     "cluster tolerates fewer failures.",
-    "start etcd on the host of this member, without data and with --initial-cluster-state=existing; or remove the member from "
-    "the cluster",
+    "start etcd on the host of this member, without data and with --initial-cluster-state=existing; or remove the member, if "
+    "the cluster still has a quorum",
 )
 MEMBERS_MOVED = declare(
     "members-moved",

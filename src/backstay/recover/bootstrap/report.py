@@ -73,7 +73,7 @@ class RollbackReport:
 REMINDERS = (
     "restart the kubelet on every node: systemctl restart kubelet",
     "restart clients that watch the API and do not relist by themselves: kube-proxy, the CNI, operators",
-    "check which objects came back or are gone: kubectl get nodes,pv,pvc -A; two Services may have the same address",
+    "check that the objects are as you expect: kubectl get nodes,pv,pvc,services -A",
     "take a new snapshot now: backstay snapshot save FILE",
 )
 

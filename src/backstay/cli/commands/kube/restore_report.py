@@ -20,7 +20,7 @@ from backstay.kube.secret_values import SecretValues
 from backstay.text.plural import counted, plural
 
 _ROLES = ("role or binding", "roles or bindings")
-_WORKLOADS, _REVISIONS = ("workload", "workloads"), ("revision of a workload", "revisions of workloads")
+_WORKLOADS, _REVISIONS = ("workload", "workloads"), ("rollout revision", "rollout revisions")
 _CUSTOM = ("custom object", "custom objects")
 _GROUPS = {
     "customresourcedefinitions": ("definition", "definitions"), "persistentvolumes": ("volume", "volumes"),

@@ -158,7 +158,7 @@ def _name(missing: Missing) -> str:
     if missing.found:
         return f"perhaps some: {missing.found} records were found on other pages, and there may have been more"
     if not missing.key:
-        return "unknown: a key is missing, or shows an older version"
+        return "unknown: a key is missing, or has an outdated value"
     return f"{key_text(missing.key)}" + (" (an older version; the newest one was found)" if missing.superseded else "")
 
 
