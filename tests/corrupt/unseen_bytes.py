@@ -48,9 +48,7 @@ UNSEEN: tuple[UndetectedBytes, ...] = (
         453,
         "the name of a key in etcd; `verify` notices a change only if the key has other records to compare with",
     ),
-    UndetectedBytes(
-        "version", 27, 1, "a compaction has removed the key's earlier records, so the right number is unknown"
-    ),
+    UndetectedBytes("version", 27, 1, "the number of changes of a key; after a compaction, `verify` cannot count them"),
     UndetectedBytes(
         "revision key",
         513,

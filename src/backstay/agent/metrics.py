@@ -72,8 +72,7 @@ LAST_VERIFIED = Metric(
 )
 WAITING = Metric(
     "backstay_oldest_unverified_timestamp_seconds",
-    "The oldest of the times at which the backups in a copy were last verified. A backup that was never verified counts with "
-    "its own time.",
+    "For the backup in a copy that has gone longest without verification: when it was last verified, or else created.",
     _COPY,
 )
 RTO_MEASURED = Metric(
