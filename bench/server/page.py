@@ -20,6 +20,9 @@ is on the disk. *Ratio* is our figure divided by etcd's. For rates (/s), more th
 
 ![The same as bars]({chart})
 
+We measured the processor time of a put and of a get under six loads: 16, 64 or 256 calls at a time, over one connection or sixteen.
+For each kind of call, the table has the times from the load with the worst ratio.
+
 {machine}; {load}. Medians of at least {rounds} rounds. The two servers took turns at each job, and
 finished their background work in between. Some jobs were measured over one connection and over sixteen: the table shows the worse
 ratio. All features were on: log synced to disk, quota, leases, metrics, checkpoints.
