@@ -33,8 +33,8 @@ from backstay.resolve.repositories import read_root_key, remember_trust
     help="Create a key for deleting backups (`retention`, `run --identity`). `backup` does not use this key.",
 )
 def admit(call: RepositoryCall, *, root_key: Path, writer: str, maintainer: bool) -> None:
-    """Create a signing key for this host, keep it in --state-dir, and make REPO trust it. That needs the root key from the
-    recovery kit, which this host does not store.
+    """Create a signing key for this host, keep it in --state-dir, and make REPO trust it. The command reads the recovery kit
+    (--root-key), but saves no secret from it.
 
     Each host signs its backups with its own key, so that you can revoke one host (`backstay revoke`) and keep the others. On a
     revoked host, this command creates a new key. If `backstay maintainers` has limited who may delete backups, this command grants

@@ -27,12 +27,12 @@ from backstay.text.values import size_text
 )
 @click.argument("target", metavar="TARGET")
 def command(call: RepositoryCall, *, target: str) -> int:
-    """Copy REPO to TARGET, which is an empty location or an earlier copy of the same repository.
+    """Copy REPO to TARGET, which must be an empty location or an earlier copy of the same repository.
 
-    Only missing files are copied, and each one is verified on its way. Encrypted backups stay encrypted, and no identity is
-    needed. An interrupted copy continues where it ended. A TARGET that holds anything else is refused. Delete old backups in
-    REPO, not in TARGET. After the next copy, `backstay retention sweep TARGET --only-declared` deletes the same backups in
-    TARGET. The exit status is 3 if a damaged file of the archive was left out.
+    Only missing files are copied, and each one is verified on its way. Encrypted backups stay encrypted, and no identity is needed.
+    An interrupted copy continues where it ended. Delete old backups in REPO, not in TARGET. After the next copy,
+    `backstay retention sweep TARGET --only-declared` deletes the same backups in TARGET. The exit status is 3 if a damaged file of
+    the archive was left out.
     """
     found = look_up(target, call.access.config, call.access.environment, Path())
     with (

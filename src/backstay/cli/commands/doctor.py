@@ -71,7 +71,7 @@ NAMES = {check.name: check for check in ALL}
     "--seen",
     multiple=True,
     metavar="LINE",
-    help="Compare data with the host on which `backstay recover --look` printed LINE. Repeatable.",
+    help="Another host's output of `backstay recover --look`, to compare etcd's data. Repeatable.",
 )
 @click.option("--probe", is_flag=True, help="Also measure fsync on the data disk (writes and removes one small file).")
 @click.option(
@@ -79,7 +79,7 @@ NAMES = {check.name: check for check in ALL}
 )
 @click.option("--verbose", is_flag=True, help="List each finding in full, and what doctor examined.")
 @click.option("--fix", is_flag=True, help="Repair the cause, after you confirm the plan.")
-@click.option("--cause", default="", help="With --fix: the one cause to repair; `-o json` prints its name.")
+@click.option("--cause", default="", help="With --fix: the cause to repair, from an earlier `doctor -o json`.")
 @click.option("--undo", is_flag=True, help="Take the last repair back.")
 @unpacking_options
 @downloading("snapshot")

@@ -68,7 +68,7 @@ def _replace(file: Path, content: bytes) -> None:
                 f"the owner and group of `{file}` cannot be kept, so no key was added",
                 where=str(file),
                 why="the server might not be able to read the file any more",
-                next_step="run the command as root, or as the owner of the file",
+                next_step="run the command as root",
             )
         new.write([content])
 

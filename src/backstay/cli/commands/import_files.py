@@ -58,7 +58,7 @@ _MOST_NAMED = 5
 @click.option(
     "--date-order",
     type=click.Choice([order.value for order in DateOrder]),
-    help="The order of day and month in file names such as 03-04-2024.",
+    help="What the first number means in a file name such as 03-04-24.",
 )
 @click.option(
     "--scratch",

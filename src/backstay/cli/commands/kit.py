@@ -42,10 +42,10 @@ from backstay.resolve.repositories import Access
     help="Report a problem if the last `backstay recipient test` of the offline key was more than DAYS days ago.",
 )
 def command(call: RepositoryCall, *, at: str, cluster: str, proven_within: int) -> int:
-    """List what you would lack to restore the newest backup of REPO. The command looks for an identity that decrypts it,
-    certificates, tokens, the EncryptionConfiguration, other copies of the backup, and the release of etcd.
+    """List what you would lack to restore the newest backup of REPO. The command checks that you can decrypt the backup. Then it
+    looks in the backup for certificates, tokens, the EncryptionConfiguration and etcd's version.
 
-    If you give REPO by its name in backstay.toml, the other repositories of the cluster are checked too. Nothing is changed. The
+    If you give REPO by its name in backstay.toml, the command also checks that enough copies are set up. Nothing is changed. The
     exit status is 4 if a restore could not bring back all data, and 3 if it would only be harder.
     """
     with call.progress() as progress, call.opened() as opened:

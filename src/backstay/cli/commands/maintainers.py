@@ -41,8 +41,8 @@ def maintainers(call: RepositoryCall, *, writers: tuple[str, ...], root_key: Pat
     """Choose the hosts that may maintain REPO: delete old backups, and run `hold remove`. Each WRITER is the name or key of one
     such host.
 
-    Other hosts can then add backups, but not delete them, even with a stolen key. Without a WRITER, the command lists
-    the rights of each host. Until you name a maintainer, every host may maintain REPO.
+    backstay then refuses deletions by other hosts; the storage's permissions do not change. Without a WRITER, the command lists
+    each host's rights. Until you name a maintainer, every host may maintain REPO.
 
     Hosts with an older release of backstay cannot use REPO afterwards. So the first time, the command lists all hosts that write
     to REPO, and changes nothing until you confirm with --hosts-upgraded that they are upgraded. Also upgrade the hosts that copy

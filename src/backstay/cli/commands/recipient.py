@@ -159,7 +159,7 @@ def add(call: RepositoryCall, *, label: str, public: str, root_key: Path, offlin
 @switch_option(
     "--remove-slots",
     "remove_slots_too",
-    help="Also delete the key files that let this recipient read older backups; copied files still work.",
+    help="Also end the recipient's access to older backups, unless it has already copied their keys.",
 )
 @click.argument("label")
 def remove(call: RepositoryCall, *, label: str, root_key: Path, remove_slots_too: bool) -> None:

@@ -122,8 +122,8 @@ def command(
             f"{counted(len(left), 'key was', 'keys were')} not restored, because the etcd lease of each has expired or was "
             "revoked",
             why="not restored: " + ", ".join(left[:_MOST_NAMED]),
-            next_step="the program that held the lease normally writes such a key again; `backstay get SOURCE KEY` shows the "
-            "old value",
+            next_step="the program that held the lease normally writes such a key again. To see the old value, run "
+            "`backstay get SOURCE KEY`, and add any --at or --revision that you gave here",
         )
 
 

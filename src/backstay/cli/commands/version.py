@@ -20,7 +20,7 @@ from backstay.server.etcd_version import VERSION
     """
 )
 def version(call: Call) -> None:
-    """Print the versions of backstay, of the etcd that clients of `backstay serve` see, and of Python.
+    """Print the versions of backstay and Python, and the etcd version that `backstay serve` reports.
 
     The implementation is `native` when the Rust extension runs. It is `python` when everything runs in Python, which is
     slower and gives the same results; the reason is printed too.

@@ -66,7 +66,7 @@ def _configured(access: Access, cluster: str, options: Options) -> Sequence[Book
                 found[name] = Book(name, repository, own, configured.name, str(file), is_repository=True)
     if not found:
         raise errors.USAGE.error(
-            f"`{files[0]}` has no cluster {f'`{cluster}` ' if cluster else ''}with a repository",
+            f"`{files[0]}` names no repository for {f'the cluster `{cluster}`' if cluster else 'any cluster'}",
             next_step="specify a repository, a snapshot file or `live`",
         )
     return list(found.values())

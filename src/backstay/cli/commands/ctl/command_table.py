@@ -183,7 +183,7 @@ command = CtlGroup(
     GROUPS,
     PATH,
     name=PATH,
-    help="""etcdctl's commands over backstay's own client: the same names, flags, output and exit statuses as etcdctl 3.7.
+    help="""Run etcdctl 3.7's commands with backstay's own client. Most have the same flags, output and exit statuses.
 
     Commands such as put and del have --dry-run. Without --endpoints, the etcd of this host is found automatically.
     """,

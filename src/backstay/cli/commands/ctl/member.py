@@ -97,7 +97,7 @@ def update(*, ctl: Ctl, words: tuple[str, ...], peer_urls: str) -> None:
 @ctl_command(changes=True, examples="backstay ctl member promote 8e9e05c52164694d")
 @arguments("MEMBER")
 def promote(*, ctl: Ctl, words: tuple[str, ...]) -> None:
-    """Make a learner that has caught up a voting member."""
+    """Turn an up-to-date learner into a voting member."""
     member = _member(words)
     with ctl.client() as client:
         request = rpc.MemberPromoteRequest(ID=member)

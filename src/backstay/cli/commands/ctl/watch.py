@@ -159,8 +159,8 @@ class ProgramFailed(Exception):
 def command(*, ctl: Ctl, words: tuple[str, ...], interactive: bool, **flags: Any) -> int:
     """Print the changes of KEY, or of a range, as they happen, until interrupted.
 
-    The command runs PROGRAM for every event, with ETCD_WATCH_REVISION, ETCD_WATCH_EVENT_TYPE, ETCD_WATCH_KEY and
-    ETCD_WATCH_VALUE in its environment, the latter three quoted.
+    For each event, PROGRAM runs with the variables ETCD_WATCH_REVISION, ETCD_WATCH_EVENT_TYPE, ETCD_WATCH_KEY and ETCD_WATCH_VALUE.
+    All but the revision include quote marks.
     """
     environment = invocation.current().environment
     key, range_end = environment.get(KEY_VARIABLE, ""), environment.get(RANGE_END_VARIABLE, "")

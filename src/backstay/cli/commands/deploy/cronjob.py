@@ -134,10 +134,10 @@ def cronjob(
 ) -> None:
     """Print a CronJob that backs up the cluster from inside, with its ServiceAccount and ConfigMap, for `kubectl apply -f -`.
 
-    CLUSTER is a cluster in backstay.toml; the whole file goes into the ConfigMap. The pod runs on the nodes of etcd. It reads the
-    certificates from the host, and keeps its state and local copies there. The output has no Secret; its first lines show how to
-    create the Secrets that the pod needs. Nothing is applied. If backstay.toml sets `archive` for the cluster, the output also
-    has a Deployment that stores every change.
+    CLUSTER is a cluster in backstay.toml; the whole file goes into the ConfigMap. The pod runs on the nodes of etcd. It reads
+    certificates from its node, and keeps its state and local backups there. The output has no Secret; its first lines show how to
+    create the Secrets that the pod needs. Nothing is applied. If backstay.toml sets `archive` for the cluster, the output also has
+    a Deployment that stores every change.
     """
     deployment = deployment_of(chosen_file(config), cluster, state=state_dir, metrics=metrics_dir)
     options = PodOptions(

@@ -66,8 +66,8 @@ def command(
     objects stored under a wrong key, and expiring certificates.
 
     Older revisions are checked too, because anybody with a snapshot can read them. The exit status is 4 for errors and 3 for
-    warnings. --remedy writes a new EncryptionConfiguration, and does not change the cluster. If values are already encrypted, add
-    --encryption-config with the API server's file: --remedy copies the old encryption keys.
+    warnings. --remedy does not change the cluster: it only writes a new EncryptionConfiguration. If the API server already has such
+    a file, give it with --encryption-config, so that the new file keeps the old keys.
     """
     from backstay.cli.output.findings import exit_status, findings_plain, findings_table
     from backstay.kube.audit import Terms

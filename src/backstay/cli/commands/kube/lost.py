@@ -59,10 +59,10 @@ def lost(
 ) -> int | None:
     """Show objects that were deleted, changed or created between --from and --to, and the volumes of deleted claims.
 
-    A Terminating object counts as deleted. If you compare a repository with `live`, the command goes back to before the last
-    deletion. It prints which state it uses; --at chooses another. The exit status is 3 if objects were deleted, changed, or created
-    again with different content; new objects alone do not cause it. The exit status is 2 if no object in either source matches the
-    given types and namespace. `backstay kube restore` brings objects back.
+    A Terminating object counts as deleted. If --from is a repository and --to is `live`, the old state is the one before the latest
+    deletion of objects. --at chooses another old state. The exit status is 3 if objects were deleted, changed, or created again
+    with different content; new objects alone do not cause it. The exit status is 2 if no object in either source matches the given
+    types and namespace. `backstay kube restore` brings objects back.
 
     To see every difference, also in objects that controllers create, use `backstay kube diff`.
     """

@@ -85,8 +85,8 @@ def command(
     Objects keep their owners, Service addresses and field managers; custom objects also keep their status. Claims get their volumes
     back if these still exist. The exit status is 0 only if all objects exist in the end, including those that controllers must
     create again. An existing object that differs from the backup is not replaced, and the exit status is 3; to replace it, name it
-    with --overwrite. With a repository, the command goes back to before the last deletion of selected objects. It prints which
-    state it uses; --at chooses another. You can rerun an interrupted restore.
+    with --overwrite. In a repository, the command finds the latest deletion of objects that you ask for, and reads the state before
+    it. --at chooses another state. You can rerun an interrupted restore.
 
     If the API server is down, use `backstay recover`; for keys without Kubernetes, `backstay restore-keys`.
     """

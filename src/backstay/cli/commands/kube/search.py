@@ -73,8 +73,8 @@ def command(
 ) -> int | None:
     """Find objects of SOURCE that meet all given conditions: TEXT, --label, --field and --jsonpath.
 
-    A single word after SOURCE is the TEXT. If you give --label, --field or --jsonpath, that word is the TYPE instead. The exit
-    status is 1 if nothing was found. Values of Secrets are searched and shown only with --show-secrets.
+    If you use one of these options, the argument after SOURCE is always the TYPE; a TEXT may follow the TYPE. The exit status is 1
+    if nothing was found. Values of Secrets are searched and shown only with --show-secrets.
     """
     types, text = _words(words, has_others=bool(label or field or jsonpath))
     searches = _searches(text, label, field, jsonpath, ignore_case=ignore_case)

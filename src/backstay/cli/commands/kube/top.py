@@ -28,7 +28,7 @@ _REMEDY = "To shrink it, delete LIVE objects that nobody needs. `backstay defrag
 def top(call: Call, *, source: str, limit: int, kube: KubeSettings) -> None:
     """Show what fills SOURCE: kinds, namespaces, the largest objects, the most written ones, leases and events.
 
-    SOURCE is a backup, or the word `live` for the running etcd.
+    SOURCE is a backup, a data directory or `live` (the running etcd).
 
     The column LIVE counts existing objects: delete those that nobody needs. The column HISTORY counts older revisions and deleted
     objects, which a compaction can remove. etcd's file is larger than both together, because it also has free pages;

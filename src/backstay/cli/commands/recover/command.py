@@ -80,7 +80,7 @@ _PATH = click.Path(path_type=Path, readable=False)
     "--look",
     "looks",
     is_flag=True,
-    help="Print a line that describes the etcd data of this host. Specify this line on another host with --seen.",
+    help="Print a line for --seen, so that another host can compare its etcd data with this host's data.",
 )
 @click.option("--leave", "leave_name", metavar="NAME", help="Remove the member NAME from the cluster permanently.")
 @click.option("--resume", is_flag=True, help="Finish the recovery that was interrupted.")
@@ -91,7 +91,7 @@ _PATH = click.Path(path_type=Path, readable=False)
     "--before",
     default="",
     metavar="ID",
-    help="With --rollback: the finished recovery to undo. Run --stand-by first; it prints the ID.",
+    help="With --rollback: the recovery to undo. Needed only after --stand-by, which prints the ID.",
 )
 @click.option(
     "--founder",
@@ -116,8 +116,8 @@ _PATH = click.Path(path_type=Path, readable=False)
     "--for",
     "whom",
     metavar="NAME",
-    help="With --stand-by, NAME is the etcd --name of the host that recovers the cluster. With --from, NAME is a distribution "
-    f"({', '.join(distribution.value for distribution in Distribution)}) to print restore commands for; default: this host's.",
+    help="With --stand-by: the etcd --name of the host that recovers the cluster. With --from: print restore commands for the "
+    f"distribution NAME ({', '.join(distribution.value for distribution in Distribution)}), not the installed one.",
 )
 @click.option("--plan", "plan_only", is_flag=True, help="The same as --dry-run.")
 @click.option(

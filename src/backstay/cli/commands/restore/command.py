@@ -103,7 +103,8 @@ def command(
     """Restore a backup of REPO to a snapshot file, or to a data directory on which etcd starts.
 
     Without --at, it restores the newest state: the last backup, and the later changes if REPO has an archive of them. The exit
-    status is 3 if a gap in the archive hides newer changes.
+    status is 3 if a gap in the archive hides newer changes. If REPO's index of backups is damaged (exit status 6), --at still
+    accepts an id exactly as `backstay list` prints it.
 
     --at chooses another state: `yesterday`, a time, an id from `backstay list`, a revision between two backups, or
     `before-delete:KEY`. `2h` means two hours ago, and chooses the last state up to that time. If a time is in a gap of the archive,
@@ -120,8 +121,7 @@ def command(
     --companions DIR also restores the files that `backup --with-companions` stored, each at its path below DIR.
 
     --plan writes nothing: it shows how long a restore takes, the objects in the backup, each PersistentVolume with the id of its
-    disk, and what a backup of etcd cannot bring back. If the signed list of backups is broken (exit status 6), a backup that
-    `list` still names can be restored by its full id.
+    disk, and what a backup of etcd cannot bring back.
 
     This changes no running etcd. For that, use `backstay recover`; for deleted objects, `backstay kube restore`.
     """

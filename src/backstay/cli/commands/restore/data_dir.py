@@ -102,7 +102,7 @@ def directory_options(function: CommandBody) -> CommandBody:
             help="Raise the revision by NUMBER, and compact older revisions. Unless given: 1000000000 for Kubernetes, else 0."),
         SwitchOption(["--keep-revision"], default=False, section=SECTION, help="Do not raise the revision."),
         add(["--leases", "--lease"], type=click.Choice([treatment.value for treatment in LeaseTreatment]),
-            help="keep: leases continue with their remaining time; refresh: with their full time; drop: delete leases, but not "
+            help="keep (default): restore leases as saved; refresh: reset them to their full TTL; drop: delete them, but not "
             "their keys; drop-keys: delete both."),
         SwitchOption(["--clear-alarms"], default=False, section=SECTION, help="Do not restore active alarms."),
     ]  # fmt: skip

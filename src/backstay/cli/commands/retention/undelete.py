@@ -37,7 +37,7 @@ def undelete_backups(call: RepositoryCall, *, points: tuple[str, ...], everythin
     """Cancel the deletion of backups. Each BACKUP is an id from `backstay list --expired`.
 
     This works until `retention sweep` has deleted the backup. The next `retention apply` may mark the backup for deletion again;
-    `backstay hold add` prevents that. If only the older revisions in a backup are marked, name that backup to keep them.
+    `backstay hold add` prevents that. You can also give the id of a kept backup that is about to lose its old revisions.
     """
     if not reason.strip() or len(reason) > LONGEST_REASON:
         raise errors.USAGE.error(f"the text of --reason must have 1 to {LONGEST_REASON} characters")

@@ -100,15 +100,15 @@ class RestoreOutput:
     "--bump-revision",
     type=click.IntRange(0, (1 << 63) - 1),
     metavar="NUMBER",
-    help="Raise the revision by NUMBER. Unless given: by 1000000000 for data of Kubernetes, else by 0.",
+    help="Raise the revision by NUMBER, and compact older ones. Default: 1000000000 for Kubernetes, else 0.",
 )
-@switch_option("--mark-compacted", help="Mark all revisions before the raised one as compacted.")
+@switch_option("--mark-compacted", help="Required if you give a --bump-revision above 0.")
 @switch_option("--keep-revision", help="Do not raise the revision, not even for data of Kubernetes.")
 @click.option(
     "--lease",
     type=click.Choice([treatment.value for treatment in LeaseTreatment]),
     default=LeaseTreatment.KEEP.value,
-    help="keep: leases continue with their remaining time; refresh: with their full time; drop: delete leases, but not their keys; "
+    help="keep (default): restore leases as saved; refresh: reset them to their full TTL; drop: delete them, but not their keys; "
     "drop-keys: delete both.",
 )
 @switch_option("--clear-alarms", help="Do not restore active alarms.")
@@ -158,8 +158,8 @@ def command(
     if mark_compacted != bool(bump_revision):
         raise errors.USAGE.error(
             "--mark-compacted required if --revision-bump > 0",
-            next_step="specify both --bump-revision and --mark-compacted, or neither. There is no option --revision-bump: that "
-            "name is a mistake in etcdutl's message, which backstay repeats",
+            next_step="specify both --bump-revision and --mark-compacted, or neither. In the error above, --revision-bump "
+            "means --bump-revision",
         )
     if keep_revision and bump_revision:
         raise errors.USAGE.error(

@@ -28,7 +28,7 @@ _SHOWN = 20
 @own_command(
     examples="""
     backstay snapshot salvage damaged.db --to salvaged.db --dry-run
-    # the directory of a stopped member: its log has the newest writes, and often those that the database lost
+    # the directory of a stopped member: its log has the newest writes, and can often replace lost records
     sudo backstay snapshot salvage /var/lib/etcd --to /backup/salvaged.db
     backstay snapshot salvage damaged.db --to salvaged.db -o json | jq '.missing[].key'
     """,
