@@ -27,9 +27,10 @@ POINTS_DISPUTED = declare(
     Severity.WARNING,
     "A host has marked backups for deletion, although the retention rules say to keep them. Their files still exist, and "
     "scheduled runs do not delete them.",
-    "`backstay list REPO` shows which host marked the backups. To keep them, run `backstay retention undelete REPO --all "
-    "--reason TEXT`. To delete them, shorten the retention in backstay.toml. If no administrator marked them, the key of "
-    "that host may be stolen: revoke it with `backstay revoke REPO HOST --root-key KIT`, with the recovery kit as KIT",
+    "to keep the backups, run `backstay retention undelete REPO --all --reason TEXT`. To delete them, shorten the retention in "
+    "backstay.toml. `backstay list REPO` shows which host marked the backups. If nobody can explain why the host did that, its "
+    "key may be stolen. In that case, revoke the key with `backstay revoke REPO HOST --root-key KIT`, where KIT is the recovery "
+    "kit",
 )
 POINTS_VANISHED = declare(
     "points-vanished",

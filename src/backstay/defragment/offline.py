@@ -60,7 +60,7 @@ def defragment_directory(directory: Path, disk: Disk) -> Rewritten:
         if shutil.disk_usage(path.parent).free < store.database.data_size:
             raise errors.TARGET_FULL.error(
                 "not enough free space for a defragmented copy of the database", where=str(path.parent),
-                next_step=f"free space until {store.database.data_size} bytes are available; the database was not changed",
+                next_step=f"free up space until {store.database.data_size} bytes are available; the database was not changed",
             )  # fmt: skip
         remove_leftovers(path.parent)
         held = hold_file(disk, path.parent, old.st_mode & 0o777, name=path.name)

@@ -160,7 +160,7 @@ def _alone(options: ConnectionOptions, clock: Clock, *, can_write: bool) -> Iter
         if not client.kv.txn((free,), (ours,)).succeeded:
             raise errors.CLUSTER_BUSY.error(
                 "another program is defragmenting this cluster", where=LOCK.decode(),
-                why=f"the other program holds the lock for defragmentation, the key {LOCK.decode()} in etcd",
+                why=f"the other program holds the lock for defragmentation, which is the etcd key {LOCK.decode()}",
                 next_step="wait until the other program has finished; if it was killed, its lock expires after a minute",
             )  # fmt: skip
         yield

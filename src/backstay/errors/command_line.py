@@ -22,9 +22,9 @@ INTERRUPTED = declare(
     "interrupted",
     ExitStatus.INTERRUPTED,
     Side.YOU,
-    "The command was interrupted. It left no incomplete files. You can run the command again, unless it was a recovery that "
-    "had begun to change this host. Finish such a recovery with `backstay recover --resume`, or undo it with `backstay recover "
-    "--rollback`.",
+    "The command was interrupted. It left no incomplete files. If you repeat a recovery that had already begun to change this "
+    "host, backstay tells you to finish that recovery (`backstay recover --resume`) or to undo it (`backstay recover "
+    "--rollback`).",
     "run the command again",
 )
 MEMORY_EXHAUSTED = declare(

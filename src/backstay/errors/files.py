@@ -53,8 +53,12 @@ DIRECTORY_INCONSISTENT = declare(
     ExitStatus.VERIFICATION_FAILED,
     Side.STORAGE,
     "The database and the write-ahead log of the data directory do not match: for example, the database is newer than the log.",
-    "restore only the database, without the log: `backstay snapshot restore DIR/member/snap/db --skip-hash-check --data-dir "
-    "NEW`. Add this member's --name, --initial-cluster and --initial-advertise-peer-urls, and then start etcd on NEW",
+    "there are three cases. (1) If most members still work, run `sudo backstay recover --join URL` with the client URL of one "
+    "of them. (2) If a cluster of several members has lost its majority for good, create a new cluster from the best remaining "
+    "data. `backstay recover --help` has an example with three hosts. (3) If the cluster has only this member, build a new data "
+    "directory NEW from the database in the broken directory DIR: `sudo backstay snapshot restore DIR/member/snap/db "
+    "--skip-hash-check --data-dir NEW`. Add this member's --name, --initial-cluster and --initial-advertise-peer-urls, and then "
+    "start etcd on NEW",
 )
 ROLL_FORWARD_UNPROVEN = declare(
     "roll-forward-unproven",

@@ -88,8 +88,8 @@ NAMESPACE_ENDING = declare(
     Side.CLUSTER,
     "The namespace is still being deleted, and the API server refuses new objects in the namespace until the deletion ends.",
     "wait until the deletion ends, then run the same command again. The deletion can destroy data outside of etcd. To save the "
-    "disk of a volume, set its reclaim policy to Retain now. To skip the cleanup of a controller such as Argo CD, remove that "
-    "controller's finalizer from the object",
+    "disk of a volume, set its reclaim policy to Retain now. Finalizers can destroy data too: for example, Argo CD's finalizer "
+    "on an Application makes Argo CD delete what that Application has deployed. To prevent this, remove the finalizer now",
     retryable=True,
 )
 RESTORE_INCOMPLETE = declare(
@@ -106,9 +106,10 @@ RESTORE_REFUSED = declare(
     Side.CLUSTER,
     "Some objects cannot be restored as they are: the API server refuses them, or they cannot be read. All other "
     "objects are restored.",
-    "if an object is encrypted, add --encryption-config. Otherwise print the object with `backstay kube export SOURCE "
-    "TYPE/NAME -n NAMESPACE -o -`, correct it, and apply it with kubectl. If your restore command or its output has an --at "
-    "option, add that option to the export. For a Secret, also add --show-secrets",
+    "if an object is encrypted, add --encryption-config. Otherwise print the object with `backstay kube export SOURCE TYPE/NAME "
+    "-n NAMESPACE -o -`, correct it, and apply it with kubectl. To export a Secret, add --show-secrets. To export from a "
+    "repository, add --at with the backup that the restore used. If you did not choose that backup yourself, copy the --at "
+    "option that the restore printed",
 )
 RESTORE_CONFLICT = declare(
     "restore-conflict",

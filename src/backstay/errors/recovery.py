@@ -129,8 +129,9 @@ DIRECTORY_OUTDONE = declare(
     "directory-outdone",
     ExitStatus.REFUSED,
     Side.YOU,
-    "Another host has newer data than the data to recover from. Or it has different data at the same revision, so one of the "
-    "two copies is wrong. The recovery could lose writes that etcd has confirmed to clients.",
+    "The recovery could lose writes that etcd has confirmed to clients. There are two possible reasons. (1) You are recovering "
+    "from older data than another host has. (2) Your data and the data of another host differ at the same revision, so one of "
+    "the two copies is wrong.",
     "there are two cases. (1) If the other host has newer data, run the recovery there. To recover the older data anyway, and "
     "lose the newer writes, add --cluster-name NAME. (2) If the revisions are equal, compare the copies with `backstay kube "
     "diff A B`. Then recover from the correct copy, and add --cluster-name NAME. In both cases, NAME is the --name of the etcd "
@@ -173,11 +174,12 @@ ROLLBACK_REFUSED = declare(
     ExitStatus.REFUSED,
     Side.YOU,
     "backstay refused to undo a recovery. There are three possible reasons. (1) The recovered cluster runs on another host, so "
-    "this host cannot return to its old data alone. (2) Somebody began a recovery on this host, and later ran `backstay "
-    "recover --stand-by` here. backstay does not know whether you want to undo only the stand-by, or the recovery too. (3) The "
-    "etcd member of this host was removed from its cluster for good.",
-    "if the recovered cluster runs on another host, roll back all hosts: first run `sudo backstay recover --stand-by` on every "
-    "host, and then `sudo backstay recover --rollback` on every host. In the other cases, the error shows the command to run",
+    "this host cannot return to its old data alone. (2) After a recovery, somebody stopped this host with `backstay recover "
+    "--stand-by`. You must then name the recovery with --before ID, so that you do not undo it by mistake. (3) The etcd member "
+    "of this host was removed from its cluster for good.",
+    "if the recovered cluster runs on another host, roll back all hosts. First run `sudo backstay recover --stand-by` on every "
+    "host. On each host, the printed plan shows a command with `--rollback --before ID`. When all hosts have stopped, run each "
+    "of these commands on its host. In the other cases, the error shows the command to run",
 )
 REPAIR_REFUSED = declare(
     "repair-refused",

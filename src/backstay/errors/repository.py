@@ -81,8 +81,8 @@ SIGNATURE_WRONG = declare(
     "signature-wrong",
     ExitStatus.TAMPERED,
     Side.STORAGE,
-    "A file of the repository has no valid signature by a trusted host: somebody forged or changed the file, or the host that "
-    "signed it is no longer trusted (`backstay revoke`).",
+    "A file of the repository fails the check of its signature. Somebody may have forged or changed the file, or copied it from "
+    "another place.",
     "do not restore from this repository; find out who can write to its storage, and use another copy of "
     "the repository",
 )

@@ -131,11 +131,11 @@ BLOB_TOO_LARGE = declare(
     "blob-too-large",
     ExitStatus.STORAGE,
     Side.BACKSTAY,
-    "There are two possible reasons. (1) An object in the storage is larger than backstay expects. (2) A program has tried to "
-    "upload more than 64 MiB with protection against overwriting. The storage offers this protection only for uploads of up to "
-    "64 MiB.",
-    "in your own program, write smaller objects or allow overwriting; if a command of backstay fails with this error, "
-    "report a defect",
+    "There are two possible reasons. (1) An object in the storage is larger than backstay expects. (2) An upload of more than "
+    "64 MiB asked the storage not to overwrite an existing object. The storage can promise that only for uploads of up to 64 "
+    "MiB.",
+    "if a command of backstay fails with this error, report a defect. If your own program uploads through backstay's Python "
+    "library, write smaller objects or allow overwriting",
 )
 LOCATION_INVALID = declare(
     "location-invalid",
@@ -164,5 +164,5 @@ LOCK_UNSUPPORTED = declare(
     ExitStatus.STORAGE,
     Side.STORAGE,
     "This storage or bucket cannot protect an object from deletion until a date (object lock).",
-    "use an S3 bucket with object lock and versioning, or let backstay use credentials without permission to delete objects",
+    "use an S3 bucket with object lock and versioning, or give backstay credentials that are not allowed to delete objects",
 )

@@ -45,8 +45,10 @@ DIRECTORY_NO_LOG = findings.declare(
     Severity.ERROR,
     "The write-ahead log in `member/wal` is missing, and with it the newest writes. If etcd starts on this directory, it "
     "accepts new writes and loses them, or never becomes ready.",
-    "do not start etcd on this directory. If most members still work, run `sudo backstay recover --join URL` with the client "
-    "URL of one of them. Otherwise build a new data directory NEW from the database in the broken directory DIR: `sudo backstay "
+    "do not start etcd on this directory. There are three cases. (1) If most members still work, run `sudo backstay recover "
+    "--join URL` with the client URL of one of them. (2) If a cluster of several members has lost its majority for good, create "
+    "a new cluster from the best remaining data. `backstay recover --help` has an example with three hosts. (3) If the cluster "
+    "has only this member, build a new data directory NEW from the database in the broken directory DIR: `sudo backstay "
     "snapshot restore DIR/member/snap/db --skip-hash-check --data-dir NEW`. Add this member's --name, --initial-cluster and "
     "--initial-advertise-peer-urls, and then start etcd on NEW",
 )

@@ -358,16 +358,20 @@ RECORD_UNUSUAL = findings.declare(
     Severity.WARNING,
     "A record can be read, but etcd would have encoded it differently. It may be damaged, or another program "
     "may have written it.",
-    "compare this file with a healthy member. Run `backstay hashkv FILE --as 3.5.21`, with the member's version of etcd in "
-    "place of 3.5.21. On the member, run `etcdctl endpoint hashkv --rev N`, where N is the revision of the file. Restore the "
-    "file only if both commands print the same hash, and the compact revisions are equal too",
+    "prefer a backup that passes `backstay snapshot verify FILE` without this warning. If the file is very new, you can compare "
+    "it with a healthy member instead. Run `backstay hashkv FILE --as 3.5.21`, with the member's version of etcd in place of "
+    "3.5.21. On the member, run `etcdctl endpoint hashkv --rev N`, where N is the revision of the file. Equal hashes show that "
+    "the file has the member's data. This comparison works only until the member next compacts its history; by default, "
+    "Kubernetes compacts every five minutes",
 )
 TOMBSTONE_STRAY = findings.declare(
     "tombstone-stray",
     Severity.WARNING,
     "A record deletes a key that did not exist. The record itself does no harm. But etcd does not write such records, "
     "so the file may be damaged.",
-    "compare this file with a healthy member. Run `backstay hashkv FILE --as 3.5.21`, with the member's version of etcd in "
-    "place of 3.5.21. On the member, run `etcdctl endpoint hashkv --rev N`, where N is the revision of the file. Restore the "
-    "file only if both commands print the same hash, and the compact revisions are equal too",
+    "prefer a backup that passes `backstay snapshot verify FILE` without this warning. If the file is very new, you can compare "
+    "it with a healthy member instead. Run `backstay hashkv FILE --as 3.5.21`, with the member's version of etcd in place of "
+    "3.5.21. On the member, run `etcdctl endpoint hashkv --rev N`, where N is the revision of the file. Equal hashes show that "
+    "the file has the member's data. This comparison works only until the member next compacts its history; by default, "
+    "Kubernetes compacts every five minutes",
 )

@@ -145,7 +145,7 @@ class Recovery:
         """Raise `RECOVERY_UNFINISHED` if this host has begun to found a cluster: then it cannot vote for another host."""
         if self.is_founding():
             raise errors.RECOVERY_UNFINISHED.error(
-                "this host cannot use --stand-by --for, because it has already begun to create the new cluster itself",
+                "you cannot use `--stand-by --for NAME` here, because this host has already begun to create the new cluster",
                 where=str(self._tools.host.path(journals.DIRECTORY)),
                 next_step="finish the recovery with `backstay recover --resume`, or undo it with `backstay recover --rollback`",
             )

@@ -21,8 +21,9 @@ from backstay.runtime.clock import Clock
 from backstay.text.values import hex_id
 
 AS_IT_IS = (
-    "to start this host again with its present data, run `backstay recover --resume`; to return to the old data on all hosts, run "
-    "`backstay recover --stand-by` on the other hosts too, then `backstay recover --rollback` on every host"
+    "to start this host again with its present data, run `backstay recover --resume`. To return to the old data on all hosts, "
+    "first run `backstay recover --stand-by` on the other hosts too. Then run `backstay recover --rollback --before ID` on every "
+    "host, with the ID that --stand-by printed there"
 )
 """The next step for a host that stands by and must not go back alone."""
 TO_ITS_END = "finish the recovery: `backstay recover --resume`; the old data of this host is kept"

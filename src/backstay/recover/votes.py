@@ -98,9 +98,9 @@ def refuse_bound(voter: Voter, votes: Collection[Vote], gone: Collection[str], n
         where=voter.name,
         why=f"`{typed}` was run on this host at {datetime.fromtimestamp(voter.voted_at, UTC):%H:%M} UTC",
         next_step=f"choose one of three ways. (1) Finish the recovery on {founder}; its report ends with the command to run "
-        f"here. (2) If {founder} has not created the cluster yet, swap the roles of the two hosts. First run `{answer}` on "
-        f"{founder}, so that {founder} waits for this host. That command prints a --seen option. Then repeat your command here, "
-        f"and add that option. (3) If {founder} is lost for good, repeat your command with `{fragment('--gone {}', founder)}`",
+        f"here. (2) If {founder} has not created the cluster yet, let {founder} wait for this host instead. Run `{answer}` on "
+        f"{founder}, and copy the text `--seen '...'` from the output. Then repeat the refused command here, with that text "
+        f"appended. (3) If {founder} is lost for good, repeat the refused command with `{fragment('--gone {}', founder)}`",
     )
 
 

@@ -213,8 +213,8 @@ def require_recipients(recipients: Sequence[TrustedRecipient]) -> None:
     offline = sum(recipient.offline and not recipient.is_service for recipient in recipients)
     if count < FEWEST_RECIPIENTS or not offline:
         raise errors.RECIPIENTS_TOO_FEW.error(
-            f"a repository needs at least {FEWEST_RECIPIENTS} recipients, and one of them must have an offline key; this one "
-            f"would have {counted(count, 'recipient')}, {offline} of them with an offline key"
+            f"a repository needs at least {FEWEST_RECIPIENTS} recipients, including one with an offline key; this repository "
+            f"would have {counted(count, 'recipient')} and {counted(offline, 'offline key')}"
         )
 
 
@@ -252,7 +252,8 @@ def _newest_trust(store: BlobStore, description: Description) -> Trust:
         raise errors.CHAIN_BROKEN.error(
             f"the list of trusted hosts is incomplete: a file under `{object_names.TRUST}` is missing",
             where=store.location,
-            why=f"found only the files with these numbers: {', '.join(map(str, numbers[:20])) or 'none'}",
+            why="the files there must be numbered 1, 2, 3 and so on; numbers found: "
+            f"{', '.join(map(str, numbers[:20])) or 'none'}",
             next_step="copy the missing file from another copy of the repository, or use the other copy",
         )
     trust = None

@@ -127,8 +127,9 @@ def _require_recipients(repository: Repository, run: RunReference, originals: Se
     lost = set.intersection(*(readers(original) for original in originals)) - readers(run)
     if lost:
         raise errors.POINT_UNPROVEN.error(
-            f"backstay ignores a file with the merged data of several backups, because {len(lost)} of the repository's "
-            "recipients cannot decrypt it",
+            f"to save space, a host has merged several data files of backups into one file, but {len(lost)} of the repository's "
+            "recipients cannot decrypt that file",
             where=run.name,
-            why="these recipients can decrypt the original files, so backstay keeps the originals, and no backup is lost",
+            why="these recipients need the original files, so backstay keeps the originals and ignores the merged file; no "
+            "backup is lost",
         )

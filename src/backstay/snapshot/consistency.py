@@ -143,7 +143,8 @@ RELEASE_SUSPECT = findings.declare(
     "release-suspect",
     Severity.NOTE,
     "etcd 3.5.0 to 3.5.2 can lose writes on one member in a crash. A check of this file alone cannot detect such a loss.",
-    "compare all members with `etcdctl endpoint hashkv --cluster` before you restore this file, and upgrade etcd",
+    "upgrade etcd. If the cluster still runs, check that all members have the same data before you restore this file: run `sudo "
+    "backstay doctor` on the host of a member",
 )
 
 VALUES_SEALED = findings.declare(
@@ -160,7 +161,7 @@ SALVAGED = findings.declare(
     "The file contains what `backstay snapshot salvage` could read of a damaged file. It is consistent, but data may be "
     "missing.",
     "use a backup that passes `backstay snapshot verify FILE` without this warning; if there is none, check the content: "
-    "`backstay keys FILE`, `backstay kube get FILE pods`",
+    "`backstay keys FILE`, `backstay kube get FILE pods -A`",
 )
 
 StoreCheck = Callable[[Inspection], Iterator[Finding]]

@@ -135,7 +135,7 @@ DISK_UNMOUNTED = declare(
     Severity.ERROR,
     "The disk with etcd's data is not mounted, although /etc/fstab names it. etcd finds an empty directory, and may create a new, "
     "empty cluster.",
-    "stop etcd, mount the disk, then start etcd; do not restore a backup, because nothing is lost",
+    "stop etcd, mount the disk, then start etcd; do not restore a backup unless the data on that disk is lost",
 )
 LOG_DIRECTORY_MOUNTED = declare(
     "log-directory-mounted",

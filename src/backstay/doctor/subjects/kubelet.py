@@ -67,8 +67,11 @@ ENDED_FROM_OUTSIDE = declare(
 CGROUPS_UNSUITABLE = declare(
     "cgroups-unsuitable",
     Severity.ERROR,
-    "The kubelet, k3s or RKE2 exits at once, because this host's kernel lacks a cgroup that it needs. So nothing starts etcd.",
-    "add the missing cgroup to the kernel's command line, or boot with cgroup v2; then restart the host",
+    "The kubelet, k3s or RKE2 exits at once, so nothing starts etcd. Either the kernel's memory cgroup is not available, or the "
+    "kubelet refuses to run with cgroup v1.",
+    "read the log of the program that exits. If the log names the memory cgroup, add the parameters cgroup_memory=1 and "
+    "cgroup_enable=memory to the kernel's command line. If the log says that the host uses cgroup v1, switch the host to cgroup "
+    "v2. In both cases, restart the host",
 )
 
 _RUNTIMES = {

@@ -103,8 +103,8 @@ NOBODY_TO_JOIN = declare(
 BEGUN_APART = declare(
     "begun-apart",
     Severity.ERROR,
-    "No member has data yet, and the members belong to different clusters, because --initial-cluster or "
-    "--initial-cluster-token was not the same on all hosts.",
+    "The members belong to different clusters, because --initial-cluster or --initial-cluster-token was not the same on all "
+    "hosts. No member has stored a key yet.",
     "write the same --initial-cluster and --initial-cluster-token on all hosts; then start each etcd again with a new, empty "
     "data directory",
 )

@@ -70,8 +70,8 @@ V2_CONTENT_AHEAD = declare(
     Severity.WARNING,
     "The data still has keys of the old v2 API. The release of etcd that you run now accepts them, but etcd 3.6 refuses to "
     "start while they exist.",
-    "before the upgrade to etcd 3.6, delete the v2 keys with a client of the v2 API, and wait until etcd has written its next "
-    'raft snapshot (its log then says "saved snapshot")',
+    "before the upgrade to etcd 3.6, delete the v2 keys. To do so, run etcd with --enable-v2, and use etcdctl 3.5 with "
+    'ETCDCTL_API=2. Then wait until each member has written its next raft snapshot (its log then says "saved snapshot")',
 )
 DATA_NEWER = declare(
     "data-newer",

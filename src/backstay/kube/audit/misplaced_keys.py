@@ -36,8 +36,8 @@ OTHER_NAME = declare(
 DAMAGED = declare(
     "kube-undecodable",
     Severity.ERROR,
-    "Some values cannot be decoded: a single such value makes `kubectl get` fail for its resource type, in its "
-    "namespace and with --all-namespaces.",
+    "Some stored objects cannot be decoded. One damaged Pod, for example, makes `kubectl get pods` fail in the namespace of "
+    "that Pod. `kubectl get pods --all-namespaces` then fails too.",
     "delete the key in etcd, then restore the object with `backstay kube restore BACKUP TYPE/NAME`",
 )
 

@@ -78,8 +78,10 @@ def _refuse_running(facts: RecoverFacts) -> None:
             f"members of the old cluster still run: {names}",
             where=client_url_of(facts.running[0].member, facts.etcd),
             next_step=f"run `{_vote_here(facts)}` on each of these hosts. That stops etcd there, and prints a --seen option. "
-            "Then repeat your command here, and add each printed option. To discard the newest writes of these hosts instead, add "
-            f"{fragment('--cluster-name {}', facts.cluster_name)}",
+            "Then repeat your command here, and add each printed option. With these options, backstay checks whether one of the "
+            "hosts has newer data. To skip this check, and leave etcd running on those hosts, add "
+            f"`{fragment('--cluster-name {}', facts.cluster_name)}` instead. The new cluster then lacks all writes that only "
+            "those hosts have",
         )
 
 

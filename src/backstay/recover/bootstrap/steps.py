@@ -142,8 +142,9 @@ def exchange(work: Work[RecoverPlan]) -> Result:
             f"etcd on {name} has started in the meantime, so the data of this host was not replaced",
             where=url,
             why="if this host started etcd too, there would be two clusters with different data",
-            next_step=f"to continue, run `{vote}` on {name}, and then `backstay recover --resume` here. But if somebody has "
-            "already recovered the cluster on another host, run `backstay recover --rollback` here instead, and join that cluster",
+            next_step="first find out whether somebody has already recovered the cluster on any other host. If so, run "
+            f"`backstay recover --rollback` here, and join that cluster. If not, run `{vote}` on {name}, and then `backstay "
+            "recover --resume` here",
         )
     return control_plane.exchange(work)
 

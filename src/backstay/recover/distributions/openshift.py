@@ -102,8 +102,7 @@ def _archive_beside(source: Path) -> Path | None:
         return None
     if not any(name.startswith(f"{_RESOURCES}/") for name in names_in(archive) or ()):
         raise errors.COMPANIONS_MISSING.error(
-            "the archive that OpenShift's cluster-backup.sh wrote with this snapshot is damaged, or has no resources of static "
-            "pods",
+            "the tar file from OpenShift's cluster-backup.sh is damaged, or has no resources of static pods",
             where=str(archive),
             next_step="specify another backup. Or copy only the snapshot to another directory, and specify that copy: backstay "
             "then uses the static pod resources of this host",

@@ -83,10 +83,11 @@ def gather_join(
     )
     if not others:
         raise errors.JOIN_REFUSED.error(
-            "the cluster has no member except this host",
+            "the cluster at this URL has no member except this host",
             where=options.url,
             why="a member that joins copies everything from the others",
-            next_step="specify the URL of a member on another host with --join",
+            next_step="check the URL in --join: it must lead to a cluster that runs on another host. To recover a cluster of "
+            "only one member, run `sudo backstay recover` without --join",
         )
     _refuse_halving(replaced, others)
     releases = _refuse_at_risk(others, credentials, clock)
@@ -161,7 +162,8 @@ def _refuse_old_cluster(options: JoinOptions, members: Sequence[Member], host: H
         raise errors.HOST_BOUND.error(
             f"this host must not join the old cluster, because you decided with --stand-by that {founder} creates a new cluster",
             where=options.url,
-            why=f"the cluster at this URL is the old one: {left[0].name} was already a member before the recovery",
+            why=f"the cluster at this URL is the old one: its member {left[0].name} still has its old id, but the members of a "
+            "recovered cluster get new ids",
             next_step=f"when {founder} has created the new cluster, join it: the recovery report on {founder} ends with the "
             "command for that",
         )

@@ -139,7 +139,7 @@ def _swapped(by_hash: Mapping[str, Batch]) -> errors.BackstayError | None:
         if previous is not None and (previous is batch or previous.notes.end != batch.notes.start):
             names_of_both = " or ".join(sorted({f"`{previous.reader.name}`", f"`{batch.reader.name}`"}))
             return errors.CHAIN_BROKEN.error(
-                f"the archive has a gap, because the file {names_of_both} has the wrong content: somebody has replaced it",
+                f"the files of the archive do not fit together: somebody has replaced the content of {names_of_both}",
                 where=batch.reader.name,
             )
     return None

@@ -48,8 +48,8 @@ def before_delete(timeline: Timeline, name: str, *, only_backups: bool = False) 
             f"the repository has no state from before the deletion of `{name}`",
             why=f"every stored version of the object is already Terminating, since revision {terminating.mod_revision} or "
             "earlier",
-            next_step="use an older backup from another repository; or accept that the object is Terminating, and choose a "
-            "backup from `backstay list REPO`",
+            next_step="use an older backup from another repository. If a Terminating copy of the object is enough for you, "
+            "choose a backup from `backstay list REPO`",
         )
     raise errors.POINT_NOT_FOUND.error(
         f"no backup contains the key `{name}`",

@@ -164,7 +164,7 @@ def _own_id(fields: Fields, name: str) -> str:
     """The id, which must match the name of the object. Otherwise a release could be copied to another hold."""
     if fields.text("id") != name:
         raise errors.SIGNATURE_WRONG.error(
-            f"somebody renamed or copied `{fields.where}`: the signed content belongs to a file with another name",
+            f"`{fields.where}` was signed under a different file name: somebody has copied or moved it here",
             where=fields.where,
         )
     return name

@@ -253,7 +253,7 @@ def _log_outputs(texts: Texts) -> tuple[str, ...]:
         raise errors.SETTING_UNSUPPORTED.error(
             "`--log-outputs=systemd/journal` is not supported",
             where=texts.origin("log-outputs"),
-            next_step="omit --log-outputs: systemd writes everything that a unit prints on stderr to its journal",
+            next_step="omit --log-outputs: the log then goes to stderr, which systemd writes to its journal by default",
         )
     if "default" in outputs and len(outputs) > 1:
         raise texts.invalid("log-outputs", "`default` cannot be combined with other outputs")

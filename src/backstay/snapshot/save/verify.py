@@ -34,8 +34,8 @@ MEMBER_RELEASE_SUSPECT = findings.declare(
     Severity.WARNING,
     "The member runs etcd 3.5.0, 3.5.1 or 3.5.2, which can lose writes on one member in a crash. A check of the saved file "
     "alone cannot detect such a loss.",
-    "compare all members with `etcdctl endpoint hashkv --cluster`, save a snapshot of every member, and upgrade to the "
-    "newest 3.5",
+    "check that all members have the same data: run `sudo backstay doctor` on the host of a member. Then save a snapshot of "
+    "every member, and upgrade to the newest 3.5",
 )
 HASH_NOT_COMPARED = findings.declare(
     "hashkv-not-compared",
@@ -136,7 +136,8 @@ def _refuse_differences(source: HashSource, own: Comparison, others: Sequence[Co
             "the keys in the new snapshot differ from those of the member that sent it",
             where=str(source),
             why=own.why,
-            next_step="save from another member, and compare all members with `etcdctl endpoint hashkv --cluster`",
+            next_step="save from another member. Also check that all members have the same data: run `sudo backstay doctor` on "
+            "the host of a member",
         )
     different = [comparison for comparison in others if comparison.verdict is Verdict.DIFFERENT]
     if different:
