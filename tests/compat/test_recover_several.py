@@ -67,6 +67,25 @@ def everything_lost(hosts: Hosts, snapshot: Path) -> None:
     assert hosts.same_everywhere().revision >= founded["revision_after"]
 
 
+def test_a_host_whose_recovery_was_overtaken_joins_the_other_cluster(newest_peer: Peer, tmp_path: Path) -> None:
+    """While the recovery of cp1 is interrupted, somebody takes cp1 for lost, and recovers the cluster on cp3."""
+    with Hosts(tmp_path, newest_peer) as hosts:
+        hosts.wait_ready()
+        first, third = hosts["cp1"], hosts["cp3"]
+        fill(first, KEYS)
+        hosts.same_everywhere()
+        recover(third, "--stand-by", "--for", "cp3", "--cluster-name", "cp3")
+        recover(first, "--stand-by", "--for", "cp1", "--cluster-name", "cp1")
+        vote = recover(hosts["cp2"], "--stand-by", "--for", "cp1", "--cluster-name", "cp2")["survivor"]
+        killed(first, "--from", first.data, "--seen", vote, after='"step":"restore"')
+        founded = recover(third, "--from", third.data, "--gone", "cp1", "--gone", "cp2")
+        assert "run `backstay recover --stand-by` here, and join that cluster" in refused(first, "--resume")
+        assert "--stand-by" in refused(first, "--rollback")
+        recover(first, "--stand-by")
+        recover(first, *joining(founded))
+        assert hosts.voters() == ["cp1", "cp3"]
+
+
 def test_the_surviving_state_of_a_member_is_read_from_its_line(newest_peer: Peer) -> None:
     line = "cp2 member=1f3a cluster=9c01 last=3,13 revision=12 hash=2718 compacted=-1 data=whole state=standing-by"
     assert str(parse_survivor(line)) == line

@@ -34,6 +34,7 @@ from backstay.recover.join.report import JoinReport
 from backstay.recover.journal import RecoveryJournal
 from backstay.recover.rollback import (
     AS_IT_IS,
+    JOIN_IT,
     TO_ITS_END,
     ambiguous_rollback,
     is_of_several,
@@ -244,7 +245,7 @@ class Recovery:
             self._refuse_bound(journal.plan, answers)
             _refuse_without_old_data(journal)
             if not journal.is_rolling_back:
-                instead = AS_IT_IS if standing_by is not None else "" if journal.is_finished else TO_ITS_END
+                instead = AS_IT_IS if standing_by is not None else _instead_of_rollback(journal)
                 refuse_going_back_alone(journal.plan, self._tools.clock, instead)
                 journal.add("rolling-back")
             plan = journal.plan
@@ -369,6 +370,13 @@ class Recovery:
 def _has_part_in_it(journal: RecoveryJournal) -> bool:
     """Whether a rollback of a host that stands by also takes back this earlier recovery."""
     return is_of_several(journal.plan) or not journal.is_finished or journal.is_rolling_back
+
+
+def _instead_of_rollback(journal: RecoveryJournal) -> str:
+    """The next step if another host serves a recovered cluster. Until its data is exchanged, a founder has no part in that one."""
+    if journal.is_finished:
+        return ""
+    return JOIN_IT if isinstance(journal.plan, RecoverPlan) and journal.result("exchange") is None else TO_ITS_END
 
 
 def _refuse_rolling_back(journal: RecoveryJournal) -> None:

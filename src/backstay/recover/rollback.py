@@ -28,6 +28,10 @@ AS_IT_IS = (
 """The next step for a host that stands by and must not go back alone."""
 TO_ITS_END = "finish the recovery: `backstay recover --resume`; the old data of this host is kept"
 """The next step for a host that has not finished its recovery and must not go back alone."""
+JOIN_IT = (
+    "run `backstay recover --stand-by` here. Then join that cluster, with the command that its recovery has printed"
+)
+"""The next step for a host that was about to create the cluster, when another host has done so."""
 
 
 def refuse_going_back_alone(plan: HostPlan, clock: Clock, next_step: str = "") -> None:

@@ -143,7 +143,7 @@ def exchange(work: Work[RecoverPlan]) -> Result:
             where=url,
             why="if this host started etcd too, there would be two clusters with different data",
             next_step="first find out whether somebody has already recovered the cluster on any other host. If so, run "
-            f"`backstay recover --rollback` here, and join that cluster. If not, run `{vote}` on {name}, and then `backstay "
+            f"`backstay recover --stand-by` here, and join that cluster. If not, run `{vote}` on {name}, and then `backstay "
             "recover --resume` here",
         )
     return control_plane.exchange(work)
