@@ -146,5 +146,5 @@ def _step(text: str) -> str:
             "if you need all the data, raise etcd's --quota-backend-bytes"
         )
     if "corrupt cluster" in text:
-        return "the data of a member is corrupt: find this member with `backstay ctl endpoint hashkv --cluster`"
+        return "the data of a member is corrupt: find this member with `sudo backstay doctor`"
     return ""

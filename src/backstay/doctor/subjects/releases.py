@@ -27,8 +27,8 @@ RELEASE_LOSES_DATA = declare(
     Severity.WARNING,
     "This release of etcd has a known defect: without any error message, a member can lose data, or its data can "
     "differ from that of the other members.",
-    "upgrade to the newest patch release of the same minor version, one member after the other; then compare the data of the "
-    "members with `sudo backstay ctl endpoint hashkv --cluster`",
+    "upgrade to the newest patch release of the same minor version, one member after the other; then run `sudo backstay doctor` "
+    "again, which compares the data of the members",
 )
 RELEASE_DEFECT = declare(
     "release-defect",

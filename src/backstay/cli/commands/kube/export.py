@@ -87,7 +87,7 @@ def command(
 ) -> int | None:
     """Write the objects of SOURCE as YAML for `kubectl apply`, in the order of their dependencies.
 
-    Objects that a cluster creates by itself are left out, unless you name them: objects that controllers own, events, leases,
+    Objects that a cluster creates by itself are left out, unless you name them: Pods of workloads, events, leases,
     tokens and the API server's default objects. stderr lists them with the reasons. CustomResourceDefinitions must exist before
     their objects, so apply the output twice, or apply its directories one by one. The exit status is 3 if SOURCE has objects but
     none was exported.

@@ -112,8 +112,7 @@ def command(
     its final name only after it has been verified.
 
     `before-delete:KEY` is the last state before the deletion of KEY began; a Kubernetes object is not Terminating yet in this
-    state. The exit status is 3 if the object's namespace is already Terminating, or if backstay cannot tell because the value
-    is encrypted.
+    state. The command warns if the object's namespace is already Terminating. If the value is encrypted, it warns or refuses.
 
     When it restores Kubernetes data to a directory, the command raises the revision and compacts older ones, so that controllers
     drop their caches and list all objects again.
