@@ -131,9 +131,8 @@ BLOB_TOO_LARGE = declare(
     "blob-too-large",
     ExitStatus.STORAGE,
     Side.BACKSTAY,
-    "There are two possible reasons. (1) An object in the storage is larger than backstay expects. (2) An upload of more than "
-    "64 MiB asked the storage not to overwrite an existing object. The storage can promise that only for uploads of up to 64 "
-    "MiB.",
+    "An object in the storage is larger than backstay expects. Or a program has tried a create-only upload of more than 64 MiB, "
+    "which is the limit for such uploads.",
     "if a command of backstay fails with this error, report a defect. If your own program uploads through backstay's Python "
     "library, write smaller objects or allow overwriting",
 )

@@ -122,7 +122,7 @@ def command(
     adopt_log: bool,
     connection: ConnectionSettings,
 ) -> int:
-    """Add a backup of an etcd to REPO. Only what is new since the last backup is stored, but each backup restores
+    """Add a backup of an etcd to REPO. Most backups store only what is new since the last one, but each backup restores
     everything.
 
     The source is verified first, and refused if it is damaged. This host remembers its last backup in --state-dir; if that record

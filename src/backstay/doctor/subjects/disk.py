@@ -66,7 +66,7 @@ DISK_LOW = declare(
 DISK_READ_ONLY = declare(
     "disk-read-only",
     Severity.ERROR,
-    "etcd cannot write, because the file system with its data is mounted read-only. The kernel does that after a disk "
+    "etcd cannot write, because the file system with its data is mounted read-only. Often the kernel has done that after a disk "
     "error.",
     "look for the disk error with `sudo dmesg`; if the disk is failing, repair or replace it; if not, mount the file system "
     "for writing again; then run `sudo backstay doctor` again",

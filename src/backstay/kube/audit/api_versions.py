@@ -28,9 +28,10 @@ UNREADABLE = declare(
 NOT_SERVED = declare(
     "kube-version-not-served",
     Severity.WARNING,
-    "The Kubernetes release in --target-version no longer serves this API version. It can still read the stored objects, but "
-    "manifests and clients that use this version fail.",
-    "update the clients that use the old version, and write the objects again, so that they are stored in a newer version",
+    "The Kubernetes release in --target-version no longer serves this API version, so manifests and clients that use this "
+    "version fail.",
+    "update the clients that use the old version, and write the objects again before the upgrade, so that they are stored in a "
+    "newer version of their kind",
 )
 DEFINITION = declare(
     "kube-definition-versions",
