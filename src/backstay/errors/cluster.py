@@ -157,8 +157,8 @@ CLUSTER_DIFFERS = declare(
     ExitStatus.REFUSED,
     Side.YOU,
     "The directory already contains a cluster, whose settings differ from the options that you specified.",
-    "to start the existing cluster, leave out these options; to create a new cluster, specify another --directory, or delete the "
-    "existing cluster with `backstay cluster down --purge`",
+    "to start the existing cluster, leave out these options; to create a new cluster, specify another --directory, or delete "
+    "the existing cluster with `backstay cluster down --purge --directory DIR`",
 )
 CLUSTER_BUSY = declare(
     "cluster-busy",

@@ -223,7 +223,7 @@ class _Reader:
         if len(self.files) >= MOST_FILES or self._bytes > MOST_BYTES:
             raise errors.COMPANION_UNREADABLE.error(
                 "the files to store with the backup are too many or too large",
-                why=f"at most {MOST_FILES} files with {MOST_BYTES >> 20} MiB together are allowed",
+                why=f"the limits are {MOST_FILES} files, and a total size of {MOST_BYTES >> 20} MiB",
                 next_step="name fewer or smaller files with --with-companions, or in `companions` in backstay.toml",
             )
         self.files.append(file)

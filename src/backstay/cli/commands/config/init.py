@@ -148,7 +148,7 @@ def command(
     """
     if not places and (file.is_dir() or ("/" in str(file) and not file.suffix)):
         raise errors.USAGE.error(
-            f"`{file}` looks like a place for backups, but this argument names the configuration file",
+            f"`{file}` looks like a place for backups, but the command expects the path of a configuration file here",
             next_step=f"specify where backups go with `{fragment('--to {}', file)}`",
         )
     if file.exists():

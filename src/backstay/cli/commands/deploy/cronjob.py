@@ -192,9 +192,9 @@ def _tell_schedule(schedule: str, deployment: Deployment, reporting: Reporting) 
     """Say what a schedule means: many read `*/35` as every 35 minutes, or expect a backup at every start."""
     if deployment.schedule:
         reporting.warn(
-            f"according to backstay.toml, backups start {deployment.schedule}. --schedule only sets when the CronJob checks "
-            "whether a backup is due. So a backup can be late, because it starts only at the next check. The same holds for a "
-            "new attempt after a failure. To avoid these delays, leave --schedule out"
+            f"according to backstay.toml, backups start {deployment.schedule}. The option --schedule does not change that. "
+            "It only makes the CronJob run less often, so backups and retries can be late. To avoid these delays, leave "
+            "--schedule out"
         )
         return
     if times := first_times(schedule):

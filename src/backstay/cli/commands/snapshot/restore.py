@@ -157,9 +157,9 @@ def command(
     """
     if mark_compacted != bool(bump_revision):
         raise errors.USAGE.error(
-            "--mark-compacted required if --revision-bump > 0",
-            next_step="specify both --bump-revision and --mark-compacted, or neither. In the error above, --revision-bump "
-            "means --bump-revision",
+            "--bump-revision and --mark-compacted must be used together",
+            why='etcdutl has the same rule, and reports it as "--mark-compacted required if --revision-bump > 0"',
+            next_step="specify both options, or neither",
         )
     if keep_revision and bump_revision:
         raise errors.USAGE.error(
