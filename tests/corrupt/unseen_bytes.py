@@ -117,9 +117,10 @@ The table lists these changes. We took a small snapshot with every kind of conte
 {seen} bytes, one byte at a time (`tests/corrupt/unseen_bytes.py`).
 
 bbolt is the library that writes etcd's database. The file consists of pages; the first two, the meta pages, are its header.
-A record is one version of one key. A bucket is a section of the
-database: for example, the row "meta: term" is about the entry `term` in the bucket `meta`.
-"lease: a value" is about the content of any entry in the bucket `lease`.
+A record is one version of one key.
+
+The database has named sections, the buckets. In the table below, "auth: authRevision" means the entry `authRevision` in the
+bucket `auth`, and "lease: a value" means the content of any entry in the bucket `lease`.
 
 | kind of byte | bytes | undetected changes | reason |
 | --- | ---: | ---: | --- |

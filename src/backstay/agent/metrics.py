@@ -72,7 +72,8 @@ LAST_VERIFIED = Metric(
 )
 WAITING = Metric(
     "backstay_oldest_unverified_timestamp_seconds",
-    "For the backup in a copy that has gone longest without verification: when it was last verified, or else created.",
+    "Looks at the last verification of each backup in a copy, and reports the earliest. For a new backup, the time of its "
+    "creation counts.",
     _COPY,
 )
 RTO_MEASURED = Metric(

@@ -153,10 +153,10 @@ ARCHIVE_FAILING = declare(
 ARCHIVE_GAP = declare(
     "archive-gap",
     Severity.WARNING,
-    "A file in the archive of etcd's changes is missing, damaged or forged. So the archive has a gap, and you cannot "
-    "restore to a time in it. The gap begins with the first change in that file, and ends at the next backup.",
-    "run `backstay backup REPO` on the host that writes the archive; if the missing changes are still in that host's state "
-    "directory, the new backup stores them again",
+    "A file in the archive of etcd's changes is missing, damaged or forged. You cannot restore the moments from that file up to "
+    "the next backup.",
+    "run `backstay backup REPO` on the host that writes the archive; if that host still has a local copy of the missing "
+    "changes, the new backup repairs the gap",
 )
 ARCHIVE_PAUSE = timedelta(minutes=2)
 

@@ -54,9 +54,9 @@ def plan_leave(facts: HostFacts, name: str, clock: Clock) -> LeavePlan:
             "the cluster has no majority, so it cannot remove a member",
             where=facts.etcd.endpoint,
             why=problem.what,
-            next_step=f"repair {name}. If {name} is lost for good, create a new cluster from the data of this host. Run both of "
-            "the following commands here. First stop the control plane: "
-            f"`{suggest(OWN, 'sudo backstay recover --stand-by --for {}', facts.cluster_name)}`. Then recover: "
+            next_step=f"repair {name}. If {name} is lost for good, create a new cluster from the data of this host. First stop "
+            "this host's control plane, with this host's own name after --for: "
+            f"`{suggest(OWN, 'sudo backstay recover --stand-by --for {}', facts.cluster_name)}`. Then recover here:  "
             f"`{suggest(OWN, 'sudo backstay recover --from {} --gone {}', facts.data_directory, name)}`",
         ) from problem
     leaving = next((member for member in members if name in (member.name, hex_id(member.member_id))), None)

@@ -62,7 +62,7 @@ def ambiguous_rollback(plan: HostPlan, *, has_ended: bool) -> BackstayError:
     """
     now = "start this host again with its present data" if has_ended else "finish that recovery"
     return errors.ROLLBACK_REFUSED.error(
-        f"backstay does not know whether to start `{plan.cluster_name}` with its present data or with its older data",
+        f"`{plan.cluster_name}` has had an earlier recovery, so you must say which of two states you want back",
         where=str(plan.data_directory),
         why=f"the older data is from before the recovery {plan.id}, and has none of the later writes",
         next_step=f"to {now}, run `backstay recover --resume`; to return to the older data, run "

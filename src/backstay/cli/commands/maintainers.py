@@ -91,7 +91,7 @@ def _keys(repository: Repository, trusted: Sequence[TrustedWriter], wanted: Sequ
         if len(own) != 1:
             known = ", ".join(writer.label for writer in trusted)
             raise errors.USAGE.error(
-                f"the repository has {f'{len(own)} trusted hosts' if own else 'no trusted host'} with the name or key `{name}`",
+                f"`{name}` must match exactly one trusted host of the repository, but matches {len(own)}",
                 next_step=f"give the name or key of one of these hosts: {known}",
             )
         found.add(own[0])

@@ -84,7 +84,7 @@ class Starter:
                 f"the member {member.name} (etcd {self.cluster.program.version}) has ended unexpectedly",
                 where=str(log),
                 why=log_tail(log),
-                next_step="read the end of this log file; `backstay cluster down` stops the other members",
+                next_step="read the end of the member's log; `backstay cluster down` stops the other members",
             )
 
 

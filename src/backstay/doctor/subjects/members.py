@@ -98,7 +98,8 @@ NOBODY_TO_JOIN = declare(
     "nobody-to-join",
     Severity.ERROR,
     "etcd has no data and is configured to join a cluster, but no member of this cluster answers.",
-    "start the other members first; if their data is lost too, restore a backup with `sudo backstay recover --from BACKUP`",
+    "start the other members first; if their data is lost too, restore a backup with `sudo backstay recover --from SOURCE`, "
+    "where SOURCE is a snapshot file or a repository",
 )
 BEGUN_APART = declare(
     "begun-apart",

@@ -116,8 +116,8 @@ THREADS_REFUSED = declare(
     Severity.ERROR,
     "etcd cannot create threads, because the limit of its unit, its user or its container is too low, or because an old container "
     "runtime forbids the system call.",
-    "set TasksMax=infinity in etcd's unit, and run `sudo systemctl daemon-reload`; for a container, raise its limit of "
-    "processes, or update docker and libseccomp",
+    "set TasksMax=infinity and LimitNPROC=infinity in etcd's unit, and run `sudo systemctl daemon-reload`; for a container, "
+    "raise its limit of processes, or update docker and libseccomp",
 )
 PROGRAM_INCOMPATIBLE = declare(
     "program-incompatible",

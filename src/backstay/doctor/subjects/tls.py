@@ -80,8 +80,8 @@ CERTIFICATE_UNREADABLE = declare(
     Severity.ERROR,
     "etcd or the API server does not start, because a certificate or a private key in its settings is missing or not valid.",
     "put the file back. If it is lost, kubeadm can create it again: move the certificate and its key away, then run `sudo "
-    "kubeadm init phase certs all --config FILE`, where FILE is the cluster's kubeadm configuration. Never do that for the "
-    "files of a CA",
+    "kubeadm init phase certs all --config FILE`, where FILE is the cluster's kubeadm configuration. This needs the CA's "
+    "private key. Never move the files of a CA away",
 )
 CERTIFICATE_USAGE = declare(
     "certificate-usage",

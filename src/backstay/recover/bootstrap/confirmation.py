@@ -65,7 +65,7 @@ def refuse_living_majority(facts: RecoverFacts) -> None:
         next_step="choose one of three ways. (1) To keep all data, let this host join the cluster: "
         f"`{suggest(OWN, 'sudo backstay recover --join {}', url)}`. (2) To return all hosts to older data, and lose the newer "
         f"writes, first run `{_vote_here(facts)}` on each of the other hosts. That command stops etcd there, and prints a "
-        "--seen option. Then repeat your command here, and add these options. (3) If you want the older data but cannot run "
+        "--seen option. Then repeat your command here, with the option of each host. (3) If you want the older data but cannot run "
         f"commands on the other hosts, add `{fragment('--cluster-name {}', facts.cluster_name)}` to your command. In this case, "
         "the old cluster keeps running on those hosts, separately from the new cluster",
     )

@@ -213,8 +213,8 @@ def _api_server(files: HostFiles, components: tuple[Component, ...]) -> tuple[in
                 "the API server's manifest cannot be read",
                 where=component.place,
                 why=str(problem),
-                next_step="repair this file (`kubeadm init phase control-plane apiserver` writes a new one), then run the same "
-                "command again",
+                next_step="repair this file (`kubeadm init phase control-plane apiserver --config FILE` writes a new one from "
+                "the cluster's kubeadm configuration), then run the same command again",
             ) from problem
     port = flags.get("secure-port", "")
     return int(port) if port.isdigit() else DEFAULT_PORT, address_of(flags)

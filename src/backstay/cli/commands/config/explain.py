@@ -127,4 +127,6 @@ def _starts(promise: Promise) -> str:
     wanted, interval = promise.tier.every, promise.interval
     if interval == wanted.length:
         return f"{wanted} after the last start"
-    return f"{span_text(interval)} after the last start, so that each run ends within {promise.tier.rpo}"
+    return (
+        f"{span_text(interval)} after the last start, which leaves time to finish within the RPO of {promise.tier.rpo}"
+    )

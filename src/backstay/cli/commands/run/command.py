@@ -159,7 +159,7 @@ def command(
     """Back up a cluster of backstay.toml whenever a backup is due. The command keeps running and checks every minute; with
     --once it checks once and ends, for a timer.
 
-    Without --identity, it saves one snapshot to every repository where a backup is due, verifies the new backups, and marks old
+    Without --identity, it saves one snapshot to every repository where a backup is due, verifies backups, and marks old
     ones for deletion. With `maintain = true` in backstay.toml, it also restores a new backup as a test each day, and deletes what
     was marked a day ago. If backstay.toml sets `archive`, it stores every change within seconds, unless --once is given. With
     --identity it makes no backups: it only tests existing ones and deletes expired ones.
