@@ -18,7 +18,7 @@ is on the disk. *Ratio* is our figure divided by etcd's. For rates (/s), more th
 
 {table}
 
-![The same as bars]({chart})
+![These ratios as a bar chart]({chart})
 
 We measured the processor time of a put and of a get under six loads: 16, 64 or 256 calls at a time, over one connection or sixteen.
 For each kind of call, the table has the times from the load with the worst ratio.

@@ -132,10 +132,9 @@ DIRECTORY_OUTDONE = declare(
     "The recovery could lose writes that etcd has confirmed to clients. There are two possible reasons. (1) You are recovering "
     "from older data than another host has. (2) Your data and the data of another host differ at the same revision, so one of "
     "the two copies is wrong.",
-    "there are two cases. (1) If the other host has newer data, run the recovery there. To recover the older data anyway, and "
-    "lose the newer writes, add --cluster-name NAME. (2) If the revisions are equal, compare the copies with `backstay kube "
-    "diff A B`. Then recover from the correct copy, and add --cluster-name NAME. In both cases, NAME is the --name of the etcd "
-    "on the host where you run the recovery",
+    "if the other host has newer data, run the recovery there. If the revisions are equal, copy both data directories to one "
+    "host, and compare them with `backstay kube diff A B`. To recover from this host's data anyway, confirm that with "
+    "--cluster-name NAME, where NAME is the --name of this host's etcd",
 )
 FOUNDER_UNKNOWN = declare(
     "founder-unknown",

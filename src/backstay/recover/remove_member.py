@@ -55,7 +55,7 @@ def plan_leave(facts: HostFacts, name: str, clock: Clock) -> LeavePlan:
             where=facts.etcd.endpoint,
             why=problem.what,
             next_step=f"repair {name}. If {name} is lost for good, create a new cluster from the data of this host. First stop "
-            "this host's control plane, with this host's own name after --for: "
+            "the control plane here: "
             f"`{suggest(OWN, 'sudo backstay recover --stand-by --for {}', facts.cluster_name)}`. Then recover here:  "
             f"`{suggest(OWN, 'sudo backstay recover --from {} --gone {}', facts.data_directory, name)}`",
         ) from problem

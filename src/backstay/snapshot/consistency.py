@@ -84,7 +84,8 @@ COMPACTION_AHEAD = findings.declare(
     "The compact revision is higher than the revision of the newest record. This happens if the newest changes were "
     "deletions: the compaction removed their records.",
     "usually nothing to do: etcd continues from the compact revision. If backstay also reports `compaction-unfinished`, start "
-    "this data only with etcd 3.4.32, 3.5.14 or newer: older releases continue from a lower revision",
+    "this data only with a current patch release of etcd (at least 3.4.32 in 3.4, and 3.5.14 in 3.5): older releases continue "
+    "from a lower revision",
 )
 LEASE_MISSING = findings.declare(
     "lease-missing",

@@ -39,7 +39,7 @@ from backstay.resolve.repositories import Access
     default=PROVEN_WITHIN.days,
     show_default=True,
     metavar="DAYS",
-    help="Report a problem if the last `backstay recipient test` of the offline key was more than DAYS days ago.",
+    help="Report a problem if the last `backstay recipient test` of the recovery kit was more than DAYS days ago.",
 )
 def command(call: RepositoryCall, *, at: str, cluster: str, proven_within: int) -> int:
     """List what you would lack to restore the newest backup of REPO. The command checks that you can decrypt the backup. Then it

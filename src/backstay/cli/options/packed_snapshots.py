@@ -31,8 +31,8 @@ SOURCE = "Source"
 def adopt_log_parameter() -> Option:
     """The option --adopt-log."""
     help_text = (
-        "For a data directory: also apply entries of its write-ahead log that are not marked as committed. `recover` always "
-        "does this."
+        "For a data directory: also apply entries of its write-ahead log that are not marked as committed. `recover` does this "
+        "by itself."
     )
     return SwitchOption(["--adopt-log"], default=False, section=SOURCE, help=help_text)
 

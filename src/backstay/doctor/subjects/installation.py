@@ -87,7 +87,8 @@ RECOVERY_OPEN = declare(
     Severity.ERROR,
     "A recovery of this host was started with `backstay recover`, but is not finished. It may have moved manifests or "
     "data.",
-    "`sudo backstay recover --resume` finishes the recovery; `sudo backstay recover --rollback` undoes it",
+    "if the recovery was interrupted, `sudo backstay recover --resume` finishes it, and `sudo backstay recover --rollback` "
+    "undoes it; if this host stands by, continue the recovery of the whole cluster",
 )
 REPAIR_OPEN = declare(
     "repair-open",

@@ -73,7 +73,8 @@ def command(
 ) -> int | None:
     """Find objects of SOURCE that meet all given conditions: TEXT, --label, --field and --jsonpath.
 
-    If you use one of these options, the argument after SOURCE is always the TYPE; a TEXT may follow the TYPE. The exit status is 1
+    With --label, --field or --jsonpath, a single argument after SOURCE is the TYPE, not the TEXT.
+    The exit status is 1
     if nothing was found. Values of Secrets are searched and shown only with --show-secrets.
     """
     types, text = _words(words, has_others=bool(label or field or jsonpath))

@@ -31,7 +31,7 @@ def top(call: Call, *, source: str, limit: int, kube: KubeSettings) -> None:
     SOURCE is a backup, a data directory or `live` (the running etcd).
 
     The column LIVE counts existing objects: delete those that nobody needs. The column HISTORY counts older revisions and deleted
-    objects, which a compaction can remove. etcd's file is larger than both together, because it also has free pages;
+    objects, which a compaction can remove. etcd's file also contains free pages;
     `backstay defragment` returns them to the disk.
     """
     from backstay.kube.objects.usage import usage_of

@@ -74,7 +74,7 @@ _PATH = click.Path(path_type=Path, readable=False)
 @click.option(
     "--stand-by",
     is_flag=True,
-    help="Stop the control plane of this host, so that another host can recover the cluster.",
+    help="Stop the control plane of this host, to prepare a recovery of several hosts.",
 )
 @click.option(
     "--look",
