@@ -64,7 +64,7 @@ def ambiguous_rollback(plan: HostPlan, *, has_ended: bool) -> BackstayError:
     return errors.ROLLBACK_REFUSED.error(
         f"`{plan.cluster_name}` has had an earlier recovery, so you must say which of two states you want back",
         where=str(plan.data_directory),
-        why=f"the older data is from before the recovery {plan.id}, and has none of the later writes",
+        why=f"one state is its present data; the other is the data from before the recovery {plan.id}, without later writes",
         next_step=f"to {now}, run `backstay recover --resume`; to return to the older data, run "
         f"`{suggest(OWN, 'backstay recover --rollback --before {}', plan.id)}` here, and roll back all other hosts too",
     )

@@ -18,7 +18,7 @@ FILE_TRUNCATED = findings.declare(
     "bbolt-truncated",
     Severity.ERROR,
     "The file is shorter than its header says. etcd and its tools can crash on such a file with SIGBUS.",
-    "copy the file again from where it came from: the copy or upload was cut short",
+    "if this file is a copy, copy the original again; if the original is incomplete too, use another backup",
 )
 PAGE_DAMAGED = findings.declare(
     "bbolt-page-damaged",

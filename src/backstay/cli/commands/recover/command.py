@@ -91,7 +91,7 @@ _PATH = click.Path(path_type=Path, readable=False)
     "--before",
     default="",
     metavar="ID",
-    help="With --rollback: the recovery to undo. Needed only after --stand-by, which prints the ID.",
+    help="With --rollback: the recovery to undo. If it is needed, --stand-by prints the ID.",
 )
 @click.option(
     "--founder",
