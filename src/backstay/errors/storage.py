@@ -131,8 +131,8 @@ BLOB_TOO_LARGE = declare(
     "blob-too-large",
     ExitStatus.STORAGE,
     Side.BACKSTAY,
-    "An object in the storage is larger than backstay expects. Or a program has tried a create-only upload of more than 64 MiB, "
-    "which is the limit for such uploads.",
+    "An object is too large. Either backstay has found a larger object in the storage than it expects, or an upload that must "
+    "not overwrite anything exceeds 64 MiB.",
     "if a command of backstay fails with this error, report a defect. If your own program uploads through backstay's Python "
     "library, write smaller objects or allow overwriting",
 )
