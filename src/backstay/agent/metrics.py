@@ -72,8 +72,7 @@ LAST_VERIFIED = Metric(
 )
 WAITING = Metric(
     "backstay_oldest_unverified_timestamp_seconds",
-    "Looks at the last verification of each backup in a copy, and reports the earliest. For a new backup, the time of its "
-    "creation counts.",
+    "Every backup in a copy has been created or verified since this time.",
     _COPY,
 )
 RTO_MEASURED = Metric(
@@ -87,7 +86,7 @@ DISPUTED = Metric(
 )
 MAINTAINED = Metric(
     "backstay_maintenance_last_success_timestamp_seconds",
-    "When a maintainer last finished its tests and deletions in all copies without an error.",
+    "When this host last finished testing and deleting backups without an error.",
     _CLUSTER,
 )
 ARCHIVED = Metric(
