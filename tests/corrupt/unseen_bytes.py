@@ -114,7 +114,7 @@ database file has no SHA-256, and someone who changes a snapshot on purpose can 
 `verify` can only check that the content is consistent, and some changes remain undetected.
 
 The table lists these changes. We took a small snapshot with every kind of content, and changed one bit in each of its
-{seen} bytes, one byte at a time (`tests/corrupt/unseen_bytes.py`).
+{seen} bytes, one byte at a time (`tests/corrupt/unseen_bytes.py`). The test treated the SHA-256 as correct each time.
 
 bbolt is the library that writes etcd's database. The file consists of pages; the first two, the meta pages, are its header.
 A record is one version of one key.
@@ -127,7 +127,7 @@ bucket `auth`, and "lease: a value" means the content of any entry in the bucket
 {rows}
 
 In this test, `verify` detected every change of the other kinds of bytes: page headers, element tables, bucket names and roots,
-revisions after the last compaction, create and mod revisions, lease ids, compaction markers, alarms.
+revisions after the last compaction, `create_revision`, `mod_revision`, lease ids, compaction markers, alarms.
 
 Two comparisons can find changed content that `verify` misses:
 
