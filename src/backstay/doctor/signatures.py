@@ -310,19 +310,20 @@ OF_KUBELET = (
     Signature(_FAILS, (".sock: connect: no such file", ".sock: connect: connection refused",
         "Cannot connect to the Docker daemon", "runtime is not running"),
         "start the container runtime; if it exits again, its journal says why", is_about_runtime=True),
-    Signature(_FAILS, ("unknown flag: --",), "delete the flag from /var/lib/kubelet/kubeadm-flags.env or /etc/default/kubelet"),
+    Signature(_FAILS, ("unknown flag: --",), "delete the flag from /var/lib/kubelet/kubeadm-flags.env, /etc/default/kubelet or "
+    "/etc/sysconfig/kubelet"),
     Signature(_FAILS, ("client certificate ... expired", "unable to load bootstrap kubeconfig"),
         "move the old kubelet.conf aside, and let `sudo kubeadm init phase kubeconfig kubelet --config FILE` write a new one; "
         "FILE is the kubeadm configuration of this cluster"),
     Signature(_FAILS, ("inotify_init ... too many open files", "fsnotify watcher: too many open",
         "inotify_add_watch ... no space"), "raise fs.inotify.max_user_instances and fs.inotify.max_user_watches with sysctl"),
     Signature(_FAILS, ("invalid kernel flag:",),
-        "use sysctl to set the kernel parameter that the message names; the kubelet's protectKernelDefaults requires "
-        "that value"),
+        "use sysctl to set the kernel parameter to the value that the log names; the kubelet's setting protectKernelDefaults "
+        "requires that value"),
     Signature(_FAILS, ("10250: bind: address already in use", "listen tcp ... :102 ... address already in use"),
-        "end the program that uses the port in the message; usually it is a second kubelet"),
+        "the log names a port; end the program that uses this port, usually a second kubelet"),
     Signature(_FAILS, ("k8s_POD_etcd ... is already in use by", "failed to reserve sandbox name ... etcd"),
-        "restart the container runtime, or delete etcd's old pod in it; etcd's data is on the host and stays"),
+        "restart the container runtime, or remove etcd's old pod from the runtime; etcd's data is on the host and stays"),
     Signature(_FAILS, ("eviction manager: ... etcd- ... evicted", "eviction manager: ... evicted ... etcd-",
         "failed to admit pod ... etcd-"), "free disk space or memory on this host; then restart the kubelet"),
     Signature(kubelet.IMAGE_MISSING, ("ImagePullBackOff", "ErrImagePull", "ErrImageNeverPull", "failed to pull ... image",
@@ -349,7 +350,7 @@ OF_SERVERS = (
     Signature(SERVER_REFUSES, ("configuration value mismatch",),
         "write the same values into the settings as on the other servers"),
     Signature(SERVER_REFUSES, ("unhealthy cluster", "not enough started members", "too many learner members"),
-        "run doctor on the other servers: the cluster accepts no new member while another one does not run"),
+        "run doctor on the other servers: the cluster accepts no new member while one of its members is down"),
 )  # fmt: skip
 
 ALL = (*OF_ETCD, *OF_KUBELET, *OF_SERVERS)

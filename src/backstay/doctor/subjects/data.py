@@ -47,10 +47,10 @@ LOG_EMPTY = declare(
 DATA_ELSEWHERE = declare(
     "data-elsewhere",
     Severity.ERROR,
-    "etcd's settings name a data directory that is missing or nearly empty, but another directory on this host has data. Often "
-    "somebody has moved the data without changing --data-dir, or has changed --data-dir without moving the data.",
+    "etcd is configured to use a data directory that is missing or nearly empty, but another directory on this host has data. "
+    "Often somebody has moved the data without changing --data-dir, or has changed --data-dir without moving the data.",
     "check which directory has the data that you need. To switch to the other directory, write its path into --data-dir. In a "
-    "static pod, the volume for that path (mountPath and hostPath) must name it too. Clients then see only the data of the "
+    "static pod, also write that path into mountPath and hostPath of the data volume. Clients then see only the data of the "
     "other directory",
 )
 DATA_UNMOUNTED = declare(
@@ -66,7 +66,7 @@ DATA_UNMOUNTED = declare(
 LOG_ELSEWHERE = declare(
     "log-elsewhere",
     Severity.ERROR,
-    "etcd does not answer clients, because its settings name an old write-ahead log. The newest log of this member is in "
+    "etcd does not answer clients, because it is configured to use an old write-ahead log. The newest log of this member is in "
     "another directory.",
     "in etcd's manifest or unit, set --wal-dir to the directory that has the newest log; do not restore a backup, because "
     "nothing is lost",

@@ -81,7 +81,7 @@ DISK_FAILING = declare(
 INODES_GONE = declare(
     "inodes-gone",
     Severity.ERROR,
-    "The file system with etcd's data has no free inodes, so etcd cannot create a file and stops. Free space does not help.",
+    "The file system with etcd's data has no free inodes, so etcd cannot create a file and stops, even if there is free space.",
     "delete small files that nobody needs; `sudo du --inodes -x -d 3 DIR`, where DIR is the mount point, counts the "
     "files of each directory",
 )
@@ -104,8 +104,8 @@ BACKUP_DISK_LOW = declare(
 FILE_SYSTEM_UNSUITABLE = declare(
     "file-system-unsuitable",
     Severity.ERROR,
-    "etcd cannot work on the file system with its data, because file locks, syncs or memory maps fail there. This happens on "
-    "network file systems, and on directories that a virtual machine shares with its host.",
+    "etcd cannot work on the file system with its data, because file locking, syncing or memory mapping fails there. This can "
+    "happen on network file systems, and on directories that a virtual machine shares with its host.",
     "stop etcd, copy its data directory to a local disk with ext4 or XFS, and write the new path into --data-dir (in a "
     "static pod, into the hostPath of the data volume instead); do not restore a backup, because nothing is lost",
 )
@@ -154,7 +154,7 @@ SYNC_SLOW = declare(
 SYNC_CRITICAL = declare(
     "sync-critical",
     Severity.ERROR,
-    "The disk is far too slow for etcd: small writes take 100 ms or longer, so the members can lose their leader.",
+    "The disk is far too slow for etcd: some small writes take 100 ms or longer, so the members can lose their leader.",
     "look for a failing or overloaded disk (`sudo dmesg`, `iostat -x 1`); put etcd's data on a disk that no other "
     "program uses",
 )

@@ -79,7 +79,7 @@ PERMISSION_MISSING = declare(
 UNIT_MASKED = declare(
     "unit-masked",
     Severity.ERROR,
-    "systemd does not start etcd, because somebody has masked etcd's unit. Its data still exists.",
+    "systemd does not start etcd, because somebody has masked etcd's unit. etcd's data still exists.",
     "if this unit should run etcd, remove the mask with `sudo backstay doctor --fix`",
 )
 RECOVERY_OPEN = declare(
@@ -88,7 +88,7 @@ RECOVERY_OPEN = declare(
     "A recovery of this host was started with `backstay recover`, but is not finished. It may have moved manifests or "
     "data.",
     "if the recovery was interrupted, `sudo backstay recover --resume` finishes it, and `sudo backstay recover --rollback` "
-    "undoes it; if this host stands by, continue the recovery of the whole cluster",
+    "undoes it; if you stopped this host's control plane with --stand-by, continue the recovery of the whole cluster",
 )
 REPAIR_OPEN = declare(
     "repair-open",

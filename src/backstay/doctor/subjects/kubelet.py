@@ -48,7 +48,7 @@ IMAGE_MISSING = declare(
     Severity.ERROR,
     "This host lacks an image that a pod of the control plane needs. The kubelet cannot start or restart the pod, unless it "
     "can download the image. The kubelet may have deleted the image, because the disk was nearly full.",
-    "download the image, or import it from another host; if its name is wrong, correct the manifest",
+    "download the image, or import it from another host; if the image's name is wrong, correct the manifest",
 )
 POD_NOT_STARTED = declare(
     "pod-not-started",

@@ -98,8 +98,8 @@ NOBODY_TO_JOIN = declare(
     "nobody-to-join",
     Severity.ERROR,
     "etcd has no data and is configured to join a cluster, but no member of this cluster answers.",
-    "start the other members first; if their data is lost too, restore a backup with `sudo backstay recover --from SOURCE`, "
-    "where SOURCE is a snapshot file or a repository",
+    "if the cluster has other members, start them first; if no member has data, restore a backup with `sudo backstay recover "
+    "--from SOURCE`, where SOURCE is a snapshot file or a repository",
 )
 BEGUN_APART = declare(
     "begun-apart",

@@ -36,7 +36,7 @@ PORT_TAKEN = declare(
     "port-taken",
     Severity.ERROR,
     "Another program uses a port that etcd needs, so etcd cannot start.",
-    "find the program that uses the port with `sudo ss -tanp`, and stop it; then start etcd",
+    "run `sudo ss -tanp` to see which program uses the port; stop that program, then start etcd",
 )
 ADDRESS_NOT_HERE = declare(
     "address-not-here",

@@ -59,7 +59,7 @@ PROCESSOR_UNSUPPORTED = declare(
     "processor-unsupported",
     Severity.ERROR,
     "etcd does not start on this type of processor unless the environment variable ETCD_UNSUPPORTED_ARCH allows it.",
-    "in etcd's manifest or unit, set ETCD_UNSUPPORTED_ARCH to the name of the processor in etcd's log, such as `arm`",
+    "in etcd's manifest or unit, set ETCD_UNSUPPORTED_ARCH to the processor type that etcd's log shows, such as `arm`",
 )
 FEW_FILES = declare(
     "few-files",
@@ -71,7 +71,7 @@ DATABASE_LOCKED = declare(
     "database-locked",
     Severity.ERROR,
     "Another process has locked etcd's database or write-ahead log. etcd cannot start until that process releases the lock.",
-    "end the process that has locked the database; often it is a second etcd, or a tool that reads the database",
+    "end the process that holds the lock; often it is a second etcd, or a tool that reads the database",
 )
 PROGRAM_UNUSABLE = declare(
     "program-unusable",
@@ -107,15 +107,15 @@ MEMORY_REFUSED = declare(
     "memory-refused",
     Severity.ERROR,
     "The kernel refuses to map etcd's database into memory. By default, etcd reserves 10 GiB of virtual memory for the "
-    "database, although it uses far less.",
+    "database, although it usually uses far less.",
     "delete `ulimit -v` from etcd's start script, or LimitAS= from its unit; after a change of the unit, run `sudo systemctl "
     "daemon-reload`; then start etcd",
 )
 THREADS_REFUSED = declare(
     "threads-refused",
     Severity.ERROR,
-    "etcd cannot create threads, because the limit of its unit, its user or its container is too low, or because an old container "
-    "runtime forbids the system call.",
+    "etcd cannot create threads, because the process limit of its unit, its user or its container is too low, or because an old "
+    "container runtime forbids the necessary system call.",
     "set TasksMax=infinity and LimitNPROC=infinity in etcd's unit, and run `sudo systemctl daemon-reload`; for a container, "
     "raise its limit of processes, or update docker and libseccomp",
 )
@@ -123,13 +123,13 @@ PROGRAM_INCOMPATIBLE = declare(
     "program-incompatible",
     Severity.ERROR,
     "The program of etcd does not run on this host: it is built for another processor, or it needs another C library.",
-    "install etcd's official release for the processor of this host, which needs no C library; for a virtual machine, it may "
-    "help to choose the CPU type `host` in the hypervisor",
+    "install etcd's official release for the processor of this host. That release needs no C library; for a virtual machine, it "
+    "may help to choose the CPU type `host` in the hypervisor",
 )
 DEPENDENCY_FAILED = declare(
     "dependency-failed",
     Severity.ERROR,
-    "systemd has not started etcd, because another unit that etcd's unit needs has failed, such as the mount of a disk.",
+    "systemd has not started etcd, because etcd's unit depends on a unit that has failed, such as the mount of a disk.",
     "`systemctl list-units --failed` shows the other unit: repair and start it, then start etcd",
 )
 NOTICE_IGNORED = declare(

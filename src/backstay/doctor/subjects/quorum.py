@@ -35,7 +35,7 @@ NO_QUORUM = declare(
     "etcd runs, but cannot answer writes or normal (linearizable) reads, because it has no leader. To elect a leader, more "
     "than half of all members must run and reach each other.",
     "start the other members first; only if they cannot run again, recover the cluster with `sudo backstay recover --from "
-    "SOURCE`, where SOURCE is the data directory of this member or a backup",
+    "SOURCE`, where SOURCE is a backup or this member's data directory",
 )
 NO_LEADER = declare(
     "no-leader",

@@ -85,8 +85,8 @@ LOG_TOO_OLD = declare(
     Severity.ERROR,
     "etcd 3.7 does not start, because the write-ahead log has entries in the format of etcd 3.5 (`unmarshal should never "
     "fail`).",
-    "run etcd 3.6 until it has written a raft snapshot, then start 3.7 again; in a cluster of one member, you can instead "
-    "convert the data with `sudo backstay recover --from DIR`, where DIR is the data directory",
+    "run etcd 3.6 until it logs `saved snapshot`, then start 3.7 again; in a cluster of one member, you can instead convert the "
+    "data with `sudo backstay recover --from DIR`, where DIR is the data directory",
 )
 LEARNERS_KEPT = declare(
     "learners-kept",

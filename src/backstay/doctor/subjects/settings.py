@@ -55,8 +55,8 @@ DISCOVERY_FAILED = declare(
     "discovery-failed",
     Severity.ERROR,
     "etcd has no data and cannot start, because it gets no list of members from the discovery service or from DNS.",
-    "list the members in --initial-cluster instead; or create a new discovery token, because each works only once; or "
-    "correct the SRV records in DNS",
+    "list the members in --initial-cluster instead; or create a new discovery token, because a token works for only one "
+    "cluster; or correct the SRV records in DNS",
 )
 FORCE_NEW_CLUSTER = declare(
     "force-new-cluster",

@@ -100,8 +100,8 @@ CERTIFICATE_REFUSED = declare(
 CERTIFICATE_NOT_LOADED = declare(
     "certificate-not-loaded",
     Severity.WARNING,
-    "The certificates were renewed, but pods of the control plane still run with the old ones. These pods will fail when the "
-    "old certificates expire.",
+    "The certificates were renewed, but pods of the control plane still run with the old ones. These pods can fail when the old "
+    "certificates expire.",
     "restart the static pods, as `sudo backstay doctor --fix` does; a restart of the kubelet does not restart them",
 )
 CLOCK_UNSYNCHRONIZED = declare(
