@@ -19,7 +19,9 @@ def refuse_occupied(target: Path) -> None:
     if not os.path.lexists(target):
         return
     if not target.is_dir() or target.is_symlink():
-        raise errors.TARGET_EXISTS.error(f"`{target}` exists and is not a directory", where=str(target))
+        raise errors.TARGET_EXISTS.error(
+            f"`{target}` exists and is not a directory, or is only a link to one", where=str(target)
+        )
     if names := sorted(path.name for path in target.iterdir()):
         more = f" and {len(names) - 1} more" if len(names) > 1 else ""
         raise errors.TARGET_EXISTS.error(

@@ -10,7 +10,7 @@ ENDPOINT_UNREACHABLE = declare(
     "endpoint-unreachable",
     ExitStatus.SOURCE_UNREACHABLE,
     Side.CLUSTER,
-    "No connection to the endpoint: nothing listens there, or the network blocks it.",
+    "No etcd answers at the endpoint. Usually nothing listens there, or the network blocks the connection.",
     "check that the address and port are right, and that etcd runs there; on etcd's host, `ss -ltn` lists the ports on which "
     "programs listen",
     retryable=True,
@@ -19,7 +19,8 @@ ENDPOINT_TLS = declare(
     "endpoint-tls",
     ExitStatus.KEY_OR_PERMISSION,
     Side.YOU,
-    "The TLS handshake with the endpoint failed: wrong CA, missing or expired certificate, or only one side uses TLS.",
+    "The TLS handshake with the endpoint failed. Common causes: the CA is wrong, a certificate is missing or has expired, or "
+    "only one side uses TLS.",
     "check the files of --cacert, --cert and --key, their dates (`openssl x509 -noout -dates -in FILE`), and whether the endpoint "
     "begins with http:// or https://",
 )
@@ -50,20 +51,20 @@ PERMISSION_DENIED = declare(
     ExitStatus.KEY_OR_PERMISSION,
     Side.YOU,
     "The etcd user has no permission for the request.",
-    "specify a user with the role root with --user; snapshots and hashes need this role",
+    "with --user, specify a user who has the role root; snapshots and hashes need this role",
 )
 REQUEST_REFUSED = declare(
     "request-refused",
     ExitStatus.ERROR,
     Side.CLUSTER,
     "etcd answered the request with an error.",
-    "read the reason in the message; etcd's log has more details",
+    "read the reason in the message; etcd's log may have more details",
 )
 DEADLINE_EXCEEDED = declare(
     "deadline-exceeded",
     ExitStatus.TRANSIENT,
     Side.CLUSTER,
-    "The member did not answer before the deadline: it is overloaded, stopped, or has no quorum.",
+    "The member did not answer before the deadline. It may be overloaded or stopped, or the cluster may have no quorum.",
     "check the member's health, or wait longer with --command-timeout",
     retryable=True,
 )
@@ -71,7 +72,7 @@ CLUSTER_UNAVAILABLE = declare(
     "cluster-unavailable",
     ExitStatus.TRANSIENT,
     Side.CLUSTER,
-    "The member answered, but cannot serve the request now: there is no leader, the leader changes, or the member is stopping.",
+    "The member answered, but cannot serve the request now: there is no leader, the leader is changing, or the member is stopping.",
     "wait for the election and try again; `etcdctl endpoint status --cluster` shows the leader",
     retryable=True,
 )
@@ -88,7 +89,7 @@ SESSION_ENDED = declare(
     ExitStatus.ERROR,
     Side.CLUSTER,
     "The etcd lease of this client expired while the client waited for a lock or an election.",
-    "try again; if the connection is slow, use a lease with a longer time to live (--ttl)",
+    "try again; if the connection is slow, use a lease with a longer time to live (for a lock, with --ttl)",
     retryable=True,
 )
 NO_HEALTHY_ENDPOINT = declare(
@@ -118,8 +119,8 @@ MEMBERS_DISAGREE = declare(
     ExitStatus.VERIFICATION_FAILED,
     Side.CLUSTER,
     "Members of one cluster have different data at the same revision: their HashKV values differ.",
-    "do not compact etcd or restart members; save a snapshot of each member with `--endpoints MEMBER --skip-other-members`, "
-    "and compare the snapshots with `backstay kube diff A B`",
+    "do not compact etcd or restart members; save a snapshot of each member with `backstay snapshot save FILE --endpoints "
+    "MEMBER --skip-other-members`, and compare the snapshots with `backstay kube diff A B`",
 )
 
 
@@ -142,7 +143,7 @@ PKI_UNFIT = declare(
     Side.YOU,
     "The certificates and keys in a directory do not fit together: a key is missing or wrong, or certificates come from different "
     "authorities. Nothing was written.",
-    "`backstay pki show DIR` lists all files. Move each certificate and key that does not fit to another directory, and repeat "
+    "`backstay pki show DIR` lists all files. If a certificate or key does not fit, move it to another directory. Then repeat "
     "your command",
 )
 CLUSTER_ABSENT = declare(

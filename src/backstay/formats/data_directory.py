@@ -76,8 +76,8 @@ DIRECTORY_PROXY = findings.declare(
 DIRECTORY_MODE_WRONG = findings.declare(
     "directory-mode",
     Severity.WARNING,
-    "Other users have access to the data directory, which contains every secret of the cluster. etcd 3.4.10 to 3.4.12 "
-    "refuse to start.",
+    "Other users have access to the data directory, which contains every secret of the cluster. etcd 3.4.10 to 3.4.12 refuse "
+    "to start on such a directory.",
     "give the directory the mode 0700; `sudo backstay doctor --fix` does that for the etcd of this host",
 )
 DIRECTORY_RECEIVED_DATABASE = findings.declare(

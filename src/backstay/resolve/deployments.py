@@ -55,7 +55,7 @@ def host_path(text: str, option: str) -> PurePosixPath:
     path = PurePosixPath(text)
     if not path.is_absolute() or ".." in path.parts:
         raise errors.USAGE.error(
-            f"{option} is not an absolute path: {text!r}",
+            f"{option} is not an absolute path, or contains `..`: {text!r}",
             next_step=f"specify {option} with a path that begins with `/` and does not contain `..`",
         )
     return path

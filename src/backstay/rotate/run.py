@@ -89,7 +89,8 @@ def rotate(
                 "the snapshot is too small, so backstay did not keep it",
                 where=report.endpoint,
                 why=why,
-                next_step="check that --endpoints names the right cluster; if the cluster has so little data, lower --min-size",
+                next_step="check that --endpoints names the right cluster; if the cluster really has so little data, lower "
+                "--min-size",
             )
         parcel = pack(report, directory / "sealed", saved_at, options.sealing, disk=disk, progress=progress)
         arrivals = tuple(

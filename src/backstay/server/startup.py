@@ -147,7 +147,7 @@ def open_server(
         raise errors.SEVERAL_MEMBERS_WANTED.error(
             f"`{directory}` contains no data, but --initial-cluster-state is `existing`",
             where="--initial-cluster-state",
-            why="`existing` means that a new member joins a running cluster, which backstay cannot do",
+            why="`existing` means that a new member joins a running cluster, which `backstay serve` cannot do",
             next_step="omit --initial-cluster-state to create a new store, or start a real etcd to join a cluster",
         )
     tokens = _tokens(settings, clock)

@@ -23,7 +23,7 @@ KEYS_WITHHELD = declare(
     "keys-withheld",
     Severity.WARNING,
     "The etcd user may read only some keys, so the others are missing in the result.",
-    "to read all keys, specify a user with the role root with --user",
+    "to read all keys, use --user to specify a user who has the role root",
 )
 KEYS_OF_V2 = declare(
     "keys-of-v2",

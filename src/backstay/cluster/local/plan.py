@@ -197,7 +197,7 @@ def _going_on(cluster: LocalCluster, options: UpOptions) -> UpPlan:
             )
     if not has_quorum(cluster):
         raise errors.CLUSTER_NOT_READY.error(
-            "the cluster cannot start: most members have lost their data",
+            "the cluster cannot start: too many members have lost their data",
             where=str(cluster.directory),
             next_step=next_command(cluster),
         )

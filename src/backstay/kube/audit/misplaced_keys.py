@@ -15,7 +15,7 @@ from backstay.kube.values import KubernetesObject
 OUTSIDE = declare(
     "kube-outside-prefix",
     Severity.NOTE,
-    "Some keys are outside the API server's prefix: another program or another cluster uses this etcd too. A restore of "
+    "Some keys are outside the API server's prefix: another program or another cluster probably uses this etcd too. A restore of "
     "etcd also restores these keys.",
     "if the keys belong to another API server, specify its prefix with --prefix",
 )
@@ -38,7 +38,7 @@ DAMAGED = declare(
     Severity.ERROR,
     "Some stored objects cannot be decoded. One damaged Pod, for example, makes `kubectl get pods` fail in the namespace of "
     "that Pod. `kubectl get pods --all-namespaces` then fails too.",
-    "delete the key in etcd, then restore the object with `backstay kube restore BACKUP TYPE/NAME`",
+    "delete the key of the damaged object in etcd, then restore the object with `backstay kube restore BACKUP TYPE/NAME`",
 )
 
 _BOOTSTRAP = re.compile(rb"/bootstrap/[0-9a-f]{12}\Z")

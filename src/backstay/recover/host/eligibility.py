@@ -173,6 +173,6 @@ def _nothing_recoverable(found: EtcdHost) -> BackstayError:
         "no etcd was found on this host",
         details=f"looked for it in {', '.join(found.looked_at)}",
         next_step="run the command on a control-plane host; to rebuild a lost host here, run `sudo backstay recover --from "
-        "REPO --identity KEYFILE`, where REPO is the repository with its backups; to restore only the data, use `backstay "
-        "snapshot restore FILE --data-dir DIR`",
+        "REPO --identity KEYFILE`, where REPO is the repository with the lost host's backups; to restore only the data, use "
+        "`backstay snapshot restore FILE --data-dir DIR`",
     )

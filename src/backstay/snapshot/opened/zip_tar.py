@@ -48,13 +48,13 @@ def _zip_entries(archive: zipfile.ZipFile, where: str) -> Iterator[_Entry]:
             continue
         if member.flag_bits & _ENCRYPTED:
             raise errors.DECRYPTION_FAILED.error(
-                "the archive has a password",
+                "the zip file has a password",
                 where=where,
                 next_step=f"unpack it with `7z x {where}`, which asks for the password, and specify the unpacked file",
             )
         if member.compress_type == zipfile.ZIP_LZMA:  # Python's zipfile cannot limit the memory that this needs
             raise errors.FORMAT_INVALID.error(
-                "the archive is compressed with LZMA, which backstay does not support in zip files",
+                "backstay cannot read a zip file that is compressed with LZMA",
                 where=where,
                 next_step=f"unpack it with `7z x {where}`, and specify the unpacked file",
             )

@@ -135,8 +135,8 @@ def command(
             return ExitStatus.WARNINGS
         if named.keys and any(step.identity.group_resource == _CLAIMS for step in plan.of(Action.KEEP)):
             call.reporting.note(
-                "the PersistentVolumeClaim already exists; etcd does not store the files in a volume, so restore those from a "
-                "backup of your storage"
+                "the PersistentVolumeClaim already exists. A backup of etcd does not contain the volume's files: restore them "
+                "from a backup of your storage"
             )
         heading = f"{source}, revision {objects.revision}  ->  {access.server} ({access.context})"
         if call.dry_run:

@@ -166,7 +166,7 @@ def command(
         return ExitStatus.OK
     until = time_plain(state_time(state) or state.point.time)
     call.reporting.warn(
-        f"this is the state of {until}, and newer changes cannot be restored: {choice.problem}; {ARCHIVE_DAMAGED.remedy}",
+        f"the chosen state is from {until}, and newer changes cannot be restored: {choice.problem}; {ARCHIVE_DAMAGED.remedy}",
         code=ARCHIVE_DAMAGED.code,
     )
     return ExitStatus.WARNINGS
