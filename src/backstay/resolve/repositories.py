@@ -211,7 +211,7 @@ def opened_repository(
         services = access.services
         for name in readable_by_others(access.identity_files):
             reporter.warn(
-                f"the mode of `{name}` lets every user of this host read the secret key; "
+                f"the file mode lets every user of this host read the secret key in `{name}`; "
                 "to prevent that, give the file the mode 0600"
             )
         identities = access.given or access.identities()
