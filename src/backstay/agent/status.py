@@ -23,9 +23,9 @@ from backstay.runtime.quick_dataclass import dataclass
 from backstay.text.values import span_text
 
 _LET_MAINTAIN = (
-    "add the line `maintain = true` below [clusters.NAME] in backstay.toml: then `backstay run` tests restores and deletes "
-    "expired backups; or let another host do both: run `backstay run --identity FILE` there, with the private key of the "
-    "backups in FILE"
+    "add the line `maintain = true` below [clusters.NAME] in backstay.toml. Then `backstay run` makes test restores, and "
+    "deletes expired backups. Or let another host do both: run `backstay run --identity FILE` there, where FILE has the private "
+    "key of the backups"
 )
 _ASK_RUN = (
     "run `backstay run --now` on the host that makes the backups: it tests and deletes, or prints why it does not"
@@ -34,8 +34,7 @@ _ASK_RUN = (
 RPO_BREACHED = declare(
     "rpo-breached",
     Severity.ERROR,
-    "The newest backup is too old: if the cluster were lost now, more changes would be lost than the cluster's backup policy "
-    "(`tier` in backstay.toml) allows.",
+    "The newest backup is older than the cluster's backup policy (`tier` in backstay.toml) allows.",
     "run `backstay run --now --cluster NAME` on a host that can connect to the cluster: the command makes a "
     "backup, or prints the error",
 )
@@ -48,7 +47,7 @@ RTO_BREACHED = declare(
 RTO_UNMEASURED = declare(
     "rto-unmeasured",
     Severity.WARNING,
-    "No restore of this cluster was ever tested, so nobody knows how long a restore takes. With a built-in backup policy, "
+    "backstay has no record of a test restore, so it does not know how long a restore takes. With a built-in backup policy, "
     "this finding is a note in the first three days of backups, and then a warning. With a policy of your own ([tiers.NAME] "
     "in backstay.toml), it is a warning from the start.",
     _LET_MAINTAIN,
@@ -65,12 +64,12 @@ DRILL_FAILED = declare(
     "The last test restore from one storage has failed. Until a test passes, backstay's automatic deletion of expired "
     "backups (`maintain = true` in backstay.toml) pauses in this storage.",
     "repeat the test with `backstay verify REPO --level drilled --identity FILE`, which prints what is wrong. With `maintain = "
-    "true`, you can also repeat it with `backstay run --now` on the host that makes the backups",
+    "true`, you can also repeat the test with `backstay run --now` on the host that makes the backups",
 )
 DELETION_OVERDUE = declare(
     "deletion-overdue",
     Severity.WARNING,
-    "Backups expired days ago, and nobody has deleted them. The storage will fill up.",
+    "Backups expired days ago, and nobody has deleted them. The storage may fill up.",
     _LET_MAINTAIN,
 )
 NOTHING_SAVED = declare(
@@ -112,8 +111,7 @@ COPIES_MISSING = declare(
 VERIFICATION_OLD = declare(
     "verification-old",
     Severity.WARNING,
-    "The backups in one storage have not been verified for longer than the cluster's backup policy (`tier` in backstay.toml) "
-    "allows.",
+    "In one storage, no backup was verified as recently as the cluster's backup policy (`tier` in backstay.toml) requires.",
     "run `backstay verify REPO --all --identity FILE`, where FILE has a key that decrypts the backups; then search the log of "
     "`backstay run` for the reason why the backups were not verified",
 )
@@ -153,8 +151,8 @@ ARCHIVE_FAILING = declare(
 ARCHIVE_GAP = declare(
     "archive-gap",
     Severity.WARNING,
-    "A file in the archive of etcd's changes is missing, damaged or forged. You cannot restore the moments from that file up to "
-    "the next backup.",
+    "A file in the archive of etcd's changes is missing, damaged or forged. So the archive has a gap, which ends at the next "
+    "backup. You cannot restore etcd to a time within the gap.",
     "run `backstay backup REPO` on the host that writes the archive; if that host still has a local copy of the missing "
     "changes, the new backup repairs the gap",
 )

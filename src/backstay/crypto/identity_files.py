@@ -59,13 +59,13 @@ def no_identity(text: str, where: str) -> errors.BackstayError:
         return errors.IDENTITY_INVALID.error(
             "the identity file is itself encrypted",
             where=where,
-            next_step="decrypt the identity file with `age -d`, which asks for the passphrase, and specify the decrypted file",
+            next_step="decrypt the identity file with `age -d`, and specify the decrypted file",
         )
     if SIGNING_KEY in text.upper():
         return errors.IDENTITY_INVALID.error(
             "the file has only a key that signs, and no key that decrypts",
             where=where,
-            next_step="specify a file with a key that begins with AGE-SECRET-KEY-1, such as operator.key; `backstay "
+            next_step="specify a file such as operator.key, whose key begins with AGE-SECRET-KEY-1; `backstay "
             "recipient list REPO` shows which keys decrypt the backups",
         )
     for line in _lines(text):
@@ -78,7 +78,7 @@ def no_identity(text: str, where: str) -> errors.BackstayError:
             return errors.IDENTITY_INVALID.error(
                 "the file has a public key, which cannot decrypt",
                 where=where,
-                next_step=f"specify the file with the secret key, which begins with {AGE_IDENTITY} or BEGIN OPENSSH PRIVATE KEY",
+                next_step=f"specify the secret key instead: its file usually contains {AGE_IDENTITY} or BEGIN OPENSSH PRIVATE KEY",
             )
     return errors.IDENTITY_INVALID.error(
         "the file contains no identity (a secret key for the program `age`, or a private SSH key)", where=where

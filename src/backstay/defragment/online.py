@@ -115,7 +115,7 @@ def _wait_for_all(options: ConnectionOptions, clock: Clock) -> None:
 
 def _unfinished(turn: Turn, why: str) -> errors.BackstayError:
     return errors.DEFRAGMENT_UNFINISHED.error(
-        f"member {turn.name} has not answered since its defragmentation began",
+        f"member {turn.name} has not returned to normal work since its defragmentation began",
         where=str(turn.endpoint),
         why=f"{why}; the remaining members were not defragmented",
     )

@@ -18,8 +18,8 @@ EVENTS_WRONG = declare(
     "events-wrong",
     ExitStatus.SOURCE_UNREACHABLE,
     Side.CLUSTER,
-    "etcd, or a proxy in front of etcd, left out a change or sent a change twice. backstay discarded this answer "
-    "and asks again.",
+    "etcd, or a proxy in front of etcd, left out a change or sent a change twice. backstay has discarded the faulty "
+    "answer, and asks etcd again.",
     "list the members themselves in --endpoints, not a proxy; update etcd if it is older than 3.5.22, because older releases "
     "can lose or repeat events",
     retryable=True,

@@ -8,7 +8,8 @@ STORAGE_UNREACHABLE = declare(
     "storage-unreachable",
     ExitStatus.STORAGE,
     Side.STORAGE,
-    "No connection to the storage: no server listens at the address, DNS does not know the host name, or the connection was lost.",
+    "There is no connection to the storage. For example, no server listens at the address, DNS does not know the host name, or "
+    "the connection was lost.",
     "check the address and the network; then try again",
     retryable=True,
 )
@@ -81,8 +82,8 @@ STORAGE_FAILED = declare(
     "storage-failed",
     ExitStatus.STORAGE,
     Side.STORAGE,
-    "The storage answered with an error, and another attempt would fail too.",
-    "read the reason in the message; the log of the storage server has more details",
+    "The storage answered with an error, and another attempt would probably fail too.",
+    "read the reason in the message; if the storage is a server, its log may have more details",
 )
 STORAGE_NAME_UNREADABLE = declare(
     "storage-name-unreadable",

@@ -56,7 +56,7 @@ def plan_leave(facts: HostFacts, name: str, clock: Clock) -> LeavePlan:
             why=problem.what,
             next_step=f"repair {name}. If {name} is lost for good, create a new cluster from the data of this host. First stop "
             "the control plane here: "
-            f"`{suggest(OWN, 'sudo backstay recover --stand-by --for {}', facts.cluster_name)}`. Then recover here:  "
+            f"`{suggest(OWN, 'sudo backstay recover --stand-by --for {}', facts.cluster_name)}`. Then recover here: "
             f"`{suggest(OWN, 'sudo backstay recover --from {} --gone {}', facts.data_directory, name)}`",
         ) from problem
     leaving = next((member for member in members if name in (member.name, hex_id(member.member_id))), None)

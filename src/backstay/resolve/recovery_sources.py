@@ -326,7 +326,8 @@ def _refuse_other_root(repository: Repository, access: Access) -> None:
             "the recovery kit belongs to another repository",
             where=repository.store.location,
             why="the root key of this repository differs from the root key in the kit",
-            next_step="compare the address with the one in the kit; if it is the same, somebody has replaced the repository",
+            next_step="compare the address of this repository with the address in the kit; if they are the same, somebody has "
+            "replaced the repository",
         )
 
 

@@ -137,7 +137,8 @@ def _keep_configured(
             f"the archive is not enabled for {', '.join(configured.name for configured in chosen) or 'any cluster'}",
             where=str(file),
             next_step=f'in {file}, add archive = "7d" to the section [tiers.NAME], '
-            "where NAME is the value of `tier` in the cluster's section",
+            "where NAME is the value of `tier` in the cluster's section. If that tier is built in, "
+            "first replace it with a tier of your own",
         )
     names = [configured.name for configured in archived]
     if call.dry_run:

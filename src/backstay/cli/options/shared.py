@@ -202,7 +202,7 @@ def given_time(text: str, option: str, *, is_end: bool = False) -> datetime:
             f"`{text}` is not a time",
             where=option,
             why=str(problem),
-            next_step="write 2026-11-25T18:30:00Z, or with a time zone: 2026-11-25T19:30:00+01:00",
+            next_step="write a time such as 2026-11-25T18:30:00Z (UTC) or 2026-11-25T19:30:00+01:00",
         ) from problem
 
 

@@ -32,8 +32,8 @@ WRONG_ADDRESS = declare(
     Severity.ERROR,
     "The API server cannot reach etcd, because its flag --etcd-servers names an address at which etcd does not serve "
     "clients.",
-    "write etcd's client port (usually 2379) into --etcd-servers in the API server's manifest; port 2380 is only for "
-    "connections between etcd's members",
+    "write etcd's client URL, such as https://127.0.0.1:2379, into --etcd-servers in the API server's manifest; by default, "
+    "port 2380 is only for connections between etcd's members",
 )
 WRONG_AUTHORITY = declare(
     "api-server-etcd-authority",

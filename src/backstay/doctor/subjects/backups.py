@@ -24,8 +24,8 @@ BACKUP_OLD = declare(
     "backup-old",
     Severity.WARNING,
     "The newest backup is more than a day old. If etcd's data is lost, this backup cannot bring back the later writes.",
-    "save a backup now with `sudo backstay snapshot save FILE`; if a scheduled job makes the backups, find out why "
-    "it has stopped",
+    "save a backup now with `sudo backstay snapshot save FILE`; if a scheduled job makes the backups, check that the job "
+    "still works",
 )
 BACKUP_INVALID = declare(
     "backup-invalid",

@@ -53,8 +53,8 @@ IMAGE_MISSING = declare(
 POD_NOT_STARTED = declare(
     "pod-not-started",
     Severity.ERROR,
-    "The kubelet runs and etcd's manifest exists, but the kubelet has never started etcd's container.",
-    "read `journalctl -u kubelet`: the image of etcd may be missing, or the container runtime may not run",
+    "The kubelet runs and etcd's manifest exists, but the kubelet has not started etcd's container.",
+    "read `journalctl -u kubelet`: the image of etcd may be missing, or the container runtime may have stopped",
 )
 ENDED_FROM_OUTSIDE = declare(
     "ended-from-outside",

@@ -50,9 +50,9 @@ MEMBER_REMOVED = declare(
 MANIFEST_UNSEALED = declare(
     "manifest-unsealed",
     Severity.WARNING,
-    "If this host loses its etcd data, its etcd may create a new, empty cluster beside the running one. Its API server then "
-    "shows a Kubernetes without objects. The flag --initial-cluster-state=existing prevents this, but is missing here. kubeadm "
-    "can remove the flag at each upgrade.",
+    "If this host loses its etcd data, its etcd may create a new, empty cluster beside the running one. The API server of "
+    "this host then shows a Kubernetes without objects. The flag --initial-cluster-state=existing prevents this, but is missing "
+    "here. kubeadm can remove the flag at each upgrade.",
     f"add --{STATE}={EXISTING} to etcd's flags in the manifest or unit, and again after each `kubeadm upgrade`",
 )
 CLUSTER_MISMATCH = declare(
@@ -75,8 +75,8 @@ MEMBER_BEHIND = declare(
     "member-behind",
     Severity.WARNING,
     "The other members run, but etcd on this host has stopped or keeps crashing. So the data of this member is out of date.",
-    "read the log of etcd on this host; if its data is damaged, replace it with a copy from the other members: `sudo backstay "
-    "recover --join URL`, where URL is the client address of a running member",
+    "read the log of etcd on this host; if the member's data is damaged, replace it with a copy from the other members: `sudo "
+    "backstay recover --join URL`, where URL is the client address of a running member",
 )
 MEMBER_DIFFERS = declare(
     "member-differs",
@@ -113,7 +113,7 @@ LEARNER = declare(
     "learner",
     Severity.NOTE,
     "A member is a learner: it copies the data, but does not vote and does not count for the quorum.",
-    "when the learner has copied all data, run `sudo backstay doctor --fix` on its host, which makes it a voting member",
+    "when the learner has copied all data, run `sudo backstay doctor --fix` on its host, to make it a voting member",
 )
 LEARNER_WAITS = declare(
     "learner-waits",
@@ -139,8 +139,8 @@ MEMBERS_DIFFER_FROM_MANIFEST = declare(
 EVEN_MEMBERS = declare(
     "even-members",
     Severity.NOTE,
-    "The cluster has an even number of voting members. With one member fewer, it would tolerate as many failures: a cluster of "
-    "4 survives the loss of only one member, just like a cluster of 3.",
+    "The cluster has an even number of voting members. With one member fewer, it would tolerate just as many failures: a "
+    "cluster of 4 survives the loss of only one member, like a cluster of 3.",
     "add or remove one member, so that the number is odd",
 )
 MEMBER_DOUBLED = declare(

@@ -43,8 +43,9 @@ NO_VOLUME = declare(
 ENDING = declare(
     "kube-deletion-hangs",
     Severity.NOTE,
-    "Objects were deleted long ago but still exist: a finalizer has not been removed.",
-    "find the controller that owns the finalizer; remove the finalizer only if that controller is gone for good",
+    "Objects were deleted long ago but still exist. Usually a finalizer has not been removed.",
+    "if an object has a finalizer, find the controller that owns the finalizer; remove the finalizer only if that controller is "
+    "gone for good. For a pod, also check that its node is running",
 )
 
 _PATIENCE = timedelta(hours=1)
@@ -173,4 +174,4 @@ class Relations:
                     f"bound to the claim {claim}, which was deleted; if a claim with this name exists, it is a new claim",
                 )
         for resource, tally in self._ending.by_subject.items():
-            yield ENDING.at(resource, f"{tally.count} deleted long ago, but kept by a finalizer: {tally}")
+            yield ENDING.at(resource, f"{tally.count} deleted long ago, but still present: {tally}")

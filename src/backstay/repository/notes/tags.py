@@ -46,8 +46,8 @@ def require_tag(text: str) -> str:
     if not TEXT.fullmatch(text) or _RESERVED.fullmatch(text):
         raise errors.USAGE.error(
             f"`{text}` cannot be a tag",
-            why="a tag begins with a letter, has up to 63 letters, digits, `.`, `_`, `+`, `-`, and does not look "
-            "like the id of a backup",
+            why="a tag has up to 63 characters: letters, digits, `.`, `_`, `+` and `-`. It must begin with a letter or `_`. "
+            "It must not be `latest` or `before-delete`, and must not look like the id of a backup",
         )
     return text
 

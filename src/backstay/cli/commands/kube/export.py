@@ -218,7 +218,7 @@ class _Advice:
         from backstay.cli.output.tables import printable
 
         for names, what in (
-            (self._large, "a plain `kubectl apply` fails, because its annotation would be too large"),
+            (self._large, "a plain `kubectl apply` fails, because it adds an annotation that would be too large"),
             (self._with_nulls, "a plain `kubectl apply` would drop their null fields"),
         ):
             if names:

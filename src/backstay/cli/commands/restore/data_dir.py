@@ -67,7 +67,7 @@ class DirectoryOptions:
         if any(option is not None for option in (self.name, self.wal_dir, self.initial_advertise_peer_urls)):
             raise errors.USAGE.error(
                 "--all-members cannot be used together with --name, --wal-dir or --initial-advertise-peer-urls",
-                next_step="to restore only one member, leave out --all-members; else leave out the other options",
+                next_step="to restore only one member, leave out --all-members; otherwise, leave out the other options",
             )
         parent = Path(target)
         return DataDirOptions(cluster, all_targets(cluster, parent), changes, parent)

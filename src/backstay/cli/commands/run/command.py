@@ -336,7 +336,7 @@ def _gateway(address: str, environment: Mapping[str, str]) -> str:
         raise errors.USAGE.error(
             "the address of the Pushgateway on the command line contains a user name or password",
             where="--push-to",
-            why="every user of this host can read the command lines of running programs",
+            why="by default, every user of this host can read the command lines of running programs",
             next_step="remove --push-to, and set the address in the environment variable BACKSTAY_PUSH_TO",
         )
     return address or environment.get("BACKSTAY_PUSH_TO", "")

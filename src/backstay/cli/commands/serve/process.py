@@ -158,7 +158,7 @@ async def _change_keys(change: Coroutine[None, None, None]) -> None:
         await change
     except BackstayError as problem:
         _log.error(
-            "cannot use the changed file with the encryption keys; the server continues with the old keys",
+            "cannot reload the encryption keys; the server continues with the old keys",
             extra=fields(error=str(problem)),
         )
 
