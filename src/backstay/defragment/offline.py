@@ -42,7 +42,7 @@ def database_of(directory: Path) -> Path:
             f"`{directory}` is not a data directory of etcd",
             where=str(path),
             why="the directory has no file `member/snap/db`",
-            next_step="specify the directory that etcd uses as --data-dir; to defragment running members, leave DIR out: "
+            next_step="as DIR, give the path from etcd's own --data-dir; to defragment running members, leave DIR out: "
             "`backstay defragment`",
         )
     return path

@@ -54,7 +54,7 @@ def require_room(
     limit = resource.getrlimit(resource.RLIMIT_FSIZE)[0]
     if limit != resource.RLIM_INFINITY and limit < largest_file_bytes:
         raise errors.TARGET_FULL.error(
-            f"{what} is larger than any file that this process may write",
+            f"{what} would exceed the file size limit of this process",
             where=str(existing),
             why=f"the file needs {size_text(largest_file_bytes)}, and the limit is {size_text(limit)}",
             next_step="raise the limit with `ulimit -f unlimited` in the shell, or with LimitFSIZE= in the systemd unit",

@@ -8,8 +8,9 @@ INSTALLATION_UNCLEAR = declare(
     "installation-unclear",
     ExitStatus.USAGE,
     Side.YOU,
-    "backstay cannot find out which etcd on this host to recover: a manifest cannot be read, or there are two data directories.",
-    "repair the manifest that the message names, or specify the data directory of etcd with --data-dir DIR",
+    "backstay cannot find out which etcd on this host to recover, or how to recover it. For example, a manifest cannot be read, "
+    "or there are two data directories.",
+    "correct the problem that the message names; if there are two data directories, choose one with --data-dir DIR",
 )
 LAYOUT_UNSUPPORTED = declare(
     "layout-unsupported",
@@ -55,14 +56,14 @@ RECOVERY_OVERTAKEN = declare(
     ExitStatus.REFUSED,
     Side.YOU,
     "Another recovery of this host began while you were reading the plan. The plan is out of date, so backstay changed nothing.",
-    "check the control plane with `backstay doctor`; if it is still down, run the same command again",
+    "run `sudo backstay doctor`; if the control plane is still down, repeat your `recover` command",
 )
 RECOVERY_UNPROVEN = declare(
     "recovery-unproven",
     ExitStatus.VERIFICATION_FAILED,
     Side.BACKSTAY,
     "etcd was started with the restored data, but its data differs from the snapshot.",
-    "restore the old state with `backstay recover --rollback`; keep the snapshot, and report this as a bug in backstay",
+    "undo the recovery with `backstay recover --rollback`; keep the snapshot, and report this as a bug in backstay",
 )
 START_PREVENTED = declare(
     "start-prevented",
@@ -98,7 +99,7 @@ MEMBERS_RUNNING = declare(
     ExitStatus.REFUSED,
     Side.YOU,
     "Members of the old cluster still run on other hosts. If this host created a new cluster now, the newest writes to those "
-    "members would be lost.",
+    "members could be lost.",
     "on each of these hosts, stop the member with `sudo backstay recover --stand-by --for NAME`. NAME is the --name of the etcd "
     "on the host that shows this message. Then repeat your command here, with the --seen options that those hosts have printed. "
     "Or, to accept the loss, repeat your command with --cluster-name NAME",
@@ -149,8 +150,7 @@ JOIN_REFUSED = declare(
     "join-refused",
     ExitStatus.REFUSED,
     Side.CLUSTER,
-    "This host cannot join the cluster now: the other members are not healthy enough, or the etcd of this host does not fit the "
-    "cluster.",
+    "This host cannot join the cluster now. For example, the cluster has no majority, or another member is still joining.",
     "correct the problem that the message names, then run the same command again",
 )
 LEAVE_REFUSED = declare(
@@ -158,7 +158,7 @@ LEAVE_REFUSED = declare(
     ExitStatus.REFUSED,
     Side.CLUSTER,
     "The member cannot be removed now: too few other members are healthy, so the cluster would stop.",
-    "repair the other members first; `backstay doctor` shows what is wrong with them",
+    "repair the other members first; to see what is wrong with them, run `sudo backstay doctor` on their hosts",
 )
 MEMBERSHIP_STUCK = declare(
     "membership-stuck",
@@ -184,7 +184,7 @@ REPAIR_REFUSED = declare(
     "repair-refused",
     ExitStatus.REFUSED,
     Side.YOU,
-    "`backstay doctor` cannot make or undo a repair. Either there is no repair to undo, or somebody has changed a file that "
+    "`backstay doctor` refused to make or undo a repair. Either there is no repair to undo, or somebody has changed a file that "
     "the repair affects.",
     "run `sudo backstay doctor`, which examines the host as it is now",
 )

@@ -91,7 +91,9 @@ class Repository:
         if epoch not in self._keys:
             if epoch == PLAIN_EPOCH:
                 raise errors.OBJECT_DAMAGED.error(
-                    f"`{where}` is not encrypted", where=where, why="all files of this repository must be encrypted"
+                    f"`{where}` is not encrypted",
+                    where=where,
+                    why="this repository must contain only encrypted backups",
                 )
             slots = self._slots(epoch) if self._identities else []
             key = open_epoch(epoch, slots, self._identities, self.id)
@@ -241,7 +243,7 @@ def open_repository(
         raise errors.REPOSITORY_ROLLED_BACK.error(
             "somebody replaced the repository at this location with another repository",
             where=store.location,
-            why="its root key, which identifies a repository, differs from the one that this host has stored",
+            why="each repository has its own root key, and the root key found there differs from the one that this host has stored",
         )
     return Repository(store, description, _newest_trust(store, description), identities, services or KeyServices({}))
 

@@ -14,8 +14,8 @@ from backstay.repository.repository import Repository
 ARCHIVE_DAMAGED = declare(
     "archive-damaged",
     Severity.ERROR,
-    "A file in the archive of etcd's changes is missing, damaged or replaced. You cannot restore the moments from that file up "
-    "to the next backup.",
+    "A file in the archive of etcd's changes is missing, damaged or replaced. You cannot restore any moment between the first "
+    "change in that file and the next backup.",
     "run `backstay backup REPO` on the host that writes the archive; if that host still has a local copy of the missing "
     "changes, the new backup repairs the gap",
 )

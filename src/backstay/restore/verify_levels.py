@@ -53,8 +53,8 @@ RUN_CHANGED = findings.declare(
 POINT_UNAUTHENTIC = findings.declare(
     "point-unauthentic",
     Severity.ERROR,
-    "The repository was changed in a way that no trusted host has signed: a signature is wrong, a file was changed, or a "
-    "backup was removed.",
+    "The repository contains a change that no trusted host has signed: a signature is wrong, a file was changed, or a backup was "
+    "removed.",
     "find out who can write to the storage; " + _OTHER,
 )
 POINT_INCOHERENT = findings.declare(
@@ -81,7 +81,7 @@ OBJECTS_UNUSED = findings.declare(
     "objects-unused",
     Severity.NOTE,
     "The repository contains files that no backup needs, for example those of an interrupted backup.",
-    "nothing to do: the next `backstay retention sweep REPO` deletes the files when they are old enough",
+    "nothing to do: `backstay retention sweep REPO` deletes the files when they are old enough",
 )
 
 _DAMAGE = (errors.ObjectDamaged, errors.ObjectMissing, errors.ChainBroken, errors.SignatureWrong)

@@ -34,7 +34,8 @@ BUCKET_MISSING = findings.declare(
 NOT_ETCD = findings.declare(
     "not-an-etcd-store",
     Severity.ERROR,
-    "The file is a bbolt database, but has no bucket `key` or `meta`: it is damaged, or etcd did not write it.",
+    "The file is a bbolt database, but one of etcd's buckets (tables) `key` and `meta` is missing. The file is damaged, or etcd "
+    "did not write it.",
     "specify a snapshot of etcd; if this file was one, use another copy of it",
 )
 BUCKET_UNKNOWN = findings.declare(
@@ -132,13 +133,14 @@ CONSISTENT_INDEX_MISSING = findings.declare(
     Severity.WARNING,
     "The file does not contain the index of the last raft entry that etcd applied, so etcd would apply the entries of its "
     "write-ahead log a second time.",
-    "restore the file with `backstay snapshot restore FILE`, which writes a new index; do not copy it into a data directory",
+    "restore the file with `backstay snapshot restore FILE`, which writes a new index; do not copy the file into a data directory",
 )
 DOWNGRADE = findings.declare(
     "downgrade-under-way",
     Severity.NOTE,
     "The cluster was being downgraded when the snapshot was saved.",
-    "nothing to do if you restore with backstay, which cancels the downgrade; on a running cluster, finish or cancel it",
+    "nothing to do if you restore with backstay, which cancels the downgrade; on a running cluster, finish or cancel the "
+    "downgrade",
 )
 RELEASE_SUSPECT = findings.declare(
     "release-suspect",
@@ -153,14 +155,14 @@ VALUES_SEALED = findings.declare(
     Severity.NOTE,
     "`backstay serve --encryption-config` encrypted the values in this snapshot. You can restore the snapshot without the "
     "encryption keys, but you need these keys to read the values.",
-    "do not delete the file with the encryption keys while you keep this snapshot; to test it, read the value of one etcd key: "
-    "`backstay get SNAPSHOT KEY --encryption-config FILE`",
+    "keep the encryption keys as long as you keep this snapshot. To check that you have the right ones, read the value of one "
+    "etcd key: `backstay get SNAPSHOT KEY --encryption-config FILE`",
 )
 SALVAGED = findings.declare(
     "snapshot-salvaged",
     Severity.WARNING,
-    "The file contains what `backstay snapshot salvage` could read of a damaged file. It is consistent, but data may be "
-    "missing.",
+    "`backstay snapshot salvage` made this file from the readable parts of a damaged file. The result is consistent, but data may "
+    "be missing.",
     "use a backup that passes `backstay snapshot verify FILE` without this warning; if there is none, check the content: "
     "`backstay keys FILE`, `backstay kube get FILE pods -A`",
 )

@@ -37,7 +37,7 @@ ENTRY_UNKNOWN = findings.declare(
     "entry-unknown",
     Severity.NOTE,
     "The database's bucket `meta`, `auth` or `cluster` has an entry that is unknown to etcd 3.7 and older.",
-    "nothing to do if a newer etcd or another program wrote this file; otherwise compare it with another copy",
+    "nothing to do if a newer etcd or another program wrote this file; otherwise compare the file with another copy",
 )
 _VERSION = re.compile(rb"\d+\.\d+\.\d+", re.ASCII)
 

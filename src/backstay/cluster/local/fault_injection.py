@@ -71,7 +71,7 @@ def plan_empty(cluster: LocalCluster, name: str) -> BreakPlan:
         raise errors.USAGE.error(
             f"backstay does not empty `{member.data_directory}`, because this directory existed before the cluster was created",
             where=member.name,
-            next_step="empty another member, or create a cluster from a snapshot: "
+            next_step="choose another member, or create a cluster from a snapshot: "
             "`backstay cluster up --from FILE --directory NEW`",
         )
     if not member.has_data:

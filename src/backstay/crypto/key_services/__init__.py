@@ -76,5 +76,5 @@ class KeyServices:
             return AwsKms(public, self._environment, self._clock)
         raise errors.REPOSITORY_NEWER.error(
             "the repository is encrypted to a kind of key that this release of backstay does not support",
-            why=f"its type is {kind!r}",
+            why=f"the kind of key is {kind!r}",
         )

@@ -34,15 +34,16 @@ DATABASE_DAMAGED = declare(
     "database-damaged",
     Severity.ERROR,
     "A database of etcd is damaged: etcd panics when it reads the file, or would serve wrong data.",
-    "do not delete the data directory, because its write-ahead log has the newest writes; `sudo backstay doctor` names the "
+    "do not delete the data directory, because its write-ahead log may have the newest writes; `sudo backstay doctor` names the "
     "best source for a recovery: another member, this member's own files, or a backup",
 )
 LOG_EMPTY = declare(
     "log-empty",
     Severity.ERROR,
-    "etcd was interrupted at its first start, so its write-ahead log has no list of members. Now it ignores --initial-cluster, "
-    "and never elects a leader. It has never stored a key.",
-    "move the subdirectory `member/` out of the data directory, and restart etcd; `sudo backstay doctor --fix` does both",
+    "etcd was interrupted at its first start, so its write-ahead log has no list of members. Now etcd ignores --initial-cluster, "
+    "and never elects a leader. This member has never stored a key.",
+    "move the subdirectory `member/` out of the data directory, and restart etcd. If doctor finds no backup, `sudo backstay "
+    "doctor --fix` does both",
 )
 DATA_ELSEWHERE = declare(
     "data-elsewhere",

@@ -27,9 +27,9 @@ CERTIFICATE_EXPIRED = declare(
     "certificate-expired",
     Severity.ERROR,
     "A certificate has expired, so TLS connections that use it fail.",
-    "make sure that the clock of this host is right; then renew the certificate, and restart etcd and the rest of the "
-    "control plane; kubeadm renews its certificates with `sudo kubeadm certs renew all`, and k3s and RKE2 renew theirs when "
-    "they restart; neither way renews a CA",
+    "make sure that the clock of this host is right. Then renew the certificate, and restart etcd and the rest of the control "
+    "plane. With kubeadm, `sudo kubeadm certs renew all` renews the certificates. With k3s and RKE2, a restart renews them. "
+    "Neither method renews the certificate of a CA",
 )
 CERTIFICATE_NOT_YET_VALID = declare(
     "certificate-not-yet-valid",
@@ -42,17 +42,15 @@ CERTIFICATE_EXPIRES_NOW = declare(
     "certificate-expires-now",
     Severity.ERROR,
     "A certificate expires within seven days. After that, TLS connections that use it fail.",
-    "renew the certificate today, and restart etcd and the rest of the control plane; "
-    "kubeadm renews its certificates with `sudo kubeadm certs renew all`, and k3s and RKE2 renew theirs when they restart; "
-    "neither way renews a CA",
+    "renew the certificate today, and restart etcd and the rest of the control plane. With kubeadm, `sudo kubeadm certs renew "
+    "all` renews the certificates. With k3s and RKE2, a restart renews them. Neither method renews the certificate of a CA",
 )
 CERTIFICATE_EXPIRES_SOON = declare(
     "certificate-expires-soon",
     Severity.WARNING,
     "A certificate expires within thirty days. After that, TLS connections that use it fail.",
-    "renew the certificate in time, and restart etcd and the rest of the control plane; "
-    "kubeadm renews its certificates with `sudo kubeadm certs renew all`, and k3s and RKE2 renew theirs when they restart; "
-    "neither way renews a CA",
+    "renew the certificate in time, and restart etcd and the rest of the control plane. With kubeadm, `sudo kubeadm certs renew "
+    "all` renews the certificates. With k3s and RKE2, a restart renews them. Neither method renews the certificate of a CA",
 )
 CERTIFICATE_NAMES = declare(
     "certificate-names",
@@ -65,20 +63,20 @@ CERTIFICATE_ISSUER = declare(
     "certificate-issuer",
     Severity.ERROR,
     "TLS connections fail, because a certificate was not signed by the CA that the other side trusts.",
-    "sign a new certificate with the CA that the other side trusts, or make the other side trust the CA that signed "
-    "this certificate; often files from before and after a reinstallation are mixed",
+    "sign a new certificate with the CA that the other side trusts, or make the other side trust the CA that signed this "
+    "certificate. A common cause is a mix of files from before and after a reinstallation",
 )
 CERTIFICATE_KEY = declare(
     "certificate-key",
     Severity.ERROR,
     "A private key does not belong to its certificate, so etcd or the API server cannot use the two files.",
-    "put back the private key that was created with this certificate, or create both files again; often files from "
-    "before and after a reinstallation are mixed",
+    "put back the private key that was created with this certificate, or create both files again. A common cause is a mix of "
+    "files from before and after a reinstallation",
 )
 CERTIFICATE_UNREADABLE = declare(
     "certificate-unreadable",
     Severity.ERROR,
-    "etcd or the API server does not start, because a certificate or a private key in its settings is missing or not valid.",
+    "etcd or the API server cannot start, because a certificate or a private key in its settings is missing or not valid.",
     "put the file back. If it is lost, kubeadm can create it again: move the certificate and its key away, then run `sudo "
     "kubeadm init phase certs all --config FILE`, where FILE is the cluster's kubeadm configuration. This needs the CA's "
     "private key. Never move the files of a CA away",
@@ -86,8 +84,8 @@ CERTIFICATE_UNREADABLE = declare(
 CERTIFICATE_USAGE = declare(
     "certificate-usage",
     Severity.ERROR,
-    "The members of etcd refuse each other, because a peer certificate is valid only for servers, but each "
-    "member is also a client of the others (`certificate specifies an incompatible key usage`).",
+    "The members of etcd refuse each other (`certificate specifies an incompatible key usage`). Each member is both a server and "
+    "a client of the others, but this peer certificate is valid only for a server.",
     "create the peer certificate again, with both extended key usages: serverAuth and clientAuth",
 )
 CERTIFICATE_REFUSED = declare(

@@ -10,9 +10,9 @@ _OTHER_COPY = "use another copy of this file, or another backup"
 META_INVALID = findings.declare(
     "bbolt-meta-invalid",
     Severity.WARNING,
-    "One of the two meta pages at the start of the database was overwritten. etcd and backstay use the other one, which may "
-    "describe a slightly older state of the database.",
-    "use another copy of the file if you have one; this file can still be restored",
+    "One of the two meta pages at the start of the database is damaged. etcd and backstay use the other one, which may describe a "
+    "slightly older state of the database.",
+    "use another copy of the file if you have one; this damage alone does not prevent a restore",
 )
 FILE_TRUNCATED = findings.declare(
     "bbolt-truncated",
@@ -62,7 +62,8 @@ SINGLE_CHILD = findings.declare(
 FREELIST_DAMAGED = findings.declare(
     "bbolt-freelist-damaged",
     Severity.ERROR,
-    "The list of free pages in the database cannot be decoded, or lists a page twice, or a page that does not exist.",
+    "The database's list of free pages is damaged: it cannot be decoded, contains a page twice, or contains a page that does not "
+    "exist.",
     "create a new database from this file: `backstay snapshot restore FILE --data-dir DIR`. If the file is a copy of "
     "`member/snap/db`, add --skip-hash-check",
 )

@@ -16,7 +16,7 @@ EXPIRED = declare(
     "kube-certificate-expired",
     Severity.WARNING,
     "A certificate in a Secret has expired: clients and servers reject it.",
-    "issue a new certificate; if cert-manager manages this one, it does so when you delete the Secret",
+    "issue a new certificate. If cert-manager manages the certificate, delete the Secret: cert-manager then issues a new one",
 )
 EXPIRES = declare(
     "kube-certificate-expires",

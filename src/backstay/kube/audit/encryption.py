@@ -37,7 +37,7 @@ NOT_REWRITTEN = declare(
 PLAIN_PAST = declare(
     "kube-plain-past",
     Severity.WARNING,
-    "etcd's files still contain older revisions or deleted objects that are not encrypted.",
+    "etcd's files still contain unencrypted values, from older revisions or from deleted objects.",
     "compact the history of etcd, defragment every member, and delete older backups. Plain values can stay in etcd's "
     "write-ahead log until etcd deletes its old log files",
 )
@@ -57,8 +57,8 @@ UNREADABLE = declare(
 IDENTITY_FIRST = declare(
     "kube-identity-first",
     Severity.ERROR,
-    "The EncryptionConfiguration lists a resource, but its first provider is `identity`, which does not encrypt. So new "
-    "objects are stored in plain text.",
+    "In the EncryptionConfiguration, the first provider for a resource is `identity`, which does not encrypt. So new objects of "
+    "that resource are stored in plain text.",
     "move an encrypting provider, such as `secretbox`, to the top of the list, and `identity` to the end",
 )
 SENSITIVE = declare(

@@ -52,11 +52,11 @@ def refuse_living_majority(facts: RecoverFacts) -> None:
             f"etcd runs again on {names}, but with less data than you want to recover",
             where=url,
             why=f"etcd there is at revision {newest} instead of {facts.source.revision}: the disks of these hosts were "
-            "emptied, and etcd created a new cluster on them",
-            next_step=f"run `{_vote_here(facts)}` on each of these hosts, which stops etcd there and prints a --seen option; "
-            "then repeat your command here with these options. If you cannot run commands on these hosts, add "
+            "probably emptied, and etcd then created a new cluster",
+            next_step=f"run `{_vote_here(facts)}` on each of these hosts. That stops etcd there, and prints a --seen option. "
+            "Then repeat your command here with these options. If you cannot run commands on these hosts, add "
             f"{fragment('--cluster-name {}', facts.cluster_name)} instead. "
-            "Either way, the recovered cluster does not get their data",
+            "Either way, the recovered cluster does not get the data of these hosts",
         )
     raise errors.CLUSTER_HEALTHY.error(
         f"backstay does not create a new cluster, because the cluster still works on {names}",

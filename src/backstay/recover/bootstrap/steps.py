@@ -47,7 +47,7 @@ def check(work: Work[RecoverPlan]) -> Result:
         raise errors.TARGET_FULL.error(
             f"the disk has too little free space for the restored data in `{plan.data_target}`",
             where=disk.mount_point,
-            next_step="delete or move files on this disk that etcd does not need",
+            next_step="make room on this disk, but do not delete or move etcd's files",
         )
     return {}
 
@@ -143,8 +143,8 @@ def exchange(work: Work[RecoverPlan]) -> Result:
             where=url,
             why="if this host started etcd too, there would be two clusters with different data",
             next_step="first find out whether somebody has already recovered the cluster on any other host. If so, run "
-            f"`backstay recover --stand-by` here, and join that cluster. If not, run `{vote}` on {name}, and then `backstay "
-            "recover --resume` here",
+            f"`sudo backstay recover --stand-by` here, and join that cluster. If not, run `{vote}` on {name}, and then "
+            "`sudo backstay recover --resume` here",
         )
     return control_plane.exchange(work)
 

@@ -145,7 +145,7 @@ def refuse_locked(descriptor: int, path: Path) -> None:
     """Lock the file (shared) until `descriptor` is closed. Raises `DIRECTORY_IN_USE` if another process has an exclusive lock."""
     if _is_locked(descriptor):
         raise errors.DIRECTORY_IN_USE.error(
-            f"`{path}` is in use", where=str(path), why="a running etcd has locked the file"
+            f"`{path}` is in use", where=str(path), why="another process, such as a running etcd, has locked the file"
         )
 
 

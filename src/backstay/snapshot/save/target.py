@@ -111,6 +111,6 @@ def refuse_newer(path: Path, revision: Revision) -> None:
             f"backstay does not replace the snapshot `{path}`, because it has newer data than this etcd",
             where=str(path),
             why=f"the newest revision is {there} in the file, but {revision} in etcd: "
-            "the file is from another cluster, or etcd was restored from an older backup",
+            "the file is probably from another cluster, or etcd was restored from an older backup",
             next_step="rename the existing file, and save again",
         )

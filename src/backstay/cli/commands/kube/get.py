@@ -87,7 +87,7 @@ def command(
     if reading.as_stored:
         count, why = reading.as_stored, reading.why_as_stored
         call.reporting.warn(
-            f"objects that backstay cannot convert are shown in their stored API version ({count} in all); for example,  "
+            f"objects that backstay cannot convert are shown in their stored API version ({count} in all); for example, "
             f"{why}",
             code="not-converted",
             count=count,
@@ -97,7 +97,7 @@ def command(
     if reading.unreadable:
         count, why = reading.unreadable, reading.why_unreadable
         call.reporting.warn(
-            f"objects that could not be decoded, and are shown only by name: {count}; the reason for the first: {why}",
+            f"objects that could not be decoded are shown only by name ({count} in all); the reason for the first one: {why}",
             count=count,
         )
         return _WARNINGS
