@@ -19,7 +19,7 @@ FIRST_BACKUP_FAILED = declare(
     ExitStatus.ERROR,
     Side.YOU,
     "`backstay deploy systemd --start` has installed the units and started their timer, but the first backup failed. The timer "
-    "tries again every few minutes.",
+    "will try again.",
     "correct the problem that the message names; afterwards `backstay status` shows whether backups are made",
 )
 COPY_LATE = declare(

@@ -25,14 +25,15 @@ KMS_PLUGIN_FAILED = declare(
     ExitStatus.KEY_OR_PERMISSION,
     Side.YOU,
     "The key-management (KMS) plugin did not decrypt a key: the plugin does not listen at its socket, or refused the request.",
-    "run the command on a host with the plugin, name the plugin's socket with --kms-socket, or give decrypted keys with --kms-keys",
+    "run the command on a host where the plugin runs, and name the plugin's socket with --kms-socket. To decrypt without the "
+    "plugin, add --kms-keys with a file of keys",
 )
 KMS_KEY_MISSING = declare(
     "kms-key-missing",
     ExitStatus.KEY_OR_PERMISSION,
     Side.YOU,
     "A value is encrypted with a key of a key-management service (KMS), and backstay does not have that key.",
-    "name the plugin's socket with --kms-socket, or give the key with --kms-keys",
+    "name the socket of the KMS plugin with --kms-socket, or add --kms-keys with a file that has the key",
 )
 OBJECT_NOT_FOUND = declare(
     "object-not-found",
@@ -46,8 +47,8 @@ OBJECT_UNREADABLE = declare(
     ExitStatus.KEY_OR_PERMISSION,
     Side.YOU,
     "The object exists, but its value cannot be decoded: it is encrypted at rest, damaged, or not a Kubernetes object.",
-    "add --encryption-config with the API server's EncryptionConfiguration; `backstay get SOURCE KEY --show-secrets` shows "
-    "the stored bytes",
+    "if the value is encrypted, add --encryption-config with the API server's EncryptionConfiguration; `backstay get SOURCE KEY "
+    "--show-secrets` shows the stored bytes",
 )
 RESOURCE_UNKNOWN = declare(
     "resource-unknown",
@@ -87,16 +88,17 @@ NAMESPACE_ENDING = declare(
     ExitStatus.TRANSIENT,
     Side.CLUSTER,
     "The namespace is still being deleted, and the API server refuses new objects in the namespace until the deletion ends.",
-    "wait until the deletion ends, then run the same command again. The deletion can destroy data outside of etcd. To save the "
-    "disk of a volume, set its reclaim policy to Retain now. Finalizers can destroy data too: for example, Argo CD's finalizer "
-    "on an Application makes Argo CD delete what that Application has deployed. To prevent this, remove the finalizer now",
+    "wait until the deletion ends, then run the same command again. The deletion can destroy data outside of etcd. To keep the "
+    "data of a PersistentVolume, set the volume's reclaim policy to Retain now. Finalizers can destroy data too: for example, "
+    "Argo CD's finalizer on an Application makes Argo CD delete what that Application has deployed. To prevent this, remove the "
+    "finalizer now",
     retryable=True,
 )
 RESTORE_INCOMPLETE = declare(
     "restore-incomplete",
     ExitStatus.TRANSIENT,
     Side.CLUSTER,
-    "The API server did not accept some objects in time. All other objects are restored.",
+    "The API server did not accept some objects in time. The restore continued with the other objects.",
     "fix the problem that the API server reports, and run the same command again",
     retryable=True,
 )
@@ -104,8 +106,8 @@ RESTORE_REFUSED = declare(
     "restore-refused",
     ExitStatus.WARNINGS,
     Side.CLUSTER,
-    "Some objects cannot be restored as they are: the API server refuses them, or they cannot be read. All other "
-    "objects are restored.",
+    "Some objects cannot be restored as they are: the API server refuses them, or they cannot be read. The restore continued with "
+    "the other objects.",
     "if an object is encrypted, add --encryption-config. Otherwise print the object with `backstay kube export SOURCE TYPE/NAME "
     "-n NAMESPACE -o -`, correct it, and apply it with kubectl. To export a Secret, add --show-secrets. To export from a "
     "repository, add --at with the backup that the restore used. If you did not choose that backup yourself, copy the --at "
@@ -122,7 +124,7 @@ KUBERNETES_KEY = declare(
     "kubernetes-key",
     ExitStatus.REFUSED,
     Side.YOU,
-    "The key belongs to a Kubernetes API server. A write directly to etcd bypasses the checks of the API server, and "
-    "can damage the object.",
+    "The key belongs to a Kubernetes API server. Writing directly to etcd bypasses the checks of the API server, and can damage "
+    "the object.",
     "change the object with kubectl, or restore it from a backup with `backstay kube restore SOURCE TYPE/NAME`",
 )

@@ -9,7 +9,7 @@ REPOSITORY_MISSING = declare(
     ExitStatus.NO_REPOSITORY,
     Side.YOU,
     "This location has no repository of backups: the file `backstay.json` is missing.",
-    "check the location, or create a repository there with `backstay init REPO`",
+    "check the location, or create a repository there with `backstay init REPO --new-identity FILE`",
 )
 REPOSITORY_EXISTS = declare(
     "repository-exists",
@@ -25,7 +25,8 @@ REPOSITORY_UNSAFE = declare(
     Side.STORAGE,
     "The storage lacks a feature that backstay needs: to write a file only if the file does not exist yet. Without this "
     "feature, two hosts could overwrite each other's backups.",
-    "use another storage; or, if only one host will ever write to this storage, add --single-writer",
+    "use another storage; or, if only one host will ever write to this storage, create the repository with `backstay init REPO "
+    "--new-identity FILE --single-writer`",
 )
 REPOSITORY_NEWER = declare(
     "repository-newer",
@@ -38,8 +39,8 @@ RECIPIENTS_TOO_FEW = declare(
     "recipients-too-few",
     ExitStatus.USAGE,
     Side.YOU,
-    "An encrypted repository needs two recipients (keys that open the backups), one of them kept offline. If "
-    "the only key were lost, all backups would be lost too.",
+    "An encrypted repository needs at least two recipients (keys that open the backups), one of them kept offline. If the only "
+    "key were lost, all backups would be lost too.",
     "add a recipient. For a new repository, use `backstay init REPO --recipient AGE1`, where AGE1 is the recipient's public "
     "key. For an existing repository, use `backstay recipient add REPO LABEL AGE1 --root-key KIT --identity FILE`. KIT is the "
     "recovery kit, and FILE has a private key that already opens the backups. Add --offline if you keep the private key of the "
@@ -58,7 +59,7 @@ OBJECT_MISSING = declare(
     "object-missing",
     ExitStatus.VERIFICATION_FAILED,
     Side.STORAGE,
-    "A file that a backup needs is missing in the repository.",
+    "A file that a backup needs is missing from the repository.",
     "run `backstay verify REPO --all` to see which backups can still be restored; for the others, use another copy "
     "of the repository",
 )
@@ -91,8 +92,8 @@ CHAIN_BROKEN = declare(
     ExitStatus.TAMPERED,
     Side.STORAGE,
     "The signed list of backups is broken: an entry is missing, was replaced, or does not continue the entry before it.",
-    "run `backstay verify REPO --all` to see the damage; use another copy of the repository, or restore a backup "
-    "that `backstay list REPO` still shows, with --at and its full id",
+    "run `backstay verify REPO --all` to see the damage; use another copy of the repository, or restore a backup that `backstay "
+    "list REPO` still shows: give the backup's full id with --at",
 )
 REPOSITORY_ROLLED_BACK = declare(
     "repository-rolled-back",
@@ -101,8 +102,9 @@ REPOSITORY_ROLLED_BACK = declare(
     "The repository lacks backups or other files that this host saw there earlier. Somebody has deleted them, or has replaced "
     "the repository with an older copy or with another repository.",
     "find out who changed the storage. If the change was intended, let this host forget the repository. To do so, go to this "
-    "host's state directory (--state-dir; for root, the default is /var/lib/backstay), and delete the subdirectory that is "
-    "named after the repository's id. Then run `backstay admit REPO --root-key FILE`, where FILE is the recovery kit",
+    "host's state directory (--state-dir; for root, the default is /var/lib/backstay), and delete the subdirectory that is named "
+    "after the repository's id. Then create a new signing key with `backstay admit REPO --root-key FILE`, where FILE is the "
+    "recovery kit",
 )
 KEY_UNAVAILABLE = declare(
     "key-unavailable",
@@ -117,7 +119,7 @@ IDENTITY_INVALID = declare(
     ExitStatus.KEY_OR_PERMISSION,
     Side.YOU,
     "The given text or file is not an identity (private key): a line `AGE-SECRET-KEY-1...` is missing or mistyped.",
-    "give the file that `backstay init REPO --new-identity FILE` or `age-keygen` wrote, or type the key from the printed "
+    "give a file with a private key, such as `operator.key` or a file from `age-keygen`; or type the key from the printed "
     "recovery kit",
 )
 SIGNING_KEY_INVALID = declare(
@@ -139,15 +141,15 @@ POINT_UNPROVEN = declare(
     "point-unproven",
     ExitStatus.VERIFICATION_FAILED,
     Side.BACKSTAY,
-    "The restored data does not match the hashes that the backup recorded, so it was not kept.",
-    "restore an earlier backup, and report a bug in backstay: every stored file is valid, but together they give wrong data",
+    "The restored data does not match the hashes that the backup recorded, so backstay did not keep this data.",
+    "restore an earlier backup, and report a bug in backstay: all stored files are valid, but together they give wrong data",
 )
 SOURCE_UNSOUND = declare(
     "source-unsound",
     ExitStatus.VERIFICATION_FAILED,
     Side.CLUSTER,
     "The snapshot to back up is damaged or incomplete, so no backup was made.",
-    "take the snapshot from another member; `backstay snapshot verify FILE` shows the damage",
+    "if the cluster has several members, take the snapshot from another member; `backstay snapshot verify FILE` shows the damage",
 )
 RECORD_TOO_LARGE = declare(
     "record-too-large",
@@ -178,7 +180,8 @@ STATE_UNUSABLE = declare(
     "state-unusable",
     ExitStatus.ERROR,
     Side.YOU,
-    "This host cannot read or write the directory with its signing key and its record of the last backup (--state-dir).",
+    "backstay cannot read or write its state directory (--state-dir). This directory holds the host's signing key and a record of "
+    "the last backup.",
     "check that the directory exists, that this user can read and write it, and that its disk is not full",
 )
 KEY_SERVICE_FAILED = declare(
@@ -209,9 +212,9 @@ COPY_DIVERGED = declare(
     "copy-diverged",
     ExitStatus.TAMPERED,
     Side.STORAGE,
-    "The target is not a copy of the source. Either a file differs between the two, or the target has backups that the source "
-    "has lost or never had. (Old backups that retention has deleted in the source do not cause this error.) The copy has "
-    "stopped, and has changed no file that existed at the target.",
+    "The target is not a copy of the source. Either a file differs between the two, or the target has backups that the source has "
+    "lost or never had. (Old backups that retention has deleted in the source do not cause this error.) The command has stopped, "
+    "and has changed no file that existed at the target.",
     "find out which of the two repositories is correct; then copy the correct one to an empty location",
 )
 COMPANIONS_SEALED = declare(
@@ -227,23 +230,25 @@ COMPANIONS_MISSING = declare(
     "companions-missing",
     ExitStatus.NOT_RESTORABLE,
     Side.YOU,
-    "The backup has only the data of etcd, no certificates or other files: it was made without --with-companions.",
-    "look at other backups with `backstay show REPO --at ID`, or copy the files from another control plane host",
+    "The backup has only the data of etcd, no certificates or other files: it was made without --with-companions or the setting "
+    "`companions` in backstay.toml.",
+    "check with `backstay show REPO --at ID` whether another backup has the files, or copy the files from another control plane "
+    "host",
 )
 COMPANION_UNREADABLE = declare(
     "companion-unreadable",
     ExitStatus.USAGE,
     Side.YOU,
-    "A file that --with-companions should store is missing, cannot be read, or is too large.",
-    "run the command on the host that has the files, as a user who may read them; check that --with-companions names the right "
-    "kind of installation (such as kubeadm, k3s or rke2), or paths that exist",
+    "backstay cannot add a certificate or another file to the backup: the file is missing, cannot be read, or is too large.",
+    "run the command on the host that has the files, as a user who may read them. Check --with-companions, or `companions` in "
+    "backstay.toml: each value must be the host's kind of installation (such as kubeadm, k3s or rke2), or a path that exists",
 )
 RETENTION_REFUSED = declare(
     "retention-refused",
     ExitStatus.REFUSED,
     Side.YOU,
-    "The plan for deleting old backups looks like a mistake or an attack. For example, it would delete too many backups or "
-    "very new ones, or the newest backup is unverified or has lost most of etcd's keys.",
+    "The plan for deleting old backups looks like a mistake or an attack. For example, the plan would delete too many backups, or "
+    "very new ones. backstay also refuses the plan if the newest backup is unverified, or has lost most of etcd's keys.",
     "check the plan with `backstay retention plan REPO`; if the plan is correct, add --allow CHECK for each safety check that "
     "the error names in parentheses",
 )
@@ -287,5 +292,6 @@ HOSTS_NOT_UPGRADED = declare(
     Side.YOU,
     "`backstay maintainers` limits which hosts may delete backups. Older releases of backstay cannot use a repository that has "
     "such a limit.",
-    "upgrade backstay on all hosts that write to the repository, copy it, or restore from it; then add --hosts-upgraded",
+    "upgrade backstay on every host that uses the repository, including the hosts that only copy it or restore from it; then add "
+    "--hosts-upgraded",
 )

@@ -321,9 +321,9 @@ class Recovery:
                 "there is no interrupted recovery to resume",
                 where=str(journal.path),
                 why="this host is stopped only because somebody ran `backstay recover --stand-by` here",
-                next_step="to let this host join the recovered cluster, run `sudo backstay recover --join URL --founder ID` "
-                "here; the report of the first recovered host ends with this command. To start this host with its old data "
-                "instead, run `backstay recover --rollback`",
+                next_step="to let this host join the recovered cluster, run `sudo backstay recover --join URL --founder ID` here; "
+                "the report of the first recovered host ends with this command. To start this host with its old data "
+                "instead, run `sudo backstay recover --rollback`",
             )
         _refuse_rolling_back(before)
         work = self._work(journal, None)
@@ -407,7 +407,7 @@ def _refuse_without_old_data(journal: RecoveryJournal) -> None:
         raise errors.SOURCE_NOT_FOUND.error(
             f"cannot undo the recovery {journal.plan.id}, because somebody has deleted the old data",
             where=", ".join(missing),
-            next_step="to return to older data, recover from a backup: `backstay recover --from FILE`",
+            next_step="to return to older data, recover from a backup: `sudo backstay recover --from FILE`",
         )
 
 

@@ -171,7 +171,8 @@ def _require_keys(source: Source, selection: Selection, at: Revision) -> None:
         raise errors.KEY_NOT_FOUND.error(
             f"the source has no key {name if selection.pattern else f'that begins with {name}'}, so nothing was written",
             where=f"revision {at or source.revision}",
-            next_step="check the name with `backstay keys SOURCE --deleted`, or choose an older backup or --revision",
+            next_step="check the name with `backstay keys SOURCE --deleted`; if it is right, choose an older backup, or an older "
+            "revision with --revision",
         )
 
 

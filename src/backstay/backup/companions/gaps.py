@@ -15,7 +15,7 @@ from backstay.host.discovery import EtcdHost, HostFiles, Installation, discover
 COMPANIONS_NOT_CONFIGURED = declare(
     "companions-not-configured",
     Severity.WARNING,
-    "This host has keys or tokens that a restore of the cluster needs, but backstay.toml does not store them with the backups.",
+    "This host has keys or tokens that a restore of the cluster needs, but backstay.toml does not tell backstay to back them up.",
     "in backstay.toml, add the kind of installation, such as kubeadm, to the cluster's `companions` list",
 )
 AUTHORITY_KEY_ELSEWHERE = declare(

@@ -24,7 +24,7 @@ CHECK_NOT_RUN = declare(
 NO_INSTALLATION = declare(
     "no-installation",
     Severity.ERROR,
-    "No etcd was found in the usual places of this host. It may run on another host, or somebody has moved its manifest "
+    "No etcd was found in the usual places of this host. It may run on another host, or somebody may have moved its manifest "
     "away.",
     "run doctor on the host where etcd runs; or add --endpoints URL for a running etcd, --data-dir DIR for its data, or "
     "--snapshot FILE for a backup",
@@ -40,7 +40,7 @@ NOTHING_STARTS_ETCD = declare(
     "nothing-starts-etcd",
     Severity.ERROR,
     "Nothing on this host starts etcd: its container, systemd unit or manifest is gone. Its data still exists.",
-    "copy the data directory first, so that no installer can delete it; then install etcd again with the original installer of "
+    "copy the data directory first, because an installer may delete it; then install etcd again with the original installer of "
     "this cluster, and specify the same data directory",
 )
 UNIT_UNREADABLE = declare(
@@ -59,7 +59,8 @@ SEVERAL_INSTALLATIONS = declare(
 NO_ETCD_HERE = declare(
     "no-etcd-here",
     Severity.NOTE,
-    "This k3s or RKE2 server stores its Kubernetes objects in another database, so there is no etcd to check on this host.",
+    "This k3s or RKE2 server stores its Kubernetes objects in a database other than etcd, so there is no etcd to check on this "
+    "host.",
     "back up that database; if it is SQLite, stop the server and copy `server/db` and `server/token` from the "
     "server's data directory",
 )
@@ -67,7 +68,7 @@ SERVER_NOT_RUNNING = declare(
     "server-not-running",
     Severity.ERROR,
     "The k3s or RKE2 server of this host does not run.",
-    "start the server with `sudo systemctl start UNIT`, where UNIT is its systemd unit; if it exits again, `journalctl -u "
+    "start the server with `sudo systemctl start UNIT`, where UNIT is its systemd unit; if it exits again, `sudo journalctl -u "
     "UNIT` shows why",
 )
 PERMISSION_MISSING = declare(

@@ -76,7 +76,7 @@ V2_CONTENT_AHEAD = declare(
 DATA_NEWER = declare(
     "data-newer",
     Severity.ERROR,
-    "etcd does not start, because a newer release of etcd has written its data.",
+    "etcd does not start, because its data was written by a newer release of etcd.",
     "start the newer release again; in a cluster of one member, you can instead convert the data with `sudo backstay recover "
     "--from DIR`, where DIR is the data directory",
 )

@@ -63,7 +63,7 @@ FORCE_NEW_CLUSTER = declare(
     Severity.WARNING,
     "etcd is started with --force-new-cluster: each start removes all other members from the cluster, and loses the "
     "writes that only those members have.",
-    "delete --force-new-cluster from the manifest or unit before etcd starts again",
+    "delete --force-new-cluster from the manifest, unit or settings file before etcd starts again",
 )
 
 _DISCOVERY = frozenset({"discovery", "discovery-token", "discovery-srv"})

@@ -85,7 +85,7 @@ def gather_join(
         raise errors.JOIN_REFUSED.error(
             "the cluster at this URL has no member except this host",
             where=options.url,
-            why="a member that joins copies everything from the others",
+            why="to join, this host must copy all data from another member",
             next_step="check the URL in --join: it must lead to a cluster that runs on another host. To recover a cluster of "
             "only one member, run `sudo backstay recover` without --join",
         )
@@ -131,9 +131,9 @@ def _unanswered(options: JoinOptions, problem: BackstayError) -> BackstayError:
             "the cluster has no majority, so it cannot accept a new member",
             where=options.url,
             why=problem.why or problem.what,
-            next_step="start the stopped members; if most members are lost for good, create a new cluster: run "
-            "`sudo backstay recover --look` on each host, then `sudo backstay recover --from DATA-DIRECTORY` on the host that "
-            "printed the highest `last=`",
+            next_step="start the stopped members. If too many members are lost for good, create a new cluster. To begin, run "
+            "`sudo backstay recover --look` on each remaining host. Then run `sudo backstay recover --from "
+            "DATA-DIRECTORY` on the host that printed the highest `last=`. For all steps, see docs/guide/three-members.md",
         )
     return problem
 
@@ -213,8 +213,8 @@ def _refuse_halving(replaced: Member | None, others: Sequence[Member]) -> None:
         raise errors.JOIN_REFUSED.error(
             f"the old member {replaced.name} must be removed from the cluster before this host can join",
             where=", ".join(replaced.peer_urls),
-            why="the cluster has only two members. A join first stops the old member on this host. The other member then has "
-            "no majority, and cannot change the list of members",
+            why="the cluster has only two voting members. To join, this host must first stop its old member. The other member "
+            "would then have no majority, and could not change the list of members",
             next_step=f"remove the old member while both members run: `{_leave(replaced)}`; then let this host join again",
         )
 

@@ -104,7 +104,8 @@ def receive(
             "the SHA-256 from etcd does not match the received data",
             where=where,
             why=f"computed {digest.hexdigest()}, received {trailer.hex()}",
-            next_step="try again; if it happens again, the network or the memory of the member corrupts data: use another member",
+            next_step="try again; if the error comes back, the network or the member's memory is probably faulty: use another "
+            "member, if the cluster has one",
         )
     file.write([trailer])
     return Received(total + TRAILER_BYTES, digest.hexdigest(), version)

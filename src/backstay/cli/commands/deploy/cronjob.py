@@ -199,7 +199,7 @@ def _tell_schedule(schedule: str, deployment: Deployment, reporting: Reporting) 
         return
     if times := first_times(schedule):
         reporting.note(
-            f"the CronJob starts at {times} in the time zone of the controller manager, which is usually UTC. It makes a backup "
+            f"the CronJob starts at {times} in the time zone of the controller manager (usually UTC). The CronJob makes a backup "
             f"only if the last one is at least {span_text(deployment.interval)} old. For backups at fixed times, set `schedule` "
             "in the section [tiers.NAME] of backstay.toml"
         )

@@ -85,7 +85,7 @@ def _require_one_policy(plan: Plan, configured: ConfiguredPolicy | None, now: da
             f"nothing was marked for deletion, because the rules in backstay.toml keep {len(kept)} of the backups that this "
             "plan would delete",
             where=configured.policy_source,
-            why=f"the rules keep the backup {kept[0]}, for example (reason: {reasons[kept[0]][0]})",
+            why=f"for example, the rules keep the backup {kept[0]} (reason: {reasons[kept[0]][0]})",
             next_step="change the rules in backstay.toml, in the section [tiers.NAME]: for example keep_daily = 7, or keep = "
             '["1d:30d"]. `run`, `status` and this command all use these rules',
         )
