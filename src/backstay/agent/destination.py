@@ -29,8 +29,8 @@ POINTS_DISPUTED = declare(
     "scheduled runs do not delete them.",
     "to keep the backups, run `backstay retention undelete REPO --all --reason TEXT`. To delete them, shorten the retention in "
     "backstay.toml. `backstay list REPO --expired` shows which host marked the backups. If nobody can explain why the host did "
-    "that, its key may be stolen. In that case, revoke the key with `backstay revoke REPO HOST --root-key KIT`, where KIT is "
-    "the recovery kit",
+    "that, somebody may have stolen the host's key. In that case, revoke the key with `backstay revoke REPO HOST --root-key KIT`, "
+    "where KIT is the recovery kit",
 )
 POINTS_VANISHED = declare(
     "points-vanished",

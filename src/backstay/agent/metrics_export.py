@@ -72,7 +72,7 @@ def push(address: str, groups: Iterable[tuple[str, str]], text: str, *, replace:
         raise errors.METRICS_UNSENT.error(
             "the address of the Pushgateway is invalid",
             where=host,
-            why="the address must be like http://pushgateway:9091",
+            why="the address must look like http://pushgateway:9091",
         )
     path = "".join(
         [

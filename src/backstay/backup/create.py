@@ -56,16 +56,16 @@ SLOT_MISSING = declare(
     Severity.WARNING,
     "Vault or AWS KMS did not answer during the backup, so you cannot decrypt this backup with that service. The other keys of "
     "the repository can decrypt it.",
-    "restore the connection from this host to the key service; then run `backstay recipient rewrap REPO "
-    "--identity FILE`, so that the key service can decrypt existing backups too",
+    "repair the connection from this host to the key service; then run `backstay recipient rewrap REPO --identity FILE`, so that "
+    "the key service can decrypt existing backups too",
 )
 
 BACKUP_NOT_REMEMBERED = declare(
     "backup-not-remembered",
     Severity.WARNING,
-    "The backup is complete, but this host could not update its state directory. So the next backup stores all "
-    "data again, and not only the changes.",
-    "free space for the state directory, or allow this user to write to the state directory",
+    "The backup is complete, but this host could not update its state directory. So the next backup may store all data again, "
+    "instead of only the changes.",
+    "make room on the disk of the state directory, or allow this user to write to that directory",
 )
 
 _HARMLESS = frozenset(("bbolt-freelist-damaged", "bbolt-page-lost"))

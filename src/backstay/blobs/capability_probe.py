@@ -40,14 +40,14 @@ STORE_KEEPS_OBJECTS = declare(
     Severity.NOTE,
     "These credentials cannot delete objects. So the small object that backstay wrote to test the storage stays there, and "
     "old backups must be deleted with other credentials.",
-    "if you did not intend this, allow the credentials to delete objects. If you want to protect the backups from somebody who "
-    "steals the credentials, also turn on versioning or object lock: otherwise the thief may overwrite the backups",
+    "if this limit is a mistake, allow the credentials to delete objects. If the limit is meant to protect the backups, also turn "
+    "on versioning or object lock: otherwise a thief of the credentials may still overwrite the backups",
 )
 STORE_CLOCK_DIFFERS = declare(
     "store-clock-differs",
     Severity.WARNING,
     "The clock of the storage and the clock of this host are more than a minute apart.",
-    "synchronize both clocks with NTP: S3 refuses all requests if the clocks differ by more than 15 minutes",
+    "synchronize both clocks with NTP: Amazon S3 refuses backstay's requests if the clocks differ by more than 15 minutes",
 )
 
 STORE_LOCK_FORGOTTEN = declare(

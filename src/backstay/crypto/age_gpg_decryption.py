@@ -27,7 +27,7 @@ def open_age(source: BinaryIO, target: BinaryIO, identities: Sequence[Any], wher
         raise errors.DECRYPTION_FAILED.error(
             "the file is encrypted with age, and you named no identity (secret key) to decrypt it",
             where=where,
-            next_step="specify the file with the identity: add --identity FILE, or set the variable BACKSTAY_IDENTITY",
+            next_step="specify the identity: add --identity FILE, or set the variable BACKSTAY_IDENTITY",
         )
     noted = _ErrorKeeper(target)
     try:

@@ -24,7 +24,7 @@ from backstay.host.silent_mounts import WITH_SERVER
 SERVER_REFUSES = declare(
     "server-refuses",
     Severity.ERROR,
-    "k3s or RKE2 exits at each start. Its log names the reason: a setting, its token, its files, or the members of its cluster.",
+    "k3s or RKE2 exits at each start. Its log names the reason: a setting, the token, a file, or the members of the cluster.",
     "correct the problem that the log names, then start the server",
 )
 

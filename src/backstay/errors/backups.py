@@ -9,31 +9,30 @@ SNAPSHOT_TOO_SMALL = declare(
     ExitStatus.VERIFICATION_FAILED,
     Side.CLUSTER,
     "The new snapshot is valid but smaller than --min-size: the cluster may have lost its data, or it may be the wrong cluster.",
-    "list the keys of the cluster with `backstay keys live`; if the cluster is really that small, lower --min-size. "
-    "The new snapshot was deleted, and all older snapshots were kept",
+    "list the keys of the cluster with `sudo backstay keys live`; if the cluster is really that small, lower --min-size. The new "
+    "snapshot was deleted, and all older snapshots were kept",
 )
 RECIPIENT_INVALID = declare(
     "recipient-invalid",
     ExitStatus.USAGE,
     Side.YOU,
-    "backstay cannot encrypt to this recipient (public key): it is mistyped, or it names no key or several keys in the keyring "
-    "of gpg.",
+    "backstay cannot encrypt to this recipient (public key). For example, the recipient is mistyped, or it does not match exactly "
+    "one key in the keyring of gpg.",
     "give an `age1...` or `ssh-ed25519 ...` public key, or a fingerprint that `gpg --list-keys` shows",
 )
 GPG_MISSING = declare(
     "gpg-missing",
     ExitStatus.USAGE,
     Side.YOU,
-    "The recipient (the public key for the backup) is not an age key, so backstay needs the program `gpg`, which is not on the "
-    "PATH.",
-    "install gnupg, or give an age public key (`age1...`) as the recipient, which needs no other program",
+    "The program `gpg` is not on the PATH. backstay needs it to encrypt a backup to a gpg key, and to decrypt such a backup.",
+    "install gnupg. For a new backup, you can instead encrypt to an age public key (`age1...`), which needs no other program",
 )
 ENCRYPTION_FAILED = declare(
     "encryption-failed",
     ExitStatus.KEY_OR_PERMISSION,
     Side.YOU,
     "The backup could not be encrypted, so it was not kept. backstay does not store an unencrypted backup instead.",
-    "correct the cause that the message shows; to test the recipient, use `gpg --encrypt --recipient` or `age -r`",
+    "correct the cause that the message shows; to test the public key, encrypt a small file to it with `gpg` or `age`",
 )
 DECRYPTION_FAILED = declare(
     "decryption-failed",

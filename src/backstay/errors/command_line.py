@@ -31,7 +31,7 @@ MEMORY_EXHAUSTED = declare(
     "memory-exhausted",
     ExitStatus.ERROR,
     Side.YOU,
-    "The machine is out of memory, or this process has reached its limit. The command left no incomplete files.",
+    "The machine is out of memory, or this process has reached its memory limit. The command left no incomplete files.",
     "give the command more memory (`ulimit -v`, MemoryMax= of a unit, the limit of a container), or process less data at once",
 )
 UNEXPECTED = declare(

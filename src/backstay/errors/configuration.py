@@ -8,13 +8,14 @@ CONFIGURATION_INVALID = declare(
     "configuration-invalid",
     ExitStatus.USAGE,
     Side.YOU,
-    "The configuration file has mistakes; the message lists all of them. backstay does not use the file until they are corrected.",
-    "correct these lines, then run `backstay config check FILE`",
+    "The configuration file has mistakes; the message lists those that were found. backstay does not use the file until you "
+    "correct them.",
+    "correct the mistakes, then run `backstay config check FILE`",
 )
 CONFIGURATION_NOT_FOUND = declare(
     "configuration-not-found",
     ExitStatus.USAGE,
     Side.YOU,
-    "The configuration file that you specified does not exist; or you specified none, and no default path has one.",
+    "backstay found no configuration file. It looks at the path that you specify, or else at the default paths.",
     "create a configuration with `backstay config init`, or specify an existing file with --config or BACKSTAY_CONFIG",
 )

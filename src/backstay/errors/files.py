@@ -13,14 +13,14 @@ FORMAT_INVALID = declare(
     ExitStatus.VERIFICATION_FAILED,
     Side.STORAGE,
     "The file is damaged, cut short, or of another type than the command expects.",
-    "run `backstay snapshot verify FILE` to see all damage, and use another copy of the file; without another copy, save "
-    "the readable part with `backstay snapshot salvage FILE --to NEW`",
+    "use another copy of the file. If the file is a snapshot, `backstay snapshot verify FILE` shows the damage, and `backstay "
+    "snapshot salvage FILE --to NEW` saves the readable part",
 )
 SNAPSHOT_INVALID = declare(
     "snapshot-invalid",
     ExitStatus.VERIFICATION_FAILED,
     Side.STORAGE,
-    "The snapshot failed a check, so backstay neither keeps nor restores it.",
+    "The snapshot failed a check. backstay does not store such a snapshot as a backup, and does not restore it.",
     "save a new snapshot from a healthy member, or restore an older one that passes `backstay snapshot verify FILE`",
 )
 TRAILER_MISSING = declare(
@@ -42,8 +42,8 @@ LOG_INVALID = declare(
     "log-invalid",
     ExitStatus.VERIFICATION_FAILED,
     Side.STORAGE,
-    "The write-ahead log of the data directory is missing or damaged. A crash leaves at most an unfinished last write, which "
-    "does not cause this error; a faulty disk can.",
+    "The write-ahead log of the data directory is missing or damaged. A faulty disk can cause such damage; a crash usually does "
+    "not.",
     "do not delete the directory. If most members still work, run `sudo backstay recover --join URL` with the client URL of "
     "one of them. Otherwise restore the newest undamaged snapshot into a new directory; `backstay snapshot verify FILE` shows "
     "whether a snapshot is damaged",
@@ -81,8 +81,8 @@ DIRECTORY_SEVERAL_MEMBERS = declare(
     Side.YOU,
     "The data directory is from a cluster of several members, but `backstay serve` runs as a single member. So it cannot ask "
     "the other members which of the last entries in the write-ahead log were committed.",
-    "start etcd itself on the directory. Or create a cluster of one member from a snapshot, with `backstay snapshot restore "
-    "FILE --data-dir NEW`, and serve NEW",
+    "start a real etcd on the directory. Or create a cluster of one member from a snapshot, with `backstay snapshot restore FILE "
+    "--data-dir NEW`, and start `backstay serve` on NEW",
 )
 JOURNAL_STOPPED = declare(
     "journal-stopped",
@@ -90,7 +90,7 @@ JOURNAL_STOPPED = declare(
     Side.STORAGE,
     "`backstay serve` could not write to its write-ahead log. All writes that it confirmed to clients are safe. It confirms no "
     "more writes until you restart it, because a part of the failed write may be on the disk.",
-    "free disk space or replace the disk, then restart the server",
+    "make room on the disk, or replace the disk; then restart the server",
 )
 CHECKPOINT_FAILED = declare(
     "checkpoint-failed",
@@ -98,7 +98,7 @@ CHECKPOINT_FAILED = declare(
     Side.STORAGE,
     "`backstay serve` could not copy the writes from its write-ahead log into a new database file. No data is lost: the server "
     "continues with the old database file and a longer log.",
-    "free disk space, or check the disk; the server tries again by itself",
+    "make room on the disk, or check the disk for errors; the server tries again by itself",
     retryable=True,
 )
 REVISION_COMPACTED = declare(
@@ -162,7 +162,7 @@ TARGET_EXISTS = declare(
     "target-exists",
     ExitStatus.REFUSED,
     Side.YOU,
-    "The target exists and is not empty; backstay does not overwrite it.",
+    "The target already exists, and the command does not overwrite it.",
     "specify another target, or move the existing one away first",
 )
 TARGET_UNWRITABLE = declare(
@@ -177,14 +177,14 @@ TARGET_FULL = declare(
     ExitStatus.STORAGE,
     Side.STORAGE,
     "The file system of the target is full (space, inodes or quota).",
-    "free space, or specify a target on another file system; no incomplete file was left",
+    "make room on this file system, or specify a target on another one; no incomplete file was left",
 )
 INPUT_OUTPUT = declare(
     "input-output",
     ExitStatus.STORAGE,
     Side.STORAGE,
     "The operating system reported an input/output error while it read or wrote a file.",
-    "look for disk errors with `dmesg` and `smartctl`; if there are any, use another disk",
+    "look for disk errors with `sudo dmesg` and `smartctl`; if there are any, use another disk",
 )
 
 

@@ -35,7 +35,7 @@ def endpoints_in_dns(domain: str, service: str = "", *, needs_tls: bool = False)
     if found:
         return tuple(found)
     raise errors.ENDPOINTS_NOT_IN_DNS.error(
-        f"DNS has no SRV records of etcd for the domain {domain}", where=domain, why="; ".join(problems)
+        f"found no DNS SRV records of etcd for the domain {domain}", where=domain, why="; ".join(problems)
     )
 
 

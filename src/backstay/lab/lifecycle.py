@@ -180,7 +180,7 @@ class Practice:
             taken = [] if has_room else [port for port in settings.ports.values() if not _is_free(port)]
             if taken:
                 raise errors.LAB_FAILED.error(
-                    f"another program now uses port {taken[0]}, which {current.lab.name} needs",
+                    f"another program now uses port {taken[0]}, which the lab {current.lab.name} needs",
                     next_step="end that program, or start the lab from the beginning with `backstay lab reset`",
                 )
             with translated(current.place.behind):

@@ -105,7 +105,7 @@ def with_recipient_files(texts: Sequence[str]) -> list[str]:
             lines = [line.strip() for line in decode_text(read_small(path)).splitlines()]
         except (OSError, UnicodeDecodeError) as problem:
             raise errors.RECIPIENT_INVALID.error(
-                "cannot read the file with the recipients",
+                "cannot read the file that lists the recipients",
                 where=text,
                 why=str(problem),
                 next_step="specify a text file that this user can read, with one public key on each line",

@@ -101,7 +101,8 @@ def _refuse_joining(settings: ServerSettings) -> None:
         raise errors.SEVERAL_MEMBERS_WANTED.error(
             "`serve --from` always runs as a single member, so it cannot join an existing cluster",
             where="--initial-cluster-state",
-            next_step="remove `initial-cluster-state: existing` from the flags, variables or configuration file",
+            next_step="remove the setting `initial-cluster-state` from the flags, the environment variables or the configuration "
+            "file",
         )
 
 

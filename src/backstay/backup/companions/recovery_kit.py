@@ -25,16 +25,15 @@ from backstay.telemetry import Progress
 KIT_UNPROVEN = declare(
     "kit-unproven",
     Severity.WARNING,
-    "Nobody has recently tested whether the offline recovery key can decrypt the backups.",
-    "copy the offline recovery key into a temporary file, run `backstay recipient test REPO --identity FILE`, and delete "
-    "the temporary file",
+    "Nobody has recently tested whether an offline key, such as the one in the recovery kit, can decrypt the backups.",
+    "copy the offline key into a temporary FILE, run `backstay recipient test REPO --identity FILE`, and then delete FILE",
 )
 KIT_NO_SLOT = declare(
     "kit-no-slot",
     Severity.WARNING,
     "One of the keys that should decrypt all backups cannot decrypt the newest backup.",
-    "run `backstay recipient rewrap REPO --identity FILE`, which gives all these keys access; FILE is a private key that can "
-    "decrypt the backup",
+    "run `backstay recipient rewrap REPO --identity FILE`, where FILE is a private key that can decrypt the backup. The command "
+    "lets the other keys decrypt the backup too",
 )
 KIT_SEALED = declare(
     "kit-sealed",
@@ -46,17 +45,18 @@ KIT_SEALED = declare(
 KIT_PKI_MISSING = declare(
     "kit-pki-missing",
     Severity.WARNING,
-    "The backup does not contain the certificate authorities of the cluster. If the hosts are lost, every "
-    "certificate and kubeconfig must be created again.",
-    "on a control-plane node, make a backup with --with-companions kubeadm (or your distribution)",
+    "The backup does not contain the certificate authorities of the cluster. If they are lost with the hosts, every certificate "
+    "and kubeconfig must be created again.",
+    "on a control-plane node, make a backup with --with-companions kubeadm; `backstay backup --help` lists the other supported "
+    "distributions",
 )
 KIT_ENCRYPTION_MISSING = declare(
     "kit-encryption-missing",
     Severity.ERROR,
-    "The backup contains values that the API server has encrypted, but not the EncryptionConfiguration "
-    "with the keys. If the hosts are lost, nobody can read these values.",
-    "on a control-plane node, make a backup with --with-companions kubeadm (or your distribution), or keep a copy of "
-    "the EncryptionConfiguration in another safe place",
+    "The backup contains values that the API server has encrypted, but not the EncryptionConfiguration with the keys. If the keys "
+    "are lost with the hosts, nobody can read these values.",
+    "on a control-plane node, make a backup with --with-companions kubeadm; `backstay backup --help` lists the other supported "
+    "distributions. Or keep a copy of the EncryptionConfiguration in another safe place",
 )
 KIT_STORE_KEY = declare(
     "kit-store-key",

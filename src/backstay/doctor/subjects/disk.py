@@ -37,8 +37,8 @@ MOUNT_SILENT = declare(
 MOUNT_BLOCKS = declare(
     "mount-blocks",
     Severity.ERROR,
-    "doctor cannot finish its checks, because it waits for a mounted file system whose server does not answer. If etcd's data "
-    "or settings are on it, etcd hangs too.",
+    "doctor cannot finish its checks, because it waits for a mounted file system whose server does not answer. If etcd's data or "
+    "settings are on this file system, etcd may hang too.",
     "start the server of this file system, or repair the network to it; then run doctor again. Until then, do not restore a "
     "backup: etcd's data may be intact",
 )
@@ -61,7 +61,7 @@ DISK_LOW = declare(
     "disk-low",
     Severity.WARNING,
     "The disk with etcd's data is nearly full. When it is full, etcd stops.",
-    "free space on this file system, or enlarge it",
+    "make room on this file system, or enlarge it",
 )
 DISK_READ_ONLY = declare(
     "disk-read-only",
@@ -74,7 +74,7 @@ DISK_READ_ONLY = declare(
 DISK_FAILING = declare(
     "disk-failing",
     Severity.ERROR,
-    "The kernel cannot read a file of etcd, because the disk fails or its file system is damaged.",
+    "The kernel cannot read a file of etcd, because the disk is failing or its file system is damaged.",
     "look for the error with `sudo dmesg`; replace a failing disk, or unmount a damaged file system and repair it; then run "
     "`sudo backstay doctor` again, because data may be missing",
 )
@@ -82,53 +82,54 @@ INODES_GONE = declare(
     "inodes-gone",
     Severity.ERROR,
     "The file system with etcd's data has no free inodes, so etcd cannot create a file and stops, even if there is free space.",
-    "delete small files that nobody needs; `sudo du --inodes -x -d 3 DIR`, where DIR is the mount point, counts the "
-    "files of each directory",
+    "delete small files that nobody needs. To count the files in each directory, run `sudo du --inodes -x -d 3 DIR`, where DIR is "
+    "the mount point",
 )
 INODES_LOW = declare(
     "inodes-low",
     Severity.WARNING,
     "The file system with etcd's data has few free inodes. Without free inodes, etcd cannot create a file and stops, "
     "even if there is free space.",
-    "delete small files that nobody needs; `sudo du --inodes -x -d 3 DIR`, where DIR is the mount point, counts the "
-    "files of each directory",
+    "delete small files that nobody needs. To count the files in each directory, run `sudo du --inodes -x -d 3 DIR`, where DIR is "
+    "the mount point",
 )
 BACKUP_DISK_LOW = declare(
     "backup-disk-low",
     Severity.WARNING,
     "The disk with the backups has space for fewer than two more backups, so the next backups may fail.",
-    "free space on this disk, or keep fewer backups. If `snapshot rotate` makes the backups, shorten its --keep, as "
-    "in `backstay snapshot rotate DIR --keep 14d`. That command needs space for one more backup, because it saves before it "
-    "deletes. By default, it deletes only backups from its own earlier runs, and keeps the newest three",
+    "make room on this disk, or keep fewer backups. If `snapshot rotate` makes the backups, shorten its --keep, as in `backstay "
+    "snapshot rotate DIR --keep 14d`. That command needs space for one more backup, because it saves before it deletes. By "
+    "default, it deletes only backups from its own earlier runs, and keeps the newest three",
 )
 FILE_SYSTEM_UNSUITABLE = declare(
     "file-system-unsuitable",
     Severity.ERROR,
     "etcd cannot work on the file system with its data, because file locking, syncing or memory mapping fails there. This can "
     "happen on network file systems, and on directories that a virtual machine shares with its host.",
-    "stop etcd, copy its data directory to a local disk with ext4 or XFS, and write the new path into --data-dir (in a "
-    "static pod, into the hostPath of the data volume instead); do not restore a backup, because nothing is lost",
+    "do not restore a backup: the data is still there. Stop etcd, and copy its data directory to a local disk with ext4 or XFS. "
+    "If etcd is a static pod, write the new path into the hostPath of its data volume; otherwise write it into --data-dir",
 )
 SPACE_REFUSED = declare(
     "space-refused",
     Severity.ERROR,
     "The file system with etcd's data has free space, but etcd cannot use it: a disk quota is used up, or btrfs has no space "
     "for its metadata.",
-    "raise the quota of the file system, or balance btrfs so that it has unallocated space; then start etcd",
+    "raise the disk quota, or balance btrfs so that it has unallocated space; then start etcd",
 )
 WRITE_FORBIDDEN = declare(
     "write-forbidden",
     Severity.ERROR,
     "etcd cannot write to its data directory, because a setting of its unit or container makes this directory read-only.",
-    "in a unit with ProtectSystem=, add ReadWritePaths= with the data directory; in a container, mount the data directory "
-    "without `ro`",
+    "in a unit with ProtectSystem=, add ReadWritePaths= with the data directory; in a container, mount the data directory without "
+    "`ro` or `readOnly: true`",
 )
 OTHER_DISK = declare(
     "other-disk",
     Severity.ERROR,
     "The wrong disk is mounted at etcd's data directory: instead of etcd's data, doctor has found an operating system there. "
-    "After a reboot, a name in /etc/fstab, such as /dev/sdb, may belong to another disk.",
-    "find etcd's disk with `lsblk -f`, name it by its UUID in /etc/fstab, and mount it; change nothing on the wrong disk",
+    "After a reboot, a device name in /etc/fstab, such as /dev/sdb, may belong to another disk.",
+    "unmount the wrong disk, and change nothing on it. Find etcd's disk with `lsblk -f`, name it by its UUID in /etc/fstab, and "
+    "mount it",
 )
 DISK_UNMOUNTED = declare(
     "disk-unmounted",
@@ -147,7 +148,7 @@ LOG_DIRECTORY_MOUNTED = declare(
 SYNC_SLOW = declare(
     "sync-slow",
     Severity.WARNING,
-    "The disk is too slow for etcd: more than 1 in 100 small writes takes over 10 ms to reach the disk. Slow writes cause "
+    "The disk is too slow for etcd: more than 1 in 100 small writes takes over 10 ms to reach the disk. Slow writes can cause "
     "timeouts and new elections.",
     "put etcd's data on a disk that no other program uses, preferably an SSD whose write cache survives a power cut",
 )
@@ -162,7 +163,7 @@ MODE_TOO_OPEN = declare(
     "mode-too-open",
     Severity.WARNING,
     "Other users of this host can read or change etcd's data or private keys.",
-    "run `sudo backstay doctor --fix`, which gives only the owner access (mode 0700 for directories, 0600 for files)",
+    "run `sudo backstay doctor --fix`, which limits access to the owner (mode 0700 for directories, 0600 for files)",
 )
 MODE_REFUSED = declare(
     "mode-refused",

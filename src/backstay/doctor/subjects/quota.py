@@ -29,7 +29,7 @@ CRITICAL_VALUE_BYTES = 1_400_000
 QUOTA_EXCEEDED = declare(
     "quota-exceeded",
     Severity.ERROR,
-    "The database has reached its quota: etcd refuses new data until somebody frees space and disarms the alarm.",
+    "The database has reached its quota: etcd refuses new data until somebody frees space and disarms the alarm NOSPACE.",
     "run `sudo backstay doctor --fix`, which compacts and defragments the database, then disarms the alarm; if the database "
     "stays large, look for large values with `sudo backstay keys live --sizes`",
 )
@@ -37,8 +37,8 @@ QUOTA_LOW = declare(
     "quota-low",
     Severity.WARNING,
     "The database is close to its quota. When it reaches the quota, etcd refuses new data.",
-    "free space with `sudo backstay defragment --compact`, or raise --quota-backend-bytes; if the database stays large, look "
-    "for large values with `sudo backstay keys live --sizes`",
+    "shrink the database with `sudo backstay defragment --compact`, or raise etcd's --quota-backend-bytes; if the database stays "
+    "large, look for large values with `sudo backstay keys live --sizes`",
 )
 FRAGMENTED = declare(
     "fragmented",
@@ -56,9 +56,9 @@ QUOTA_LARGE = declare(
 QUOTA_FORECAST = declare(
     "quota-forecast",
     Severity.WARNING,
-    "The database grows so fast that it will reach its quota within two weeks. Then etcd refuses new data.",
-    "run `backstay keys FILE --sizes` on an old and a new backup to see what grows; then free space with `sudo backstay "
-    "defragment --compact`, or raise --quota-backend-bytes",
+    "If the database keeps growing at its present rate, it will reach its quota within two weeks. Then etcd refuses new data.",
+    "run `backstay keys FILE --sizes` on an old and a new backup to see what grows; then shrink the database with `sudo backstay "
+    "defragment --compact`, or raise etcd's --quota-backend-bytes",
 )
 COMPACTION_STALLED = declare(
     "compaction-stalled",
@@ -83,8 +83,8 @@ ALARM_UNKNOWN = declare(
 KEY_LARGE = declare(
     "key-large",
     Severity.WARNING,
-    "A value in etcd is larger than 512 KiB. It slows down every request that lists objects of the same type, and by default "
-    "etcd refuses writes of more than 1.5 MiB.",
+    "A value in etcd is larger than 512 KiB. Such a value slows down the requests that read it, including lists. By default, etcd "
+    "refuses writes of more than 1.5 MiB.",
     "look at the value with `backstay get FILE KEY`, where FILE is a backup; then split the object, or store its data "
     "outside etcd",
 )

@@ -344,8 +344,8 @@ _RESTORE_SNAPSHOT = (
 LOG_TORN_TAIL = findings.declare(
     "log-torn-tail",
     Severity.WARNING,
-    "The last record of the write-ahead log is incomplete, because the machine or etcd stopped while writing it. etcd removes "
-    "the record at its next start. If other members have committed this write, etcd gets it from them again.",
+    "The last record of the write-ahead log is incomplete, usually because the machine or etcd stopped while writing it. etcd "
+    "removes the record at its next start. If other members have committed this write, etcd gets it from them again.",
     "nothing to do; but if the file was copied or changed by hand, use another copy",
 )
 LOG_DAMAGED = findings.declare(
@@ -390,7 +390,7 @@ LOG_STATE_MISSING = findings.declare(
     Severity.WARNING,
     "The write-ahead log does not record which of its entries were committed (raft's hard state). No entry is missing, but etcd "
     "up to 3.6 never becomes ready on such a log.",
-    "create a new data directory from this one: `backstay snapshot restore DIR --data-dir NEW`. If the cluster has several "
+    "create a new data directory from this one: `sudo backstay snapshot restore DIR --data-dir NEW`. If the cluster has several "
     "members, that command leaves out the writes that are only in the log, because they may never have been committed. To keep "
     "those writes, add --adopt-log",
 )
@@ -398,9 +398,8 @@ LOG_SEGMENT_MISSING = findings.declare(
     "log-segment-missing",
     Severity.ERROR,
     "A file of the write-ahead log (.wal) is missing; etcd refuses to start.",
-    "put the missing file back. If the file is lost, you have two ways. If most members still work, run `sudo backstay recover "
-    "--join URL` with the client URL of one of them. If they do not, restore the newest snapshot that passes `backstay snapshot "
-    "verify FILE`",
+    "put the missing file back. If the file is lost and most members still work, run `sudo backstay recover --join URL` with the "
+    "client URL of one of them. Otherwise restore the newest snapshot that passes `backstay snapshot verify FILE`",
 )
 LOG_SEGMENT_NAME = findings.declare(
     "log-segment-name",

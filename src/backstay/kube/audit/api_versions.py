@@ -22,7 +22,7 @@ UNREADABLE = declare(
     "kube-version-unreadable",
     Severity.ERROR,
     "The Kubernetes release in --target-version cannot read objects that are stored in this API version: on that release, "
-    "`kubectl get` fails for the whole resource type.",
+    "`kubectl get` can fail for the whole resource type.",
     "before the upgrade, write the objects again, so that the API server stores them in a newer version",
 )
 NOT_SERVED = declare(
@@ -43,7 +43,8 @@ DEFINITION = declare(
 STORED_VERSIONS = declare(
     "kube-stored-versions",
     Severity.WARNING,
-    "A CustomResourceDefinition still lists older storage versions in its status: these versions cannot be removed yet.",
+    "A CustomResourceDefinition still lists older storage versions in its status, so you cannot remove these versions from its "
+    "spec yet.",
     "write the objects again, so that they are stored in the current version; then remove the older versions from "
     "status.storedVersions",
 )

@@ -208,7 +208,7 @@ def vanished_since(
 
 def _unreadable(where: str, problem: Exception) -> errors.BackstayError:
     return errors.STATE_UNUSABLE.error(
-        "the file in which this host remembers its last backup cannot be read",
+        "cannot read the file in which this host remembers its last backup",
         where=where,
         why=str(problem),
         next_step="move the file to another directory: the next backup then stores all data again",

@@ -79,7 +79,7 @@ def _refuse_unsound(written: Path, target: Path, progress: Progress) -> None:
     wrong = [str(finding) for finding in verification.findings if finding.severity is Severity.ERROR]
     if wrong:
         raise errors.RESTORE_UNPROVEN.error(
-            "backstay deleted the salvaged file, because it failed the verification",
+            "the salvaged file failed the verification, so backstay deleted it",
             where=str(target),
             why="\n".join(wrong[:5]),
             next_step="salvage another copy of the damaged file, or restore an older snapshot",

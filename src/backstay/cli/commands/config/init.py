@@ -155,7 +155,7 @@ def command(
         raise errors.TARGET_EXISTS.error(
             f"the file `{file}` already exists, and this command does not change existing files",
             where=str(file),
-            next_step="specify another FILE, or edit the existing file and run `backstay config check`",
+            next_step="specify another file name, or edit the existing file and check it with `backstay config check FILE`",
         )
     environment = call.environment
     changes = _changes(schedule, timezone, archive, counts, environment)
@@ -300,7 +300,7 @@ def _tell_shared_disk(repositories: dict[str, str], root: Path, reporting: Repor
     if shared:
         reporting.note(
             f"these repositories are on the same disk as the operating system: {', '.join(shared)}. If this disk breaks, these "
-            "backups are lost too: mount another disk or a share there, or use a storage on another machine"
+            "backups are lost too. Mount another disk or a network share at these paths, or use a storage on another machine"
         )
 
 

@@ -103,8 +103,8 @@ def systemd(
         return start_units(call, deployment, units, directory, words, Path(config_path))
     if start:
         call.reporting.note(
-            "without --dry-run, this installs the units below, makes the first backup, and starts the timer. Each time the timer "
-            "fires, backstay makes a backup only if one is due; backstay.toml has the times of the backups"
+            "without --dry-run, this command installs the units below, makes the first backup, and starts the timer. Each time "
+            "the timer fires, backstay makes a backup only if one is due; backstay.toml has the times of the backups"
         )
     if call.output is not Format.TABLE:
         call.show(units, str)
