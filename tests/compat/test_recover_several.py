@@ -79,7 +79,7 @@ def test_a_host_whose_recovery_was_overtaken_joins_the_other_cluster(newest_peer
         vote = recover(hosts["cp2"], "--stand-by", "--for", "cp1", "--cluster-name", "cp2")["survivor"]
         killed(first, "--from", first.data, "--seen", vote, after='"step":"restore"')
         founded = recover(third, "--from", third.data, "--gone", "cp1", "--gone", "cp2")
-        assert "run `backstay recover --stand-by` here, and join that cluster" in refused(first, "--resume")
+        assert "run `sudo backstay recover --stand-by` here, and join that cluster" in refused(first, "--resume")
         assert "--stand-by" in refused(first, "--rollback")
         recover(first, "--stand-by")
         recover(first, *joining(founded))

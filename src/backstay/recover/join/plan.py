@@ -52,7 +52,7 @@ def plan_join(facts: JoinFacts, began: datetime, host_root: Path) -> JoinPlan:
         raise errors.TARGET_FULL.error(
             f"the disk has too little free space for `{facts.data_directory}`",
             where=facts.disk.mount_point,
-            next_step="delete or move files on this disk that etcd does not need, then run the same command again",
+            next_step="make room on this disk, but do not delete or move etcd's files; then run the same command again",
         )
     identifier = began.strftime(ID_FORMAT)
     data_target, log_target, exchanges = target_directories(facts, identifier)
