@@ -230,7 +230,9 @@ class RecoverySources(Closing):
         clusters, damage = self._clusters_in(place)
         if damage:
             raise damage[0]
-        if len(clusters) != 1:
+        if not clusters:
+            raise errors.POINT_NOT_FOUND.error(f"{place.named.entry.name} has no backup that could be restored")
+        if len(clusters) > 1:
             raise errors.POINT_NOT_FOUND.error(
                 f"{place.named.entry.name} has backups of {len(clusters)} clusters",
                 next_step="choose one with --cluster",
