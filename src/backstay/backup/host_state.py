@@ -303,8 +303,8 @@ class WriterState:
             number, seen = int(path.name[-16:]), (self._read(path) or b"").decode("ascii", "replace").strip()
             if number > trust.number or (number == trust.number and seen != trust.sha256):
                 raise errors.REPOSITORY_ROLLED_BACK.error(
-                    f"the repository's list of trusted hosts (the file `{object_names.trust(number)}`) was deleted or replaced "
-                    "since this host last read it",
+                    f"version {number} of the repository's list of trusted hosts was deleted or replaced since this host "
+                    "last read it",
                     where=repository.store.location,
                 )
 

@@ -161,7 +161,7 @@ def ask_the_others(facts: Facts) -> Decision:
 def bootstrap_from_survivors(facts: Facts) -> Command:
     """With the lines of --seen: stop all members, and create the cluster again on the host with the newest data."""
     chosen = best(facts.survivors)
-    again = "the command below prints a new --seen option for its host; run `backstay doctor` again with it"
+    again = "the command below prints a new --seen option; run `backstay doctor` here again, with that option"
     if (running := _in_use(facts)) is not None:
         return _on(running, facts, suggest(OWN, "sudo backstay recover --stand-by --for {}", running.name, note=again))
     chosen = chosen or facts.survivors[0]

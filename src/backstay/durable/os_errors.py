@@ -20,7 +20,7 @@ def refuse_occupied(target: Path) -> None:
         return
     if not target.is_dir() or target.is_symlink():
         raise errors.TARGET_EXISTS.error(
-            f"`{target}` exists and is not a directory, or is only a link to one", where=str(target)
+            f"`{target}` is a file or a symbolic link, but must be a directory", where=str(target)
         )
     if names := sorted(path.name for path in target.iterdir()):
         more = f" and {len(names) - 1} more" if len(names) > 1 else ""

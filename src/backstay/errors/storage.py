@@ -67,9 +67,9 @@ STORAGE_FULL = declare(
     ExitStatus.STORAGE,
     Side.STORAGE,
     "The storage has no space left, or a quota is used up. No incomplete backup was left.",
-    "raise the quota, or delete old backups: `backstay retention plan REPO` lists them, `backstay retention apply REPO --plan "
-    "HASH` marks them for deletion, and a day later `backstay retention sweep REPO` deletes them; these commands also work "
-    "when the storage is full",
+    "raise the quota, or keep fewer backups. To free space, shorten the retention in backstay.toml. Then `backstay retention "
+    "plan REPO` lists the expired backups, `backstay retention apply REPO --plan HASH` marks them for deletion, and a day later "
+    "`backstay retention sweep REPO` deletes them; these commands also work when the storage is full",
 )
 STORAGE_ABSENT = declare(
     "storage-absent",

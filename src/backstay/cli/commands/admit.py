@@ -26,7 +26,7 @@ from backstay.resolve.repositories import read_root_key, remember_trust
 )
 @root_key_option
 @click.option(
-    "--writer", default="", metavar="LABEL", help="The name of this host in the repository; unless given, the hostname."
+    "--writer", default="", metavar="LABEL", help="The name of this host in the repository. Default: the hostname."
 )
 @switch_option(
     "--maintainer",

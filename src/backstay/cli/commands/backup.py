@@ -84,7 +84,7 @@ _WARNING_CODES = (create_backup.SLOT_MISSING.code, create_backup.BACKUP_NOT_REME
 )
 @click.option("--hold", is_flag=True, help="Protect the backup from deletion until you run `backstay hold remove`.")
 @click.option(
-    "--reason", default="", metavar="TEXT", help="Why --hold protects the backup; unless given, the text of --tag."
+    "--reason", default="", metavar="TEXT", help="Why --hold protects the backup. Default: the text of --tag."
 )
 @click.option(
     "--with-companions",

@@ -43,14 +43,14 @@ def _release(ctx: click.Context, param: click.Parameter, value: str) -> str:
 )
 @etcd_output_option()
 @reporting_options
-@click.option("--rev", "revision", type=int, default=0, help="The revision to hash; the newest unless given.")
+@click.option("--rev", "revision", type=int, default=0, help="The revision to hash. Default: the newest.")
 @click.option(
     "--as",
     "release",
     default=DEFAULT_RELEASE,
     callback=_release,
     metavar="RELEASE",
-    help=f"Compute the hash as this release of etcd does; {DEFAULT_RELEASE} unless given.",
+    help=f"Compute the hash as this release of etcd does. Default: {DEFAULT_RELEASE}.",
 )
 @unpacking_options
 @click.argument("file", type=click.Path(readable=False), metavar="FILE")

@@ -75,7 +75,7 @@ def _parse_until(text: str, now: datetime) -> datetime:
     "--until",
     default="",
     metavar="TIME",
-    help="When the protection ends; unless given, only `backstay hold remove` ends it.",
+    help="When the protection ends. Without this option, only `backstay hold remove` ends it.",
 )
 def add(call: RepositoryCall, *, at: str, cluster: str, reason: str, until: str) -> None:
     """Protect one backup of REPO from deletion, until a date or until `backstay hold remove`. No rule of retention

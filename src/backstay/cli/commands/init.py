@@ -43,7 +43,7 @@ from backstay.resolve.new_repository import identity_text, make_repository
     "--offline-recipient",
     multiple=True,
     metavar="[LABEL=]AGE1...",
-    help="A public key for emergencies, whose private key you keep offline; created unless given.",
+    help="A public key for emergencies, whose private key you keep offline. By default, backstay creates one.",
 )
 @click.option(
     "--new-identity",
@@ -58,7 +58,7 @@ from backstay.resolve.new_repository import identity_text, make_repository
     help="Write the secret keys for emergencies to FILE instead of printing them.",
 )
 @click.option(
-    "--writer", default="", metavar="LABEL", help="The name of this host in the repository; unless given, the hostname."
+    "--writer", default="", metavar="LABEL", help="The name of this host in the repository. Default: the hostname."
 )
 @switch_option(
     "--plaintext",

@@ -64,7 +64,7 @@ class PkiReport:
 )
 @click.argument("directory", type=click.Path(path_type=Path, file_okay=False), metavar="[DIR]", default=Path("pki"))
 def init(call: Call, *, directory: Path, hosts: str, days: int, ca_days: int, key_algorithm: str, renew: bool) -> int:
-    """Create what is missing in DIR (pki unless given): a CA, and certificates for servers, peers and clients.
+    """Create what is missing in DIR (default: pki): a CA, and certificates for servers, peers and clients.
 
     An existing CA signs the missing certificates. Existing certificates and keys stay. Certificates that have expired, or will
     expire soon, are replaced only with --renew. Only the owner can read the keys.
@@ -125,7 +125,7 @@ def _flags(who: str, flags: tuple[str, ...]) -> str:
 )
 @click.argument("directory", type=click.Path(path_type=Path), metavar="[DIR]", default=Path("pki"))
 def show(call: Call, *, directory: Path) -> int:
-    """Show the certificates of etcd in DIR (pki unless given), in the layout of kubeadm and `backstay pki init`.
+    """Show the certificates of etcd in DIR (default: pki), in the layout of kubeadm and `backstay pki init`.
 
     The exit status is 0 when all are valid, 3 with warnings, and 4 when a certificate does not work.
     """

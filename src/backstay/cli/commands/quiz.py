@@ -42,7 +42,7 @@ from backstay.lab.state.progress import write_progress
     "--etcd",
     type=click.Path(path_type=Path),
     metavar="FILE",
-    help="The etcd program for the quiz; backstay's own store unless given.",
+    help="The etcd program for the quiz. Default: backstay's own store.",
 )
 def command(call: Call, *, section: int | None, count: int, etcd: Path | None) -> None:
     """Take a quiz about etcd. You can try commands on a running etcd.

@@ -310,7 +310,7 @@ def _output(
             raise UnsupportedOutputFormat(f"{text}: choose {', '.join(names)}", ctx)
         return formats(word)
 
-    help_text = f"The output format; {default.value} unless given."
+    help_text = f"The output format. Default: {default.value}."
     return attach(
         function,
         [

@@ -30,7 +30,7 @@ def source_options(function: CommandBody) -> CommandBody:
                help="For a repository, which backup: latest, a tag, an id, a revision, a time, before-delete:KEY."),
         Option(["--cluster"], default="", metavar="NAME", section=BACKUP, help="For a repository: only backups of this cluster."),
         Option(["--cache"], default="", metavar="DIR|none", section=BACKUP,
-               help="The directory for cached (still encrypted) objects of remote repositories; ~/.cache/backstay unless given."),
+               help="The directory for cached (still encrypted) objects of remote repositories. Default: ~/.cache/backstay."),
     ]  # fmt: skip
     return connection_options(repository_options(attach(function, parameters, Family("sources", _sources))))
 

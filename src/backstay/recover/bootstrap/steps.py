@@ -142,7 +142,7 @@ def exchange(work: Work[RecoverPlan]) -> Result:
             f"etcd on {name} has started in the meantime, so the data of this host was not replaced",
             where=url,
             why="if this host started etcd too, there would be two clusters with different data",
-            next_step="first find out whether somebody has already recovered the cluster on any other host. If so, run "
+            next_step="first find out whether somebody has already recovered the cluster elsewhere. If so, run "
             f"`sudo backstay recover --stand-by` here, and join that cluster. If not, run `{vote}` on {name}, and then "
             "`sudo backstay recover --resume` here",
         )

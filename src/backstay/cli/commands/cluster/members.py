@@ -39,9 +39,9 @@ def directory_options(function: CommandBody) -> CommandBody:
         ["--directory"],
         type=click.Path(path_type=Path, file_okay=False),
         metavar="DIR",
-        help="The directory with the data of all members; NAME.cluster unless given.",
+        help="The directory with the data of all members. Default: NAME.cluster.",
     )
-    name = Option(["--name"], metavar="NAME", help=f"The name of the cluster; {DEFAULT_NAME} unless given.")
+    name = Option(["--name"], metavar="NAME", help=f"The name of the cluster. Default: {DEFAULT_NAME}.")
     return attach(function, [directory, name])
 
 

@@ -39,7 +39,7 @@ from backstay.snapshot.opened.downloads import shown
 )
 @connection_options
 @directory_options
-@click.option("--members", type=int, metavar="N", help=f"The number of members; {DEFAULT_MEMBERS} unless given.")
+@click.option("--members", type=int, metavar="N", help=f"The number of members. Default: {DEFAULT_MEMBERS}.")
 @click.option(
     "--from",
     "source",
@@ -53,7 +53,7 @@ from backstay.snapshot.opened.downloads import shown
     "--etcd",
     type=click.Path(path_type=Path, readable=False),
     metavar="FILE",
-    help="The etcd program to start; `etcd` in the PATH unless given.",
+    help="The etcd program to start. Default: `etcd` in the PATH.",
 )
 @unpacking_options
 @downloading("source")

@@ -82,12 +82,12 @@ def _given_counts(
     metavar="[NAME=]REPO",
     help="Where backups go: a directory, s3://..., az://..., gs://..., sftp://...; may be repeated.",
 )
-@click.option("--cluster", default="", metavar="NAME", help=f"The name of the cluster; {_CLUSTER} unless given.")
+@click.option("--cluster", default="", metavar="NAME", help=f"The name of the cluster. Default: {_CLUSTER}.")
 @click.option(
     "--tier",
     default="",
     metavar="|".join(BUILT_IN),
-    help=f"The tier: how often to back up, and how long to keep backups; {_TIER} unless given.",
+    help=f"The tier: how often to back up, and how long to keep backups. Default: {_TIER}.",
 )
 @click.option(
     "--schedule",
@@ -99,7 +99,7 @@ def _given_counts(
     "--timezone",
     default="",
     metavar="NAME",
-    help="The time zone of --schedule, such as Europe/Berlin; that of this host unless given.",
+    help="The time zone of --schedule, such as Europe/Berlin. Default: that of this host.",
 )
 @click.option(
     "--archive",
@@ -112,7 +112,7 @@ def _given_counts(
     "--keys",
     type=click.Path(path_type=Path),
     metavar="DIR",
-    help="The directory for the new secret keys; the directory of FILE unless given.",
+    help="The directory for the new secret keys. Default: the directory of FILE.",
 )
 @click.option(
     "--alert",
@@ -136,7 +136,7 @@ def command(
     alert: str,
     connection: ConnectionSettings,
 ) -> None:
-    """Write FILE (backstay.toml unless given) for the etcd of this host, and create the repositories that it names.
+    """Write FILE (default: backstay.toml) for the etcd of this host, and create the repositories that it names.
 
     Then `backstay deploy systemd --start` starts the backups. The host also tests a restore daily, and deletes expired backups.
 

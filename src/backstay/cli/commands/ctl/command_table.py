@@ -63,7 +63,7 @@ def ctl_parameters(*, hidden: bool = False) -> list[click.Parameter]:
     """The options that etcdctl accepts anywhere, except the connection options."""
     form = collecting(
         ["--write-out", "-w", "output"], "output", section=OUTPUT, hidden=hidden, metavar=FORMATS,
-        help="The output format; simple unless given.",
+        help="The output format. Default: simple.",
     )  # fmt: skip
     synonym = collecting(["--output", "-o", "output_synonym"], "output", hidden=True)
     hexadecimal = collecting(

@@ -65,7 +65,7 @@ class DiffFormat(Enum):
     "--to",
     "last",
     type=click.IntRange(min=1),
-    help="The newer revision, to compare two revisions of A; the latest unless given.",
+    help="The newer revision, to compare two revisions of A. Default: the latest.",
 )
 @click.option(
     "--ignore-noise",

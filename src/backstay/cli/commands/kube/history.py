@@ -33,7 +33,7 @@ _COLOURS = {"created": "green", "changed": "yellow", "deleted": "red"}
     """
 )
 @kube_options
-@click.option("--namespace", "-n", help="The namespace; `default` unless given.")
+@click.option("--namespace", "-n", help="The namespace. Default: `default`.")
 @click.option("--all-fields", is_flag=True, help="Show all changed fields.")
 @click.option("--show-secrets", is_flag=True, help="Show the values of Secrets too.")
 @click.option("--limit", type=click.IntRange(min=1), help="Only this many of the newest revisions.")

@@ -175,7 +175,7 @@ def kube_options(function: CommandBody) -> CommandBody:
         Option(["--kms-socket"], default="", metavar="SOCKET", section=KUBERNETES,
                help="The socket of the KMS plugin, if it differs from the socket in --encryption-config."),
         Option(["--kubernetes-version"], default="", metavar="1.34", section=KUBERNETES,
-               help="Show objects as this release of Kubernetes does; detected from the data unless given."),
+               help="Show objects as this release of Kubernetes does. Default: detected from the data."),
         Option(["--prefix"], multiple=True, metavar="/registry", section=KUBERNETES,
                help="The API server's --etcd-prefix; the usual ones are found automatically."),
     ]  # fmt: skip

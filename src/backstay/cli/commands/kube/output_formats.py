@@ -74,7 +74,11 @@ def read_form(text: str) -> Form:
 def form_option(function: CommandBody) -> CommandBody:
     """Add -o with kubectl's forms; the function gets `form`."""
     shown = collecting(
-        ["--output", "-o", "output"], "output", section=OUTPUT, metavar=METAVAR, help="The form; table unless given."
+        ["--output", "-o", "output"],
+        "output",
+        section=OUTPUT,
+        metavar=METAVAR,
+        help="The output format. Default: table.",
     )
     synonym = collecting(["--write-out", "-w", "output_synonym"], "output", hidden=True)
     return attach(function, [shown, synonym], Family("form", _given_form))

@@ -52,7 +52,7 @@ _CLAIMS = "persistentvolumeclaims"
 @click.option(
     "--kubeconfig",
     type=click.Path(path_type=Path, dir_okay=False),
-    help="The kubeconfig of the running cluster; the same as for kubectl unless given.",
+    help="The kubeconfig of the running cluster. Default: the same as for kubectl.",
 )
 @click.option("--context", default="", metavar="NAME", help="The context in the kubeconfig.")
 @click.option(

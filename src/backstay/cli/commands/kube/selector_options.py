@@ -55,7 +55,7 @@ def choice_options(function: CommandBody) -> CommandBody:
     import click
 
     parameters = [
-        click.Option(["--namespace", "-n"], help="The namespace; `default` unless given."),
+        click.Option(["--namespace", "-n"], help="The namespace. Default: `default`."),
         click.Option(["--all-namespaces", "-A", "everywhere"], is_flag=True, help="All namespaces."),
         click.Option(["--selector", "-l"], default="", metavar="LABELS",
                      help="Only objects with these labels: app=web,tier in (a,b),!old."),

@@ -283,7 +283,7 @@ def _as_markdown(current: Current) -> str:
     "--etcd",
     type=click.Path(path_type=Path),
     metavar="FILE",
-    help="The real etcd program; the one in PATH unless given.",
+    help="The real etcd program. Default: the one in PATH.",
 )
 @click.argument("name")
 def prove_lab(call: Call, *, name: str, tools: str, etcd: Path | None) -> None:

@@ -31,14 +31,14 @@ _ETCD = click.option(
     "--etcd",
     type=click.Path(path_type=Path),
     metavar="FILE",
-    help="The etcd program for the lab; the one in PATH unless given.",
+    help="The etcd program for the lab. Default: the one in PATH.",
 )
 _FOR = click.option(
     "--for",
     "length",
     default=USUAL,
     metavar="DURATION",
-    help="The time after which the lab pauses by itself; 90m unless given.",
+    help="The time after which the lab pauses by itself. Default: 90m.",
 )
 _NO_SHELL = click.option(
     "--no-shell", is_flag=True, help="Do not open a shell in the lab; `backstay lab resume` opens one later."

@@ -92,7 +92,7 @@ def directory_options(function: CommandBody) -> CommandBody:
 
     add = functools.partial(Option, section=SECTION)
     parameters: list[click.Parameter] = [
-        add(["--name"], metavar="TEXT", help=f"The name of the restored member; `{members.DEFAULT_NAME}` unless given."),
+        add(["--name"], metavar="TEXT", help=f"The name of the restored member. Default: `{members.DEFAULT_NAME}`."),
         add(["--initial-cluster"], metavar="NAME=URL,...", help="All members of the new cluster."),
         add(["--initial-cluster-token"], metavar="TEXT", help="A unique text, which gives the new cluster its own ids."),
         add(["--initial-advertise-peer-urls"], metavar="URL,...", help="This member's URLs, as in --initial-cluster."),

@@ -120,9 +120,9 @@ def policy_options(function: CommandBody) -> CommandBody:
                help="Keep all backups younger than PERIOD. Default: computed from `keep` and `archive` in backstay.toml, "
                "else 7d."),
         Option(["--minimum-points"], type=click.IntRange(1), section=POLICY,
-               help=f"Keep at least this many backups; {DEFAULT.minimum_points} unless given."),
+               help=f"Keep at least this many backups. Default: {DEFAULT.minimum_points}."),
         Option(["--zone"], metavar="NAME", section=POLICY,
-               help="The time zone in which days, weeks and months begin; UTC unless given."),
+               help="The time zone in which days, weeks and months begin. Default: UTC."),
         Option(["--allow"], multiple=True, type=click.Choice([guard.value for guard in Guard]), section=POLICY,
                help="Ignore this safety check; a refused plan names the checks that failed. May be repeated."),
         Option(["--requires-copy"], default="", metavar="REPO", section=POLICY,

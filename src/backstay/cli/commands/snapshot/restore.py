@@ -65,10 +65,10 @@ class RestoreOutput:
 )
 @reporting_options
 @etcd_output_option(default=EtcdFormat.SIMPLE, unsupported=())
-@click.option("--name", metavar="TEXT", help=f"The name of the restored member; `{members.DEFAULT_NAME}` unless given.")
-@click.option("--data-dir", metavar="DIR", help="The new data directory; NAME.etcd unless given.")
+@click.option("--name", metavar="TEXT", help=f"The name of the restored member. Default: `{members.DEFAULT_NAME}`.")
+@click.option("--data-dir", metavar="DIR", help="The new data directory. Default: NAME.etcd.")
 @click.option(
-    "--wal-dir", metavar="DIR", help="A separate directory for the write-ahead log; DATA-DIR/member/wal unless given."
+    "--wal-dir", metavar="DIR", help="A separate directory for the write-ahead log. Default: DATA-DIR/member/wal."
 )
 @click.option(
     "--initial-cluster",
@@ -81,12 +81,12 @@ class RestoreOutput:
     "--initial-cluster-token",
     metavar="TEXT",
     default=members.DEFAULT_TOKEN,
-    help=f"A text that no other cluster uses, so that their members never mix; {members.DEFAULT_TOKEN} unless given.",
+    help=f"A text that no other cluster uses, so that their members never mix. Default: {members.DEFAULT_TOKEN}.",
 )
 @click.option(
     "--initial-advertise-peer-urls",
     metavar="URL,...",
-    help=f"The peer URLs of the restored member, as in --initial-cluster; {members.DEFAULT_PEER_URLS} unless given.",
+    help=f"The peer URLs of the restored member, as in --initial-cluster. Default: {members.DEFAULT_PEER_URLS}.",
 )
 @click.option(
     "--all-members",

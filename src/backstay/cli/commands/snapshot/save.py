@@ -70,7 +70,7 @@ _FORMATS = {EtcdFormat.JSON: Format.JSON, EtcdFormat.YAML: Format.YAML}
     "--stream-timeout",
     type=Duration(),
     metavar="DURATION",
-    help="Stop if etcd sends no data for this long; 30s unless given.",
+    help="Stop if etcd sends no data for this long. Default: 30s.",
 )
 @click.option(
     "--from",

@@ -38,7 +38,7 @@ HEADER = ("HASH", "REVISION", "TOTAL KEYS", "TOTAL SIZE", "VERSION")
     "release",
     type=click.Choice(list(DIALECTS)),
     default=NEWEST.release,
-    help=f"Print the same output as etcd's own tool of this release; {NEWEST.release} unless given.",
+    help=f"Print the same output as etcd's own tool of this release. Default: {NEWEST.release}.",
 )
 @unpacking_options
 @click.argument("file", type=click.Path(readable=False), metavar="FILE")

@@ -38,7 +38,7 @@ LEVELS = {str(level): level for level in Level if level is not Level.NONE}
     "--level",
     type=click.Choice(list(LEVELS)),
     default=str(Level.COHERENT),
-    help=f"Verify up to this level of the list above; {Level.COHERENT} unless given.",
+    help=f"Verify up to this level of the list above. Default: {Level.COHERENT}.",
 )
 @click.option("--etcd-version", default="", metavar="VERSION", help="The release of etcd that wrote FILE, if known.")
 @unpacking_options
