@@ -72,7 +72,8 @@ LAST_VERIFIED = Metric(
 )
 WAITING = Metric(
     "backstay_oldest_unverified_timestamp_seconds",
-    "Every backup in a copy has been created or verified since this time.",
+    "The last verification of the backup in a copy that has gone longest without one. Creating a backup counts as a "
+    "verification.",
     _COPY,
 )
 RTO_MEASURED = Metric(

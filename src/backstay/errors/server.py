@@ -16,8 +16,8 @@ SETTING_UNSUPPORTED = declare(
     ExitStatus.USAGE,
     Side.YOU,
     "`backstay serve` does not start, because it does not support this setting of etcd.",
-    "remove the setting, or start real etcd instead. etcd can use the same data directory, unless you have encrypted the data "
-    "with --encryption-config",
+    "remove the setting, or start real etcd instead. etcd can use the same data directory, but does not decrypt values that "
+    "were encrypted with --encryption-config",
 )
 SEVERAL_MEMBERS_WANTED = declare(
     "several-members-wanted",

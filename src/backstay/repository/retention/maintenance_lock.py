@@ -152,7 +152,7 @@ def break_lease(store: BlobStore, number: int, *, now: datetime) -> None:
 def _held(store: BlobStore, number: int) -> errors.BackstayError:
     end = suggest(OWN, "backstay retention break-lease {} {}", store.location, number)
     return errors.LEASE_HELD.error(
-        f"another backstay process has locked the repository (maintenance lease {number}) to delete old backups or merge "
+        f"another process has locked the repository (maintenance lease {number}) to delete old backups or merge "
         "their files",
         where=store.location,
         next_step="wait a minute and try again. If you cannot wait, stop the work of that process: remove the lock with "

@@ -87,8 +87,7 @@ def command(
     if reading.as_stored:
         count, why = reading.as_stored, reading.why_as_stored
         call.reporting.warn(
-            f"objects that backstay cannot convert are shown in their stored API version ({count} in all); for example, "
-            f"{why}",
+            f"objects that cannot be converted are shown in their stored API version ({count} in all); for example, {why}",
             code="not-converted",
             count=count,
         )
