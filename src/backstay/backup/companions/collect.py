@@ -122,7 +122,7 @@ class _Finder:
             raise errors.COMPANION_UNREADABLE.error(
                 f"this host has no files of a control plane that was installed with {name}",
                 where=str(self.files.root),
-                why=f"one of the missing files is {examples.get(lacking[0], 'the settings of an etcd')}",
+                why=f"for example, this host lacks {examples.get(lacking[0], 'the settings of an etcd')}",
             )
         # A path that the user names has the kind `other`, but a restore looks for the real kind.
         self.kinds |= {path: kind for path, kind in found.items() if self.kinds.get(path, OTHER) == OTHER}
