@@ -129,7 +129,7 @@ def _table(
     path: Path, found: dict[str, dict[str, float]], get_seconds: float, get_processor: float, diff: dict[str, float]
 ) -> str:
     rows = [
-        "| what | objects/s of processor time | MB/s | private MiB |",
+        "| what | objects per CPU second | MB/s | private MiB |",
         "|---|---|---|---|",
     ]
     words = {

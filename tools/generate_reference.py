@@ -203,7 +203,7 @@ def codes_page() -> str:
              if each.severity is not None]  # fmt: skip
     return "\n".join(
         [
-            "# Codes", "", "`backstay explain CODE` prints the same. A code keeps its meaning; its wording may change.",
+            "# Codes", "", "`backstay explain CODE` prints one entry. A code keeps its meaning; its wording may change.",
             "", "## Errors", "", "| code | exit | who must act | retry | meaning | next step |",
             "| --- | --- | --- | --- | --- | --- |", *rows,
             "", "## Findings", "", "| code | severity | meaning | remedy |", "| --- | --- | --- | --- |", *found,

@@ -115,7 +115,7 @@ def table(found: dict[str, dict[str, Any]]) -> str:
         cells = [f"{each['lines'][job]}" + (" (fails)" if job in each["failed"] else "") for each in found.values()]
         rows.append([f"lines to {title}", *cells])
     for call in ("put", "get"):
-        rows.append([f"{call}s a second, one after the other", *(f"{each[call]:,.0f}" for each in found.values())])
+        rows.append([f"sequential `{call}` calls per second", *(f"{each[call]:,.0f}" for each in found.values())])
     for call in ("put", "get"):
         rows.append([f"processor time of a {call}", *(f"{each[f'{call} cost']:,.0f} µs" for each in found.values())])
     rows.append(["a watch, when the server restarts", *(each["restart"] for each in found.values())])

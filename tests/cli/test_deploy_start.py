@@ -67,7 +67,7 @@ def test_it_makes_the_first_backup_and_starts_the_timer_and_a_changed_unit_is_no
     (host.units / "backstay-etcd.timer").write_text("mine")
     refused = host.run("deploy", "systemd", "--start", status=9)
     assert refused["where"] == str(host.units / "backstay-etcd.timer")
-    assert refused["next"].startswith("move the listed units to another directory")
+    assert refused["next"].startswith("move these units to another directory")
     assert (host.units / "backstay-etcd.timer").read_text() == "mine"
 
 

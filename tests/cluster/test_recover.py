@@ -145,7 +145,7 @@ def test_a_new_machine_becomes_the_lost_host_with_the_kit_and_the_repository(
     with scenario.outage(new, before=before):
         printed = {"s3://bucket/etcd": "/mnt/backups"}
         new.type(
-            FRIDAY, "sudo backstay recover --from s3://bucket/etcd --identity recovery-kit.txt", "--yes", **printed
+            FRIDAY, "sudo -E backstay recover --from s3://bucket/etcd --identity recovery-kit.txt", "--yes", **printed
         )
     assert created in scenario.after
     assert scenario.lost == set()

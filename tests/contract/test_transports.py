@@ -8,7 +8,7 @@ import socket
 import ssl
 import time
 from collections.abc import AsyncIterator, Callable, Sequence
-from contextlib import AbstractAsyncContextManager, ExitStack, asynccontextmanager
+from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from functools import partial
 from pathlib import Path
 
@@ -476,19 +476,12 @@ async def _until(condition: Callable[[], bool]) -> None:
 def test_a_client_is_refused_at_once_at_the_open_file_limit(
     monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
-    """He waited until his patience was over, and the store had no file left for its log."""
+    """Otherwise the client would wait until its timeout, and the store would have no file left for its log."""
     needs_native()
 
-    def few() -> int:
-        """Twenty more than are open; the numbers that earlier tests left free below are taken first."""
-        highest = max(map(int, os.listdir("/dev/fd")))
-        number = 0
-        while number <= highest:
-            number = os.open(os.devnull, os.O_RDONLY)
-            taken.callback(os.close, number)
-        return number + 20
-
-    monkeypatch.setattr(frontend, "highest_file", few)
+    # Each client takes two descriptors of this process, so fewer than `highest` clients reach the limit.
+    highest = max(map(int, os.listdir("/dev/fd"))) + 40
+    monkeypatch.setattr(frontend, "highest_file", lambda: highest)
 
     async def is_let_in(address: str) -> bool:
         host, _, port = address.rpartition(":")
@@ -503,7 +496,7 @@ def test_a_client_is_refused_at_once_at_the_open_file_limit(
     async def story() -> None:
         async with serving(listeners=[Listener("127.0.0.1", 0)], native=True) as served:
             while await is_let_in(served.address):
-                assert len(held) < 20
+                assert len(held) < highest
             assert len(held) > 1
             for writer in held:
                 writer.close()
@@ -512,6 +505,5 @@ def test_a_client_is_refused_at_once_at_the_open_file_limit(
             held.pop().close()
 
     held: list[asyncio.StreamWriter] = []
-    with ExitStack() as taken:
-        on_a_loop(story)
+    on_a_loop(story)
     assert [record.message for record in caplog.records if "ulimit -n" in record.message]

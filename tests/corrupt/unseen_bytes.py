@@ -48,7 +48,9 @@ UNSEEN: tuple[UndetectedBytes, ...] = (
         453,
         "the name of a key in etcd; `verify` notices a change only if the key has other records to compare with",
     ),
-    UndetectedBytes("version", 27, 1, "the number of changes of a key; after a compaction, `verify` cannot count them"),
+    UndetectedBytes(
+        "version", 27, 1, "the field counts the writes to a key; after a compaction, `verify` cannot recount them"
+    ),
     UndetectedBytes(
         "revision key",
         513,

@@ -72,8 +72,7 @@ LAST_VERIFIED = Metric(
 )
 WAITING = Metric(
     "backstay_oldest_unverified_timestamp_seconds",
-    "The last verification of the backup in a copy that has gone longest without one. Creating a backup counts as a "
-    "verification.",
+    "Each backup in a copy was last verified (or else created) at some time. This is the earliest of these times.",
     _COPY,
 )
 RTO_MEASURED = Metric(

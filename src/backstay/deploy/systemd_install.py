@@ -39,7 +39,7 @@ def install(units: Mapping[str, str], directory: Path, disk: Disk) -> None:
         raise errors.TARGET_EXISTS.error(
             f"the directory already contains systemd units, and {len(others)} of them would have to change",
             where=", ".join(map(str, others)),
-            next_step="move the listed units to another directory, and run this command again; if somebody has "
+            next_step="move these units to another directory, and run this command again; if somebody has "
             "edited the old units, repeat those edits in the new ones",
         )
     directory.mkdir(parents=True, exist_ok=True)

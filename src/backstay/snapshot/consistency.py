@@ -99,7 +99,7 @@ CONF_STATE_STALE = findings.declare(
     Severity.NOTE,
     "The file has two lists of members, one from etcd and one from raft. Raft's list is from an earlier cluster, which is normal "
     "after a restore with etcd's tools.",
-    "nothing to do: etcd accepts this, and every restore writes new lists",
+    "nothing to do: etcd accepts this, and a restore with backstay writes new lists",
 )
 LEARNER_STALE = findings.declare(
     "learner-stale",

@@ -109,7 +109,7 @@ def test_a_newer_format_is_named() -> None:
         with pytest.raises(BackstayError) as raised:
             decode_header(data, "it")
         assert raised.value.kind is errors.REPOSITORY_NEWER
-        assert "format" in str(raised.value) or "type 99" in str(raised.value)
+        assert "format" in str(raised.value) or "file type (99)" in str(raised.value)
 
 
 def test_the_key_shows_in_no_representation() -> None:

@@ -42,8 +42,8 @@ LOG_EMPTY = declare(
     Severity.ERROR,
     "etcd was interrupted at its first start, so its write-ahead log has no list of members. Now etcd ignores --initial-cluster, "
     "and never elects a leader. This member has never stored a key.",
-    "move the subdirectory `member/` out of the data directory, and restart etcd. If doctor finds no backup, `sudo backstay "
-    "doctor --fix` does both",
+    "move the subdirectory `member/` out of the data directory, and restart etcd. `sudo backstay doctor` says whether --fix can "
+    "do that for you, or whether there is a backup to recover instead",
 )
 DATA_ELSEWHERE = declare(
     "data-elsewhere",
@@ -59,10 +59,9 @@ DATA_UNMOUNTED = declare(
     Severity.ERROR,
     "etcd's data exists only inside its container, because the manifest mounts no directory of the host at --data-dir. If the "
     "container is deleted, this member loses all its data.",
-    "while etcd runs, save its data with `sudo backstay snapshot save FILE`. Then correct --data-dir or its volume mount in the "
-    "manifest; etcd restarts without data. If most members still work, run `sudo backstay recover --join URL` with the client "
-    "URL of one of them. If this is the only member, run `sudo backstay recover --from FILE --cluster-name NAME`, where NAME is "
-    "the --name of this etcd",
+    "first run `sudo backstay snapshot save FILE`. Then correct --data-dir or its volume mount in the manifest; etcd restarts "
+    "without data. If most members still work, run `sudo backstay recover --join URL` with the client URL of one of them. If "
+    "this is the only member, run `sudo backstay recover --from FILE --cluster-name MEMBER-NAME`",
 )
 LOG_ELSEWHERE = declare(
     "log-elsewhere",

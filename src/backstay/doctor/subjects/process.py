@@ -123,8 +123,8 @@ PROGRAM_INCOMPATIBLE = declare(
     "program-incompatible",
     Severity.ERROR,
     "The program of etcd does not run on this host: it is built for another processor, or it needs another C library.",
-    "install etcd's official release for the processor of this host. That release needs no C library; for a virtual machine, it "
-    "may help to choose the CPU type `host` in the hypervisor",
+    "install etcd's official release for the processor of this host. That release needs no C library. If this host is a virtual "
+    "machine, also try the CPU type `host` in the hypervisor",
 )
 DEPENDENCY_FAILED = declare(
     "dependency-failed",

@@ -69,9 +69,9 @@ MEMBERS_MOVED = declare(
     Severity.ERROR,
     "etcd waits for the other members at the addresses that are stored in its data, but --initial-cluster names other "
     "addresses. Either all hosts have got new addresses, or the data is left over from an earlier installation.",
-    "if you need the data, choose one host that will create a new cluster from its data. First stop the control plane on all "
-    "hosts: run `sudo backstay recover --stand-by --for NAME` on each. On every host, NAME is the etcd --name of the chosen "
-    "host. Then follow the printed steps. If the data is left over, give etcd an empty data directory on each host",
+    "if you need the data, choose one host that will create a new cluster from its data. First run `sudo backstay recover "
+    "--stand-by --for NAME` on every host, including the chosen one; this stops the control planes. NAME is the etcd --name of "
+    "the chosen host. Then follow the printed steps. If the data is left over, give etcd an empty data directory on each host",
 )
 HASHES_DIFFER = declare(
     "hashes-differ",

@@ -91,7 +91,7 @@ _PATH = click.Path(path_type=Path, readable=False)
     "--before",
     default="",
     metavar="ID",
-    help="With --rollback: the recovery to undo. If it is needed, --stand-by prints the ID.",
+    help="With --rollback on several hosts: the recovery to undo. Run --stand-by first, which prints the ID.",
 )
 @click.option(
     "--founder",
@@ -116,8 +116,9 @@ _PATH = click.Path(path_type=Path, readable=False)
     "--for",
     "whom",
     metavar="NAME",
-    help="With --stand-by: the etcd --name of the host that recovers the cluster. With --from: print restore commands for the "
-    f"distribution NAME ({', '.join(distribution.value for distribution in Distribution)}), not the installed one.",
+    help="With --stand-by: the etcd --name of the host that recovers the cluster. With --from, the option names a distribution "
+    f"instead ({', '.join(distribution.value for distribution in Distribution)}): recover then prints that distribution's "
+    "restore commands.",
 )
 @click.option("--plan", "plan_only", is_flag=True, help="The same as --dry-run.")
 @click.option(
