@@ -16,6 +16,10 @@ from tools.etcd_suite.running import PASSED, SKIPPED, Case, Result, Runner
 DOCUMENT = Path(__file__).resolve().parents[2] / "docs" / "compatibility.md"
 BEGIN, END = "<!-- etcd-suite: begin, written by make etcd-suite -->", "<!-- etcd-suite: end -->"
 
+_FORMS = (
+    "In the column *form*, *published* is etcd's unchanged test, and *one-member* is the test with a single member."
+)
+
 
 def is_one_member(result: Result, case: Case) -> bool:
     """Whether this case ran on stores of one member only."""
@@ -177,8 +181,11 @@ def render(report: Report) -> str:
         ]
         lines.append(f"- tests/{package}: {by_test(wrong)}")
     for package in PACKAGES:
-        lines += ["", f"### tests/{package}, test by test", ""]
-        lines += [f"| test | form | cases | etcd {report.version} | backstay |", "|---|---|---|---|---|"]
+        lines += ["", f"### tests/{package}, test by test", "", _FORMS, ""]
+        lines += [
+            f"| test | form | cases | passed by etcd {report.version} | passed by backstay |",
+            "|---|---|---|---|---|",
+        ]
         for row in report.rows:
             if row.package == package:
                 lines.append(f"| {row.test} | {row.form} | {len(row.cases)} | {row.count(0)} | {row.count(1)} |")

@@ -72,7 +72,7 @@ LAST_VERIFIED = Metric(
 )
 WAITING = Metric(
     "backstay_oldest_unverified_timestamp_seconds",
-    "Each backup in a copy was last verified (or else created) at some time. This is the earliest of these times.",
+    "Since when the most overdue backup in a copy has waited for a verification.",
     _COPY,
 )
 RTO_MEASURED = Metric(

@@ -209,8 +209,8 @@ def _sent_of(entries: Sequence[Entry], stored: set[str]) -> set[str]:
 
 def _loss(what: str, problem: errors.BackstayError) -> errors.BackstayError:
     return errors.ARCHIVE_STOPPED.error(
-        f"{what} is missing or damaged in the storage, and backstay cannot replace it. For now, you cannot restore "
-        "the changes from there on. The archive now makes a new backup, which saves these changes if this host's "
+        f"{what} is missing or damaged in the storage, and backstay cannot replace it. Without that file, you cannot restore "
+        "its changes or later ones. backstay therefore makes a new backup, which also saves those changes if this host's "
         "state directory still has them",
         why=str(problem),
     )

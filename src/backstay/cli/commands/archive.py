@@ -136,9 +136,8 @@ def _keep_configured(
         raise errors.USAGE.error(
             f"the archive is not enabled for {', '.join(configured.name for configured in chosen) or 'any cluster'}",
             where=str(file),
-            next_step=f'in {file}, add archive = "7d" to the section [tiers.NAME], '
-            "where NAME is the value of `tier` in the cluster's section. If that tier is built in, "
-            "first replace it with a tier of your own",
+            next_step=f'in {file}, add archive = "7d" to the section of the cluster\'s tier. If the file has no such section, '
+            'add [tiers.mine] with the lines like = "production" and archive = "7d", and give the cluster tier = "mine"',
         )
     names = [configured.name for configured in archived]
     if call.dry_run:

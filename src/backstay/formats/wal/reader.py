@@ -390,9 +390,9 @@ LOG_STATE_MISSING = findings.declare(
     Severity.WARNING,
     "The write-ahead log does not record which of its entries were committed (raft's hard state). No entry is missing, but etcd "
     "up to 3.6 never becomes ready on such a log.",
-    "create a new data directory from this one: `sudo backstay snapshot restore DIR --data-dir NEW`. If the cluster has several "
-    "members, that command leaves out the writes that are only in the log, because they may never have been committed. To keep "
-    "those writes, add --adopt-log",
+    "if most other members work, let this one join them again with `sudo backstay recover --join URL`. Otherwise create a new "
+    "cluster of one member from this directory: `sudo backstay snapshot restore DIR --data-dir NEW`. If the old cluster had "
+    "several members, add --adopt-log to keep the newest writes, which may never have been committed",
 )
 LOG_SEGMENT_MISSING = findings.declare(
     "log-segment-missing",

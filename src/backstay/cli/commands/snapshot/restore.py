@@ -102,7 +102,9 @@ class RestoreOutput:
     metavar="NUMBER",
     help="Raise the revision by NUMBER, and compact older ones. Default: 1000000000 for Kubernetes, else 0.",
 )
-@switch_option("--mark-compacted", help="Required if you give a --bump-revision above 0.")
+@switch_option(
+    "--mark-compacted", help="Confirm the compaction, as with etcdutl. Required with --bump-revision, unless that is 0."
+)
 @switch_option("--keep-revision", help="Do not raise the revision, not even for data of Kubernetes.")
 @click.option(
     "--lease",
