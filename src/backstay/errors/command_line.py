@@ -22,10 +22,9 @@ INTERRUPTED = declare(
     "interrupted",
     ExitStatus.INTERRUPTED,
     Side.YOU,
-    "The command was interrupted. It left no incomplete files. If you repeat a recovery that had already begun to change this "
-    "host, backstay tells you to finish that recovery (`backstay recover --resume`) or to undo it (`backstay recover "
-    "--rollback`).",
-    "run the command again",
+    "The command was interrupted. It left no incomplete files.",
+    "run the command again. After an interrupted `recover`, continue with `backstay recover --resume`, or undo it with `backstay "
+    "recover --rollback`",
 )
 MEMORY_EXHAUSTED = declare(
     "memory-exhausted",

@@ -173,9 +173,9 @@ ROLLBACK_REFUSED = declare(
     ExitStatus.REFUSED,
     Side.YOU,
     "backstay refused to undo a recovery. There are three possible reasons. (1) The recovered cluster runs on another host, so "
-    "this host cannot return to its old data alone. (2) After a recovery, somebody stopped this host with `backstay recover "
-    "--stand-by`. You must then name the recovery with --before ID, so that you do not undo it by mistake. (3) The etcd member "
-    "of this host was removed from its cluster for good.",
+    "this host cannot return to its old data alone. (2) This host was recovered, and later stopped with `backstay recover "
+    "--stand-by`. So it is unclear whether you want to undo only the stop or the recovery too. (3) The etcd member of this host "
+    "was removed from its cluster for good.",
     "if the recovered cluster runs on another host, roll back all hosts. First run `sudo backstay recover --stand-by` on every "
     "host. On each host, the printed plan shows a command with `--rollback --before ID`. When all hosts have stopped, run each "
     "of these commands on its host. In the other cases, the error shows the command to run",

@@ -124,7 +124,7 @@ def _check_support(flag: Flag, texts: Texts, notices: list[Notice]) -> None:
         raise errors.SETTING_UNSUPPORTED.error(
             f"`--{name}={text}` is not supported",
             where=texts.origin(name),
-            why=f"in etcd, this flag means: {flag.meaning}",
+            why=f"`backstay serve` lacks this feature of etcd: {flag.meaning}",
             next_step=flag.remark,
         )
     if flag.etcd_says:
