@@ -200,7 +200,7 @@ def main(arguments: Sequence[str]) -> int:
     parser.add_argument("--write", action="store_true", help=f"put the table into {DOCUMENT.name}")
     chosen, load = parser.parse_args(arguments), os.getloadavg()[0]
     rows = [
-        "| page | seconds | processor seconds | peak private MiB since the start | size of the page, kB |",
+        "| page | seconds | processor seconds | the console's peak memory so far, MiB | size of the page, kB |",
         "|---|---:|---:|---:|---:|",
     ]
     print(*rows, sep="\n")

@@ -72,7 +72,7 @@ LAST_VERIFIED = Metric(
 )
 WAITING = Metric(
     "backstay_oldest_unverified_timestamp_seconds",
-    "Since when the most overdue backup in a copy has waited for a verification.",
+    "The oldest verification time among the backups of a copy. For a backup that was never verified, its creation time counts.",
     _COPY,
 )
 RTO_MEASURED = Metric(

@@ -216,7 +216,7 @@ def require_recipients(recipients: Sequence[TrustedRecipient]) -> None:
     if count < FEWEST_RECIPIENTS or not offline:
         raise errors.RECIPIENTS_TOO_FEW.error(
             f"a repository needs at least {FEWEST_RECIPIENTS} recipients, including one with an offline key; this repository "
-            f"would have {counted(count, 'recipient')} and {counted(offline, 'offline key')}"
+            f"would have {counted(count, 'recipient')}, of which {offline} offline"
         )
 
 

@@ -44,7 +44,7 @@ def maintainers(call: RepositoryCall, *, writers: tuple[str, ...], root_key: Pat
     backstay then refuses deletions by other hosts; the storage's permissions do not change. Without a WRITER, the command lists
     each host's rights. Until you name a maintainer, every host may maintain REPO.
 
-    The first build of backstay 0.1.0 cannot use REPO afterwards. So the first time, the command lists all hosts that write
+    Once REPO has a maintainer, backstay 0.1.0 may be unable to use it. So the first time, the command lists all hosts that write
     to REPO, and changes nothing until you confirm with --hosts-upgraded that they are upgraded. Also upgrade the hosts that copy
     REPO or only restore from it.
     """

@@ -43,8 +43,8 @@ _POINT = re.compile(r"([0-9a-f]{16})-([1-9][0-9]{0,15})")
 @click.argument("writer")
 def revoke(call: RepositoryCall, *, writer: str, since: tuple[str, ...], root_key: Path) -> None:
     """Stop trusting a host. WRITER is its name in REPO, or its key. What the host has stored so far stays valid, unless you add
-    --from BACKUP. With that option, you lose BACKUP, the host's later backups, and the moments that only this host's archive
-    has stored. The files stay as evidence. Backups of other hosts stay valid. Use --dry-run first: it
+    --from BACKUP. With that option, you lose BACKUP, WRITER's later backups, and the changes that only WRITER has
+    archived. The files stay as evidence. Backups of other hosts stay valid. Use --dry-run first: it
     lists the backups and the periods that you could no longer restore.
     """
     root = read_root_key(root_key)

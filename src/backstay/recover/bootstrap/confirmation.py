@@ -185,8 +185,8 @@ def _better(facts: RecoverFacts) -> BackstayError | None:
         f"the data on {other.name} is newer than the data that you want to recover",
         where=other.name,
         why=why,
-        next_step=f"create the new cluster on {other.name}: {_vote_for(other)}; to recover the older data anyway, add "
-        f"{fragment('--cluster-name {}', facts.cluster_name)}",
+        next_step=f"create the new cluster on {other.name} instead. To do that, {_vote_for(other)}. If you really want the "
+        f"older data, confirm that with {fragment('--cluster-name {}', facts.cluster_name)}",
     )
 
 

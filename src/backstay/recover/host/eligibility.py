@@ -77,9 +77,9 @@ def refuse_unmounted(etcd: Installation) -> None:
     lost = [name for name in ("data-dir", "wal-dir") if name in etcd.unmounted]
     if lost:
         raise errors.INSTALLATION_UNCLEAR.error(
-            f"etcd would not find the restored data, because the directory in its flag --{lost[0]} is not on a mounted volume",
+            f"etcd would not find the restored data, because the directory in --{lost[0]} is not on a mounted volume",
             where=str(etcd.manifest),
-            why=f"the directory {etcd.flags[lost[0]]} exists only inside the container, and is deleted with the container",
+            why=f"that directory ({etcd.flags[lost[0]]}) exists only inside the container, and is deleted with the container",
             next_step=f"in this manifest, mount a volume at that directory, or correct --{lost[0]}; then run the same command "
             "again",
         )
