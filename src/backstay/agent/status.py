@@ -151,8 +151,9 @@ ARCHIVE_FAILING = declare(
 ARCHIVE_GAP = declare(
     "archive-gap",
     Severity.WARNING,
-    "A file in the archive of etcd's changes is missing, damaged or forged. So the archive has a gap, which ends at the next "
-    "backup. You cannot restore etcd to a time within the gap.",
+    "`backstay status` has found that the archive of etcd's changes has a gap, because a file is missing, damaged or forged. "
+    "You cannot restore a moment within the gap, which ends at the next backup. `verify` reports the same fault as "
+    "archive-damaged.",
     "run `backstay backup REPO` on the host that writes the archive; if that host still has a local copy of the missing "
     "changes, the new backup repairs the gap",
 )

@@ -209,8 +209,8 @@ def _sent_of(entries: Sequence[Entry], stored: set[str]) -> set[str]:
 
 def _loss(what: str, problem: errors.BackstayError) -> errors.BackstayError:
     return errors.ARCHIVE_STOPPED.error(
-        f"{what} is missing or damaged in the storage, and backstay cannot replace it. Without that file, you cannot restore "
-        "its changes or later ones. backstay therefore makes a new backup, which also saves those changes if this host's "
-        "state directory still has them",
+        f"{what} is missing or damaged in the storage, and backstay cannot replace it. So backstay makes a new "
+        "backup. If this host still has its own copy of the file, that backup repairs the archive. Otherwise you cannot "
+        "restore the moments between that file and the new backup",
         why=str(problem),
     )

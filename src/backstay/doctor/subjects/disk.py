@@ -143,8 +143,8 @@ LOG_DIRECTORY_MOUNTED = declare(
     Severity.ERROR,
     "etcd cannot create its write-ahead log, because the directory in --wal-dir is a mount point, or because the directory "
     "above it is not writable.",
-    "set --wal-dir to a subdirectory of a directory in which etcd may write: for example, change the mount point /wal to "
-    "/wal/log",
+    "set --wal-dir to a subdirectory of a directory in which etcd may write. For example, if a disk is mounted at /wal, use "
+    "--wal-dir=/wal/log",
 )
 SYNC_SLOW = declare(
     "sync-slow",

@@ -114,8 +114,8 @@ def as_text(plan: Plan, policy_source: str) -> str:
     lines = [
         columns(("ID", "TIME", "CLUSTER", "", "AT LEAST UNTIL", "WHY"), rows),
         "",
-        f"{len(decision.keep)} backups stay, {f'{len(fading)} of them without their history, ' if fading else ''}"
-        f"{len(decision.drop)} can be deleted; that frees {len(plan.frees)} objects, {size_text(plan.freed_bytes)}",
+        f"{len(decision.keep)} backups stay{f' ({len(fading)} without their history)' if fading else ''}, and "
+        f"{len(decision.drop)} can be deleted; that frees {len(plan.frees)} files, {size_text(plan.freed_bytes)}",
         *_links(plan),
         *(f"refused: {WHY_REFUSED[guard]} ({fragment('--allow {}', guard.value)})" for guard in plan.refused),
         f"policy {', '.join(map(str, plan.policy.every_rule)) or f'the last {plan.policy.minimum_points}'}, from {policy_source}",
