@@ -83,6 +83,8 @@ def test_a_rewrap_follows_the_recipients(cli: RepositoryCli) -> None:
     before = stored(cli)
     planned = cli.json("recipient", "rewrap", cli.place, "-i", cli.key, "--dry-run")
     assert (len(planned["missing"]), planned["stale"], planned["changed"], stored(cli)) == (1, [], False, before)
+    assert cli.run("recipient", "rewrap", cli.place, "-i", cli.key, "--dry-run") == 0
+    assert "1 key file, for audit" in cli.out
     assert cli.run("recipient", "rewrap", cli.place) == 7
     assert cli.json("recipient", "rewrap", cli.place, "-i", cli.key)["added"] == 1
     cli.json("recipient", "remove", cli.place, "operator", "--root-key", cli.kit)

@@ -29,6 +29,7 @@ from backstay.repository.trust.documents import TrustedRecipient
 from backstay.repository.trust.rewrap import Rewrapped, RewrapPlan, plan_rewrap, rewrap, slot_names
 from backstay.repository.trust.update import put_trust, require_root
 from backstay.resolve.repositories import read_root_key, remember_trust
+from backstay.text.plural import counted
 
 
 @repository_command(
@@ -102,7 +103,7 @@ def _kind(recipient: TrustedRecipient) -> str:
 )
 @root_key_option
 @switch_option("--offline", help="The private key of this recipient is kept offline.")
-@switch_option("--only-new", help="Let this recipient read only new backups; needs no identity.")
+@switch_option("--only-new", help="Give no access to older backups now; a later `recipient rewrap` does. Needs no identity.")
 @click.argument("label")
 @click.argument("public", metavar="RECIPIENT")
 def add(call: RepositoryCall, *, label: str, public: str, root_key: Path, offline: bool, only_new: bool) -> int:
@@ -209,7 +210,7 @@ def remove(call: RepositoryCall, *, label: str, root_key: Path, remove_slots_too
 @switch_option("--keep-old", help="Let removed recipients still read older backups.")
 def rewrap_older(call: RepositoryCall, *, keep_old: bool) -> int:
     """Apply the present list of recipients of REPO to older backups: new recipients can open them, removed ones
-    cannot.
+    cannot. This includes recipients that were added with --only-new; --dry-run names all who would gain access.
 
     The backups of each day have their own key, and each recipient has a small file with an encrypted copy of that key. The
     command only adds and deletes these files. It keeps the file of a removed recipient if no other recipient has that key, or if
@@ -239,17 +240,19 @@ def _rewrapped_plain(plan: RewrapPlan, done: Rewrapped | None) -> dict[str, Plai
 
 
 def _rewrapped_text(plan: RewrapPlan, done: Rewrapped | None) -> str:
+    gaining = ", ".join(sorted({slot.recipient.label for slot in plan.missing}))
+    for_whom = f", for {gaining}" if gaining else ""
     if done is None:
         return pairs(
             [
                 ("Daily keys", plan.epochs),
-                ("Would add", f"{len(plan.missing)} key files"),
+                ("Would add", counted(len(plan.missing), "key file") + for_whom),
                 ("Would delete", f"{len(plan.stale)} key files of removed recipients"),
             ]
         )
     rows: list[tuple[str, object]] = [
         ("Daily keys", plan.epochs),
-        ("Added", f"{done.added} key files"),
+        ("Added", counted(done.added, "key file") + for_whom),
         ("Deleted", f"{done.removed} key files of removed recipients"),
     ]
     if done.kept:
