@@ -72,7 +72,7 @@ LAST_VERIFIED = Metric(
 )
 WAITING = Metric(
     "backstay_oldest_unverified_timestamp_seconds",
-    "The oldest verification time among the backups of a copy. For a backup that was never verified, its creation time counts.",
+    "When the least recently verified backup of a copy was last verified. Creating a backup counts as a verification.",
     _COPY,
 )
 RTO_MEASURED = Metric(

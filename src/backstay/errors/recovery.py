@@ -176,9 +176,9 @@ ROLLBACK_REFUSED = declare(
     "this host cannot return to its old data alone. (2) This host was recovered, and later stopped with `backstay recover "
     "--stand-by`. So it is unclear whether you want to undo only the stop or the recovery too. (3) The etcd member of this host "
     "was removed from its cluster for good.",
-    "if the recovered cluster runs on another host, roll back all hosts. First run `sudo backstay recover --stand-by` on every "
-    "host. On each host, the printed plan shows a command with `--rollback --before ID`. When all hosts have stopped, run each "
-    "of these commands on its host. In the other cases, the error shows the command to run",
+    "in case (1), roll back all hosts. First run `sudo backstay recover --stand-by` on every host. On each host, the printed "
+    "plan shows a command with `--rollback --before ID`. When all hosts have stopped, run each of these commands on its host. "
+    "In cases (2) and (3), the error shows the command to run",
 )
 REPAIR_REFUSED = declare(
     "repair-refused",

@@ -102,9 +102,9 @@ REPOSITORY_ROLLED_BACK = declare(
     "The repository lacks backups or other files that this host saw there earlier. Somebody has deleted them, or has replaced "
     "the repository with an older copy or with another repository.",
     "find out who changed the storage. If the change was intended, let this host forget the repository. To do so, go to this "
-    "host's state directory (--state-dir; for root, the default is /var/lib/backstay), and delete the subdirectory that is named "
-    "after the repository's id. Then create a new signing key with `backstay admit REPO --root-key FILE`, where FILE is the "
-    "recovery kit",
+    "host's state directory (--state-dir; for root, the default is /var/lib/backstay), and delete the subdirectory that is "
+    "named after the repository's id. That also deletes this host's signing key, so create a new one with `backstay admit REPO "
+    "--root-key FILE`, where FILE is the recovery kit",
 )
 KEY_UNAVAILABLE = declare(
     "key-unavailable",

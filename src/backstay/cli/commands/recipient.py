@@ -103,7 +103,9 @@ def _kind(recipient: TrustedRecipient) -> str:
 )
 @root_key_option
 @switch_option("--offline", help="The private key of this recipient is kept offline.")
-@switch_option("--only-new", help="Give no access to older backups now; a later `recipient rewrap` does. Needs no identity.")
+@switch_option(
+    "--only-new", help="Give no access to older backups now; a later `recipient rewrap` does. Needs no identity."
+)
 @click.argument("label")
 @click.argument("public", metavar="RECIPIENT")
 def add(call: RepositoryCall, *, label: str, public: str, root_key: Path, offline: bool, only_new: bool) -> int:

@@ -54,8 +54,8 @@ def refuse_living_majority(facts: RecoverFacts) -> None:
             why=f"etcd there is at revision {newest} instead of {facts.source.revision}: the disks of these hosts were "
             "probably emptied, and etcd then created a new cluster",
             next_step=f"run `{_vote_here(facts)}` on each of these hosts. That stops etcd there, and prints a --seen option. "
-            "Then repeat your command here, and add the option of each host. If you cannot log in there, repeat it with "
-            f"{fragment('--cluster-name {}', facts.cluster_name)}. "
+            "Then run `recover` on this host again, with all the --seen options. If you cannot log in to those hosts, add "
+            f"{fragment('--cluster-name {}', facts.cluster_name)} to `recover` instead. "
             "Either way, the recovered cluster does not get the data of these hosts",
         )
     raise errors.CLUSTER_HEALTHY.error(
