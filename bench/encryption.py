@@ -84,7 +84,7 @@ def table(found: Mapping[tuple[str, str], list[load.Figures]]) -> str:
     lines = [
         "## Encryption at rest",
         "",
-        "| values of 1 KiB, 16 calls at a time | plain store | encrypted | etcd, plain | encrypted / plain |",
+        "| values of 1 KiB, 16 calls at a time | plain store | encrypted | etcd, plain | median of the ratios encrypted / plain |",
         "| --- | --- | --- | --- | --- |",
     ]
     for job in JOBS:

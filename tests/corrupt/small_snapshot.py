@@ -149,7 +149,7 @@ def _map_bucket(data: bytes, kinds: list[str], header: int, name: str) -> None:
 
 
 def _map_record(data: bytes, kinds: list[str], start: int, end: int) -> None:
-    names = {1: "user key", 2: "create revision", 3: "mod revision", 4: "version", 5: "value", 6: "lease of a record"}
+    names = {1: "key name", 2: "create revision", 3: "mod revision", 4: "version", 5: "value", 6: "lease of a record"}
     _mark(kinds, start, end, "field tags and lengths of a record")
     while start < end:
         number, kind = data[start] >> 3, data[start] & 7

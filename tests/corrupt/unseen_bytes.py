@@ -43,7 +43,7 @@ UNSEEN: tuple[UndetectedBytes, ...] = (
     UndetectedBytes("bucket sequence", 80, 80, "a counter of bbolt that etcd never uses"),
     UndetectedBytes("value", 903, 903, _NOTHING_COVERS),
     UndetectedBytes(
-        "user key",
+        "key name",
         560,
         453,
         "the name of a key in etcd; `verify` notices a change only if the key has other records to compare with",

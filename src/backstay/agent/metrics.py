@@ -72,7 +72,8 @@ LAST_VERIFIED = Metric(
 )
 WAITING = Metric(
     "backstay_oldest_unverified_timestamp_seconds",
-    "When the least recently verified backup of a copy was last verified. Creating a backup counts as a verification.",
+    "Shows whether old backups are still being verified. Each backup in a copy has a time of its last check, or else of its "
+    "creation. The value is the oldest of these times.",
     _COPY,
 )
 RTO_MEASURED = Metric(

@@ -62,9 +62,9 @@ def ambiguous_rollback(plan: HostPlan, *, has_ended: bool) -> BackstayError:
     """
     now = "start this host again with its present data" if has_ended else "finish that recovery"
     return errors.ROLLBACK_REFUSED.error(
-        f"`{plan.cluster_name}` has had an earlier recovery, so you must say which of two states you want back",
+        f"`{plan.cluster_name}` has been through the recovery {plan.id}, so you must say whether you want to undo that recovery",
         where=str(plan.data_directory),
-        why=f"one state is its present data; the other is the data from before the recovery {plan.id}, without later writes",
+        why="undoing it brings back the data from before the recovery, and loses all later writes",
         next_step=f"to {now}, run `backstay recover --resume`; to return to the older data, run "
         f"`{suggest(OWN, 'backstay recover --rollback --before {}', plan.id)}` here, and roll back all other hosts too",
     )

@@ -114,8 +114,8 @@ class Watch(Closing):
         """Raise `EVENTS_WRONG` if a revision is missing, comes twice, or puts a key twice."""
         if record.main != self._last or self._is_last_whole or (not record.tombstone and record.key in self._puts):
             raise errors.EVENTS_WRONG.error(
-                f"etcd left out changes or sent changes twice: after revision {self._last} came revision {record.main}",
-                why=f"the last change that etcd sent is to the key {record.key[:100]!r}",
+                f"etcd left out changes or sent changes twice: after revision {self._last} came revision {record.main}, "
+                f"with a change of the key {record.key[:100]!r}",
             )
         if not record.tombstone:
             self._puts.add(record.key)

@@ -76,11 +76,12 @@ def refuse_unmounted(etcd: Installation) -> None:
     """Raise `INSTALLATION_UNCLEAR` if etcd keeps its data inside its container, where restored data would not reach it."""
     lost = [name for name in ("data-dir", "wal-dir") if name in etcd.unmounted]
     if lost:
+        flag, path = lost[0], etcd.flags[lost[0]]
         raise errors.INSTALLATION_UNCLEAR.error(
-            f"etcd would not find the restored data, because the directory in --{lost[0]} is not on a mounted volume",
+            f"etcd would not find the restored data, because the directory in --{flag} is not on a mounted volume",
             where=str(etcd.manifest),
-            why=f"that directory ({etcd.flags[lost[0]]}) exists only inside the container, and is deleted with the container",
-            next_step=f"in this manifest, mount a volume at that directory, or correct --{lost[0]}; then run the same command "
+            why=f"that directory ({path}) exists only inside the container, and is deleted with the container",
+            next_step=f"in this manifest, mount a volume at that directory, or correct --{flag}; then run the same command "
             "again",
         )
 
