@@ -61,7 +61,7 @@ The first column has the number of log entries, and their kind: writes of Kubern
 * *etcd*: etcd replays the log at its start.
 * *roll*: backstay proves that the log continues the backup, applies the log, and writes a snapshot.
 * *restore*: `snapshot restore --roll-forward` does the same, but writes a data directory.
-* *witness*: like *roll*, but the member's database is intact, so backstay also compares the result with that database.
+* *witness*: like *roll*, but the log's data directory still has its database, and backstay compares the result with that too.
 * *overlap*: like *roll*, but the backup already has every write in the log. backstay only compares the log with the backup.
 
 """

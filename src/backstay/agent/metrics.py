@@ -72,8 +72,7 @@ LAST_VERIFIED = Metric(
 )
 WAITING = Metric(
     "backstay_oldest_unverified_timestamp_seconds",
-    "Shows whether old backups are still being verified. Each backup in a copy has a time of its last check, or else of its "
-    "creation. The value is the oldest of these times.",
+    "The start of the longest period that a backup in this copy has now gone without a verification.",
     _COPY,
 )
 RTO_MEASURED = Metric(

@@ -102,8 +102,8 @@ COPY_TAMPERED = declare(
 COPIES_MISSING = declare(
     "copies-missing",
     Severity.WARNING,
-    "A recommended copy of the backups is missing or out of date. The 3-2-1 rule asks for three copies of the data (etcd itself "
-    "is one) on two storage systems, with one copy at another site. backstay also asks for a copy in an object store, and for a "
+    "A recommended copy of the backups is missing or out of date. By the 3-2-1 rule, you need two copies beside etcd itself, on "
+    "different storage systems, and one of them at another site. backstay also asks for a copy in an object store, and for a "
     "copy that is readable without backstay. If at least two storages have up-to-date backups, this finding is only a note.",
     "add the missing copies to backstay.toml; if they are already in the file, run `backstay run --now --cluster NAME`, "
     "which brings them up to date or prints the error",

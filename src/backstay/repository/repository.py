@@ -25,7 +25,6 @@ from backstay.repository.lineage.signature_cache import CheckedManifests
 from backstay.repository.run.reader import missing
 from backstay.repository.trust.documents import Trust, TrustedRecipient, TrustedWriter, decode_trust, encode_trust
 from backstay.runtime.quick_dataclass import dataclass
-from backstay.text.plural import counted
 
 Entropy = Callable[[int], bytes]
 """Returns the requested number of random bytes."""
@@ -215,8 +214,8 @@ def require_recipients(recipients: Sequence[TrustedRecipient]) -> None:
     offline = sum(recipient.offline and not recipient.is_service for recipient in recipients)
     if count < FEWEST_RECIPIENTS or not offline:
         raise errors.RECIPIENTS_TOO_FEW.error(
-            f"a repository needs at least {FEWEST_RECIPIENTS} recipients, including one with an offline key; this repository "
-            f"would have {counted(count, 'recipient')}, of which {offline} offline"
+            f"a repository needs at least {FEWEST_RECIPIENTS} recipients, and one of them must be marked as offline "
+            f"(its key is kept on paper or in a safe). This one would have {count}, with {offline} marked as offline"
         )
 
 

@@ -81,9 +81,9 @@ KIT_TOKEN_MISSING = declare(
 KIT_COPIES_FEW = declare(
     "kit-copies-few",
     Severity.WARNING,
-    "backstay.toml lacks a recommended copy of the backups. The 3-2-1 rule asks for three copies of the data (etcd itself "
-    "is one) on two storage systems, with one copy at another site. backstay also asks for a copy in an object store, and "
-    "for a copy that is readable without backstay.",
+    "backstay.toml lacks a recommended copy of the backups. By the 3-2-1 rule, you need two copies beside etcd itself, on "
+    "different storage systems, and one of them at another site. backstay also asks for a copy in an object store, and for a "
+    "copy that is readable without backstay.",
     "add the missing copies to the `repositories` of the cluster in backstay.toml",
 )
 KIT_RELEASE_UNKNOWN = declare(

@@ -157,9 +157,9 @@ MEMBER_LIST_DAMAGED = declare(
     Severity.ERROR,
     "etcd panics at each start, because the list of members in its data contradicts its write-ahead log. This can happen after "
     "a restore or a reset of the cluster, and through defects of etcd 3.5. The keys and values are not affected.",
-    "if most members still work, run `sudo backstay recover --join URL` with the client URL of one of them. If they do not, run "
-    "`sudo backstay recover --from DIR`, where DIR is the data directory. That recovery keeps all keys with their current "
-    "values, and writes a new list of members",
+    "if most members still work, run `sudo backstay recover --join URL` with the client URL of one of them. If this is the only "
+    "member, run `sudo backstay recover --from DIR`, where DIR is the data directory. That keeps all keys, and writes a new "
+    "list of members. Otherwise see `backstay recover --help`",
 )
 PEER_URL_DEFAULT = declare(
     "peer-url-default",

@@ -192,8 +192,8 @@ def _tell_schedule(schedule: str, deployment: Deployment, reporting: Reporting) 
     """Say what a schedule means: many read `*/35` as every 35 minutes, or expect a backup at every start."""
     if deployment.schedule:
         reporting.warn(
-            f"according to backstay.toml, backups start {deployment.schedule}. The option --schedule does not change that. "
-            "It only makes the CronJob run less often, so backups and retries can be late. To avoid these delays, leave "
+            f"according to backstay.toml, backups start {deployment.schedule}. The option --schedule only sets how often "
+            "the CronJob checks whether a backup is due. Rare checks delay backups and retries. To avoid that, leave "
             "--schedule out"
         )
         return
