@@ -82,7 +82,7 @@ GOALS = (
     Goal("processor time of a put", _all("put"), "processor", 0.3, 0.15, "µs", "processor time of a put"),
     Goal("processor time of a get", _all("get"), "processor", 0.3, 0.15, "µs"),
     Goal("time of a put during checkpoints, 99th percentile", ("checkpoint",), "p99", 1, 0.7, "ms"),
-    Goal("start on 1 GiB", ("start",), "seconds", 1, 0.5, "s", "start on 1 GiB"),
+    Goal("start with 1 GiB of data", ("start",), "seconds", 1, 0.5, "s", "start with 1 GiB of data"),
     Goal("memory with 100,000 keys of 1 KiB", ("memory",), "private", 1, 0.5, "MiB", "memory, 100,000 keys"),
 )
 

@@ -72,7 +72,7 @@ LAST_VERIFIED = Metric(
 )
 WAITING = Metric(
     "backstay_oldest_unverified_timestamp_seconds",
-    "The start of the longest period that a backup in this copy has now gone without a verification.",
+    "Take the backup in a copy that has waited longest for a verification. This is the time since which it has been waiting.",
     _COPY,
 )
 RTO_MEASURED = Metric(

@@ -152,7 +152,7 @@ ARCHIVE_GAP = declare(
     "archive-gap",
     Severity.WARNING,
     "`backstay status` has found that the archive of etcd's changes has a gap, because a file is missing, damaged or forged. "
-    "You cannot restore a moment within the gap, which ends at the next backup. `verify` reports the same fault as "
+    "You cannot restore the moments between that file and the first backup after it. `verify` reports the same fault as "
     "archive-damaged.",
     "run `backstay backup REPO` on the host that writes the archive; if that host still has a local copy of the missing "
     "changes, the new backup repairs the gap",

@@ -39,7 +39,11 @@ def test_an_interrupted_run_goes_on_where_it_was(tmp_path: Path) -> None:
 
 def test_a_goal_over_several_cells_is_judged_by_the_worst(tmp_path: Path) -> None:
     found = {each.goal.what: each for each in goals.reached(measured(tmp_path / "run.jsonl"))}
-    puts, processor, start = found["puts, 64 at a time"], found["processor time of a put"], found["start on 1 GiB"]
+    puts, processor, start = (
+        found["puts, 64 at a time"],
+        found["processor time of a put"],
+        found["start with 1 GiB of data"],
+    )
     assert (puts.ratio, processor.ratio, start.ratio) == (0.5, 2.0, 0.5)
     assert not puts.satisfies(2) and not processor.satisfies(0.3) and start.satisfies(1)
     assert "| puts, 64 at a time | 500/s | 1,000/s | 2x | 0.50x | **missed** |" in page.goals(list(found.values()))
@@ -48,8 +52,8 @@ def test_a_goal_over_several_cells_is_judged_by_the_worst(tmp_path: Path) -> Non
 def test_the_first_screen_and_the_chart_say_the_same(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     record = measured(tmp_path / "run.jsonl")
     found = list(goals.reached(record))
-    assert "| start on 1 GiB | 0.5 s | 1.0 s | 0.50 |" in page.first_screen(record, found)
+    assert "| start with 1 GiB of data | 0.5 s | 1.0 s | 0.50 |" in page.first_screen(record, found)
     picture = ElementTree.fromstring(chart.draw(found, WISH.peer))
     texts = [each.text for each in picture.iter("{http://www.w3.org/2000/svg}text")]
-    assert texts[texts.index("start on 1 GiB") + 1] == "2.0"
+    assert texts[texts.index("start with 1 GiB of data") + 1] == "2.0"
     assert texts[texts.index("puts") + 1] == "0.5"

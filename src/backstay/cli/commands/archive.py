@@ -136,8 +136,9 @@ def _keep_configured(
         raise errors.USAGE.error(
             f"the archive is not enabled for {', '.join(configured.name for configured in chosen) or 'any cluster'}",
             where=str(file),
-            next_step=f'in {file}, add archive = "7d" to the section of the cluster\'s tier. If the file has no such section, '
-            'add [tiers.mine] with the lines like = "production" and archive = "7d", and give the cluster tier = "mine"',
+            next_step=f'in {file}, add `archive = "7d"` to the section of the cluster\'s tier. A built-in tier has no section. '
+            'In that case, add a section `[tiers.mine]` with two lines, `like = "production"` and `archive = "7d"`. Then write '
+            '`tier = "mine"` into the section of the cluster',
         )
     names = [configured.name for configured in archived]
     if call.dry_run:

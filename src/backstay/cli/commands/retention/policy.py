@@ -122,7 +122,7 @@ def policy_options(function: CommandBody) -> CommandBody:
         Option(["--minimum-points"], type=click.IntRange(1), section=POLICY,
                help=f"Keep at least this many backups. Default: {DEFAULT.minimum_points}."),
         Option(["--zone"], metavar="NAME", section=POLICY,
-               help="The time zone in which days, weeks and months begin. Default: UTC."),
+               help="The time zone in which days, weeks and months begin. Default: the tier's in backstay.toml, or UTC."),
         Option(["--allow"], multiple=True, type=click.Choice([guard.value for guard in Guard]), section=POLICY,
                help="Ignore this safety check; a refused plan names the checks that failed. May be repeated."),
         Option(["--requires-copy"], default="", metavar="REPO", section=POLICY,

@@ -162,7 +162,7 @@ def command(
     Without --identity, it saves one snapshot to every repository where a backup is due, verifies backups, and marks old
     ones for deletion. With `maintain = true` in backstay.toml, it also restores a new backup as a test each day, and deletes what
     was marked a day ago. If backstay.toml sets `archive`, it stores every change within seconds, unless --once is given. With
-    --identity it makes no backups: it only tests existing ones and deletes expired ones.
+    --identity it makes no backups: it tests existing ones, merges their files to save space, and deletes expired ones.
 
     The exit status is 3 when only some repositories got their backup, 8 when none did, 12 when etcd could not be read, and
     75 while this host is still busy with an earlier run.
