@@ -78,7 +78,7 @@ version: environment ## name the next version: VERSION=0.3.0; for a fork also DO
 release: environment ## every file of VERSION=0.3.0 from this commit, into build/release; KEY=FILE signs; needs micromamba and apt
 	@$(RUN) -m tools.release "$(VERSION)" --downloads "$(DOWNLOADS)" --image "$(IMAGE)" --key "$(KEY)"
 
-test-release: peers ## install each file of build/release on a bare host, then save, verify and restore there; needs root
+test-release: peers ## install the packages of build/release on a bare host, then save, verify and restore there; needs root
 	@BACKSTAY_RELEASE=1 $(RUN) -m pytest tests/release -m release -s $(PYTEST_ARGS)
 
 lock: environment ## requirements/*.lock from pyproject.toml

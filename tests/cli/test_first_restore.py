@@ -33,7 +33,7 @@ def test_a_first_restore_names_each_mistake_and_the_command_after_it(
     wanted = ("restore", "near", "--to", "new/")
     assert "the passphrase is wrong" in said(*wanted, status=7, BACKSTAY_PASSPHRASE="wrong")
     assert "none of the given keys" in said("list", "near", status=0, BACKSTAY_PASSPHRASE="wrong")
-    assert "sudo -E" in said(*wanted, status=7, SUDO_USER="nobody")
+    assert "--preserve-env" in said(*wanted, status=7, SUDO_USER="nobody")
     secret = next(line for line in Path("kit.txt").read_text().splitlines() if line.startswith("AGE-SECRET-KEY-"))
     answer = said(*wanted, "--identity", secret, status=7)
     assert "the key itself" in answer

@@ -145,7 +145,11 @@ def test_a_new_machine_becomes_the_lost_host_with_the_kit_and_the_repository(
     with scenario.outage(new, before=before):
         printed = {"s3://bucket/etcd": "/mnt/backups"}
         new.type(
-            FRIDAY, "sudo -E backstay recover --from s3://bucket/etcd --identity recovery-kit.txt", "--yes", **printed
+            FRIDAY,
+            "sudo --preserve-env=AWS_ACCESS_KEY_ID,AWS_SECRET_ACCESS_KEY backstay recover --from s3://bucket/etcd "
+            "--identity recovery-kit.txt",
+            "--yes",
+            **printed,
         )
     assert created in scenario.after
     assert scenario.lost == set()

@@ -65,8 +65,8 @@ AZURE = ServiceCodes(
         "AuthenticationFailed": "copy the account key again, or create a new shared access signature if it has expired; also check "
         "the clock of this host",
     },
-    credentials="set AZURE_STORAGE_KEY or AZURE_STORAGE_SAS_TOKEN, which sudo passes on only as `sudo -E`; or give this machine a "
-    "managed identity",
+    credentials="set AZURE_STORAGE_KEY or AZURE_STORAGE_SAS_TOKEN, which sudo passes on only with --preserve-env=NAME; or give "
+    "this machine a managed identity",
 )
 
 

@@ -55,7 +55,7 @@ GCS = ServiceCodes(
         "ExpiredToken": "get a new token, or set GOOGLE_APPLICATION_CREDENTIALS, whose credentials are renewed",
     },
     credentials="run `gcloud auth application-default login` as the user who runs backstay, or set GOOGLE_APPLICATION_CREDENTIALS, "
-    "which sudo passes on only as `sudo -E`",
+    "which sudo passes on only with --preserve-env=NAME",
 )
 
 

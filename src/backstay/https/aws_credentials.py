@@ -2,8 +2,8 @@
 
     AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_SESSION_TOKEN     a key
     AWS_ROLE_ARN, AWS_WEB_IDENTITY_TOKEN_FILE                       the role of a pod, from STS
-    AWS_CONTAINER_CREDENTIALS_FULL_URI or ..._RELATIVE_URI          the role of a pod (EKS Pod Identity) or of an ECS task
     AWS_PROFILE, AWS_SHARED_CREDENTIALS_FILE                        a key that `aws configure` has saved
+    AWS_CONTAINER_CREDENTIALS_FULL_URI or ..._RELATIVE_URI          the role of a pod (EKS Pod Identity) or of an ECS task
     none of them                                                    the role of the machine, unless AWS_EC2_METADATA_DISABLED=true
     ~/.aws/credentials                                              a saved key, if the machine has no role
 

@@ -67,7 +67,7 @@ def explain_missing_key(problem: errors.BackstayError, tried: TriedKeys) -> None
         problem.why = "an SSH key was given, which can decrypt single files, but no repository"
         problem.next_step = "give a secret key of age with --identity FILE, such as the recovery kit"
     elif not tried.is_given and "SUDO_USER" in tried.environment:
-        problem.next_step += "; sudo passes on variables such as BACKSTAY_IDENTITY only as `sudo -E`"
+        problem.next_step += "; sudo passes on variables such as BACKSTAY_IDENTITY only with --preserve-env=NAME"
     if configured is not None and not configured.exists():
         where = "where backstay.toml expects it, or name it with --identity FILE"
         problem.next_step = f"copy `{configured}` to this host, {where}"

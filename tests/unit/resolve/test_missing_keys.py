@@ -30,7 +30,7 @@ NO_ROLE = "error sending request for url (http://169.254.169.254/token)"
     ("service", "text", "why", "helps"),
     [
         (S3, "External AWS credential provider: NoCredentials: ~/.aws/credentials has no section [default]\n\nDebug source:",
-         "no section [default]", "sudo -E"),
+         "no section [default]", "--preserve-env"),
         (GCS, NO_ROLE, "no role", "gcloud auth application-default login"),
         (AZURE, NO_ROLE, "no role", "AZURE_STORAGE_KEY"),
         (GCS, "Server returned non-2xx status code: 403 Forbidden: Provided scope(s) are not authorized", "", "storage-rw"),

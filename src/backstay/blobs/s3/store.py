@@ -74,8 +74,8 @@ S3 = ServiceCodes(
         "PathStyleDomainForbidden": _HOST_HAS_BUCKET,
         "NotImplemented": "if the storage does not support checksums of requests, add `checksum=none` to the location",
     },
-    credentials="set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, which sudo passes on only as `sudo -E`; or give this machine "
-    "a role",
+    credentials="set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, which sudo passes on only with --preserve-env=NAME; or give "
+    "this machine a role",
 )
 _ELSEWHERE = "if the bucket is not at AWS, add its server to the location: `endpoint=https://HOST`"
 AWS = replace(

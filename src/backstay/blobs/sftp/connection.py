@@ -169,7 +169,7 @@ class SftpConnection:
         if self._locked:
             return (
                 f"the SSH key `{self._locked}` has a passphrase: set BACKSTAY_SFTP_KEY_PASSPHRASE, or use an ssh-agent "
-                "(sudo passes on both only as `sudo -E`)"
+                "(sudo passes on both only with --preserve-env=NAME)"
             )
         copy = suggest(ROUTINE, "ssh-copy-id -p {} {}", options.port, f"{options.user}@{options.host}")
         make = "" if options.keys or options.agent else "make a key with `ssh-keygen`, then "
