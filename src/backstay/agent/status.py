@@ -24,7 +24,8 @@ from backstay.text.values import span_text
 
 _LET_MAINTAIN = (
     "add the line `maintain = true` below [clusters.NAME] in backstay.toml. Then `backstay run` makes test restores, and "
-    "deletes expired backups. Or let another host do both: run `backstay run --identity FILE` there, where FILE has the private "
+    "deletes expired backups. Or let another host do both: admit it with `backstay admit REPO --maintainer --root-key KIT`, and "
+    "run `backstay run --identity FILE` there, where FILE has the private "
     "key of the backups"
 )
 _ASK_RUN = (
@@ -111,7 +112,7 @@ COPIES_MISSING = declare(
 VERIFICATION_OLD = declare(
     "verification-old",
     Severity.WARNING,
-    "In one storage, no backup was verified as recently as the cluster's backup policy (`tier` in backstay.toml) requires.",
+    "In one storage, no backup was verified in the last 30 days.",
     "run `backstay verify REPO --all --identity FILE`, where FILE has a key that decrypts the backups; then search the log of "
     "`backstay run` for the reason why the backups were not verified",
 )

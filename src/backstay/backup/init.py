@@ -101,8 +101,7 @@ def planned_recipients(options: InitOptions, entropy: Entropy) -> tuple[list[Tru
         recipients.append(TrustedRecipient(recovery.public, RECOVERY_LABEL, offline=True))
     if len({recipient.public for recipient in recipients}) < 2:
         raise errors.RECIPIENTS_TOO_FEW.error(
-            "the repository needs a second key: its only key would be the recovery key, which you keep offline for "
-            "emergencies",
+            "the repository needs a second key: its only key would be the one that you keep offline for emergencies",
             next_step="create a key for daily use with --new-identity FILE, or specify an existing public key "
             "with --recipient, or add --passphrase",
         )

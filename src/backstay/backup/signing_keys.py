@@ -45,7 +45,7 @@ def plan_admission(
         raise errors.TARGET_EXISTS.error(
             "the repository already trusts the key of this host",
             where=repository.store.location,
-            next_step="nothing to do: `backstay backup REPO` signs with this key",
+            next_step="nothing to do: this host can already sign with this key",
         )
     labels = {writer.label for writer in repository.trust.writers}
     if label in labels and not may_number:

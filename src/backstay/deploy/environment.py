@@ -45,8 +45,7 @@ def save_variables(deployment: Deployment, environment: Mapping[str, str], file:
     reporter.note(f"copied {', '.join(variables)} from this shell to {file}, which only root can read")
     if expiring := [name for name in TEMPORARY if name in variables]:
         reporter.warn(
-            f"{expiring[0]} is temporary, and backups will fail when it expires: write permanent credentials into "
-            f"{file}"
+            f"{expiring[0]} is temporary, and backups will fail when it expires: replace it with permanent credentials in {file}"
         )
 
 

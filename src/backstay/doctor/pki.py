@@ -39,9 +39,9 @@ def check_directory(directory: Path, now: datetime) -> tuple[list[ShownCertifica
     present = [kind for kind in KINDS if kind.certificate_in(directory).exists() or kind.key_in(directory).exists()]
     if not present:
         raise errors.SOURCE_NOT_FOUND.error(
-            f"the directory `{directory}` has no certificates for etcd",
+            f"the directory `{directory}` has no certificates in a subdirectory `etcd`",
             where=str(AUTHORITY.certificate_in(directory)),
-            next_step="specify the directory that has the certificates (kubeadm: /etc/kubernetes/pki); "
+            next_step="specify the directory above `etcd` (kubeadm: /etc/kubernetes/pki); "
             "for a new cluster, create them with `backstay pki init DIR --hosts LIST`",
         )
     certificates = [(kind, read(_certificate_paths(kind, directory))) for kind in present]

@@ -57,6 +57,6 @@ def require_room(
             f"{what} would exceed the file size limit of this process",
             where=str(existing),
             why=f"the file needs {size_text(largest_file_bytes)}, and the limit is {size_text(limit)}",
-            next_step="raise the limit with `ulimit -f unlimited` in the shell, or with LimitFSIZE= in the systemd unit",
+            next_step="raise the limit with `ulimit -f unlimited` in a root shell, or with LimitFSIZE= in the systemd unit",
         )
     return free

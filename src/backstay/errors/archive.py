@@ -28,7 +28,7 @@ ARCHIVE_STOPPED = declare(
     "archive-stopped",
     ExitStatus.SOURCE_UNREACHABLE,
     Side.YOU,
-    "backstay could not store some of etcd's changes, so its archive of changes has a gap. You cannot restore etcd to a time "
+    "backstay could not store some of etcd's changes, so its archive of changes may have a gap. You cannot restore etcd to a time "
     "within the gap. The archive needs a new backup to continue from, and backstay makes that backup automatically.",
     "wait a minute, because backstay tries to make this backup every minute; if the message repeats, run "
     "`backstay backup REPO` on this host to see the error",

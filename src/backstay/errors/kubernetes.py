@@ -25,8 +25,8 @@ KMS_PLUGIN_FAILED = declare(
     ExitStatus.KEY_OR_PERMISSION,
     Side.YOU,
     "The key-management (KMS) plugin did not decrypt a key: the plugin does not listen at its socket, or refused the request.",
-    "run the command on a host where the plugin runs, and name the plugin's socket with --kms-socket. To decrypt without the "
-    "plugin, add --kms-keys with a file of keys",
+    "check that the plugin runs on this host. The `kube` commands take another socket with --kms-socket, or decrypt without the "
+    "plugin if you give them --kms-keys FILE",
 )
 KMS_KEY_MISSING = declare(
     "kms-key-missing",

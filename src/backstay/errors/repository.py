@@ -223,16 +223,19 @@ COMPANIONS_SEALED = declare(
     Side.YOU,
     "The certificates and other files in this backup are encrypted, and none of the given identities (private keys) "
     "can decrypt them.",
-    "run `backstay show REPO --at ID`, where ID is the id of this backup, to see which recipients can decrypt these files. "
+    "run `backstay show REPO --at ID --identity FILE`, where ID is the id of this backup, to see which recipients can decrypt "
+    "these files. "
     "Then give the private key of one of these recipients with --identity FILE",
 )
 COMPANIONS_MISSING = declare(
     "companions-missing",
     ExitStatus.NOT_RESTORABLE,
     Side.YOU,
-    "The backup has only the data of etcd, no certificates or other files: it was made without --with-companions or the setting "
+    "The backup has only the data of etcd, no certificates or other files. Usually it was made without --with-companions or the "
+    "setting "
     "`companions` in backstay.toml.",
-    "check with `backstay show REPO --at ID` whether another backup has the files, or copy the files from another control plane "
+    "check with `backstay show REPO --at ID --identity FILE` whether another backup has the files, or copy the files from another "
+    "control plane "
     "host",
 )
 COMPANION_UNREADABLE = declare(
@@ -290,7 +293,7 @@ HOSTS_NOT_UPGRADED = declare(
     "hosts-not-upgraded",
     ExitStatus.REFUSED,
     Side.YOU,
-    "`backstay maintainers` limits which hosts may delete backups. Older releases of backstay cannot use a repository that has "
+    "`backstay maintainers` limits which hosts may delete backups. backstay 0.1.0 may be unable to use a repository that has "
     "such a limit.",
     "upgrade backstay on every host that uses the repository, including the hosts that only copy it or restore from it; then add "
     "--hosts-upgraded",

@@ -67,15 +67,16 @@ STORAGE_FULL = declare(
     ExitStatus.STORAGE,
     Side.STORAGE,
     "The storage has no space left, or a quota is used up. No incomplete backup was left.",
-    "raise the quota, or keep fewer backups. To free space, shorten the retention in backstay.toml. Then `backstay retention "
-    "plan REPO` lists the expired backups, `backstay retention apply REPO --plan HASH` marks them for deletion, and a day later "
-    "`backstay retention sweep REPO` deletes them; these commands also work when the storage is full",
+    "raise the quota, or keep fewer backups. To free space, shorten the retention in backstay.toml. Then run `backstay "
+    "retention plan REPO`, and `backstay retention apply REPO --plan HASH` with the hash and the --allow options that the plan "
+    "prints. A day later, `backstay retention sweep REPO` deletes the expired backups. These commands also work when the "
+    "storage is full",
 )
 STORAGE_ABSENT = declare(
     "storage-absent",
     ExitStatus.STORAGE,
     Side.YOU,
-    "The directory or bucket for the backups does not exist, and backstay does not create it.",
+    "The directory or bucket for the backups does not exist.",
     "create the directory or bucket, mount the file system that has it, or correct the location",
 )
 STORAGE_FAILED = declare(

@@ -344,8 +344,8 @@ def refuse_full_disk(labs_dir: LabsDirectory, needed: int = NEEDED_BYTES) -> Non
     free = shutil.disk_usage(existing).free
     if free < needed:
         raise errors.TARGET_FULL.error(
-            f"a lab needs {needed >> 20} MB of free disk space",
+            f"a lab needs {needed >> 20} MiB of free disk space",
             where=str(existing),
-            why=f"{free >> 20} MB are free",
+            why=f"{free >> 20} MiB are free",
             next_step="free some space; `backstay lab clean` removes the directories of labs, but keeps progress and notes",
         )

@@ -54,9 +54,10 @@ def plan_leave(facts: HostFacts, name: str, clock: Clock) -> LeavePlan:
             "the cluster has no majority, so it cannot remove a member",
             where=facts.etcd.endpoint,
             why=problem.what,
-            next_step=f"repair {name}. If {name} is lost for good, create a new cluster from the data of this host. First stop "
-            "the control plane here: "
-            f"`{suggest(OWN, 'sudo backstay recover --stand-by --for {}', facts.cluster_name)}`. Then recover here: "
+            next_step="start the stopped members. If they are lost for good, create a new cluster from the data of this host. "
+            "First stop the control plane here: "
+            f"`{suggest(OWN, 'sudo backstay recover --stand-by --for {}', facts.cluster_name)}`. Then recover here, with one "
+            "--gone for each lost member: "
             f"`{suggest(OWN, 'sudo backstay recover --from {} --gone {}', facts.data_directory, name)}`",
         ) from problem
     leaving = next((member for member in members if name in (member.name, hex_id(member.member_id))), None)

@@ -216,6 +216,6 @@ def password_required(connection: ConnectionSettings) -> ConnectionSettings:
     raise errors.USAGE.error(
         f"user {connection.user!r} was given without a password",
         where=connection.origin("user"),
-        why="no terminal is available to ask for the password",
-        next_step="give --password, or set ETCDCTL_PASSWORD",
+        why="backstay cannot ask for the password here",
+        next_step="give --password (in Python: `password=`), or set ETCDCTL_PASSWORD",
     )

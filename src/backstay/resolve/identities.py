@@ -147,8 +147,8 @@ def read_identity(path: Path, option: str = "--identity", kind: ErrorKind = erro
             f"{option} needs the name of a file, but its value is the key itself",
             where=option,
             why="other users of this host can read command lines, and the shell keeps them in its history",
-            next_step=f"write the key to a file, and name the file with {option}; or, for an AGE-SECRET-KEY-1... key, put the "
-            f"key into the variable {_VARIABLE}",
+            next_step=f"write the key to a file, and name the file with {option}. Instead of --identity, you can also put the key "
+            f"into the variable {_VARIABLE}",
         )
     try:
         content = read_small(os.path.expanduser(path))

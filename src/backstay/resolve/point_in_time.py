@@ -52,7 +52,7 @@ def opened_objects(
                 raise problem or errors.POINT_NOT_FOUND.error(
                     f"backstay cannot find out which revision `{source}` had at the time `{at}`",
                     where=source,
-                    next_step="specify the revision with --revision instead of the time",
+                    next_step="specify a later time, or none. The `kube` commands also take --revision",
                 )
             objects = objects.at(revision)
         yield objects

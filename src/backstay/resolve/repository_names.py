@@ -71,7 +71,7 @@ def look_up(text: str, config: str, environment: Mapping[str, str], directory: P
             f"`{text}` keeps backups as plain files, and this command needs a repository",
             where=str(file),
             why=f'the configuration has `form = "plain"` for `{text}`',
-            next_step=f"open the files in {entry.location} with age, zstd and etcdutl, or specify a repository",
+            next_step=f"open the files in {entry.location} with age or gpg, zstd and etcdutl, or specify a repository",
         )
     return Named(entry, configuration, file)
 

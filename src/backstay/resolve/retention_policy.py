@@ -61,7 +61,7 @@ def configured_policy(access: Access, cluster: str) -> ConfiguredPolicy | None:
     entry = named.entry
     if len(clusters) > 1:
         raise errors.USAGE.error(
-            f"{len(clusters)} clusters have backups in `{entry.name}`, so you must choose whose retention rules to use",
+            f"{len(clusters)} clusters use `{entry.name}`, so you must choose whose retention rules to use",
             where=str(named.file),
             why="the clusters are "
             + ", ".join(f"{configured.name} (tier {configured.tier.name})" for configured in clusters),

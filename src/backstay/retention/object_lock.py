@@ -24,9 +24,8 @@ from backstay.runtime.quick_dataclass import dataclass
 NOT_LOCKED = declare(
     "objects-not-locked",
     Severity.WARNING,
-    "backstay.toml requires that the storage protects backups against deletion (object lock), but the storage "
-    "does not protect them.",
-    "turn on object lock or a retention time for the bucket, or use a storage that supports locks "
+    "backstay.toml requires that the storage protects backups against deletion (object lock), but backstay could not lock them.",
+    "turn on Object Lock for the S3 bucket. With other storages, set a retention time on the bucket instead, and remove `lock` "
     "(docs/reference/storages.md), or remove `lock` from backstay.toml",
 )
 

@@ -119,8 +119,9 @@ MEMBER_ZOMBIE = findings.declare(
 ALARM_INSIDE = findings.declare(
     "alarm-inside",
     Severity.WARNING,
-    "The file contains an active alarm: a cluster restored from it refuses writes until the alarm is cleared.",
-    "restore with `--clear-alarms`, or run `backstay ctl alarm disarm` after the start; then fix the cause of the alarm",
+    "The file contains an active alarm: an etcd that starts with this alarm refuses writes.",
+    "`recover` clears the alarm. With other commands, restore with `--clear-alarms`, or run `backstay ctl alarm disarm` after the "
+    "start; then fix the cause of the alarm",
 )
 AUTH_ENABLED = findings.declare(
     "auth-enabled",

@@ -21,7 +21,8 @@ COMPANIONS_NOT_CONFIGURED = declare(
 AUTHORITY_KEY_ELSEWHERE = declare(
     "authority-key-elsewhere",
     Severity.NOTE,
-    "The key of etcd's certificate authority is not on this host, so backups do not contain it. A restore works without the key, "
+    "The key of etcd's certificate authority is not beside its certificate, so backups may lack it. A restore works without the "
+    "key, "
     "but a new member needs a certificate that the key has signed.",
     "keep a copy of the key in another safe place",
 )

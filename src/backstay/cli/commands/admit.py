@@ -48,7 +48,7 @@ def admit(call: RepositoryCall, *, root_key: Path, writer: str, maintainer: bool
         plan = plan_admission(opened, state, label, may_number=not writer, is_maintainer=maintainer, entropy=os.urandom)
         if plan.writer.label != label:
             call.reporting.note(
-                f"the repository already trusts another key with the name `{label}`; if that key is lost, revoke it with "
+                f"the repository already has another key with the name `{label}`; if that key is lost and not yet revoked, run "
                 f"`{suggest(OWN, 'backstay revoke REPO {} --root-key KIT', label)}`, where KIT is your recovery kit"
             )
         if not call.dry_run:

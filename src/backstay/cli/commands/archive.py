@@ -137,7 +137,7 @@ def _keep_configured(
             f"the archive is not enabled for {', '.join(configured.name for configured in chosen) or 'any cluster'}",
             where=str(file),
             next_step=f'in {file}, add `archive = "7d"` to the section of the cluster\'s tier. A built-in tier has no section. '
-            'In that case, add a section `[tiers.mine]` with two lines, `like = "production"` and `archive = "7d"`. Then write '
+            'In that case, add a section `[tiers.mine]` with two lines, `like = "BUILT-IN-TIER"` and `archive = "7d"`. Then write '
             '`tier = "mine"` into the section of the cluster',
         )
     names = [configured.name for configured in archived]

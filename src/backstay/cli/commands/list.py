@@ -121,7 +121,7 @@ def spans_of(
     timeline = Timeline(repository, points)
     found = archived_spans(timeline)
     for problem in timeline.damage:
-        reporting.warn(f"{problem}, so later changes cannot be restored; {ARCHIVE_DAMAGED.remedy}")
+        reporting.warn(f"{problem}, so the changes up to the next backup cannot be restored; {ARCHIVE_DAMAGED.remedy}")
     if timeline.missing_key is not None and found:
         reporting.warn(f"a part of the archive is not listed: {timeline.missing_key}")
     elif timeline.missing_key is not None and needs_key:

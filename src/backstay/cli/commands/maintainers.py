@@ -67,7 +67,7 @@ def maintainers(call: RepositoryCall, *, writers: tuple[str, ...], root_key: Pat
             raise errors.HOSTS_NOT_UPGRADED.error(
                 f"nothing was changed, because these hosts may run an old release of backstay: {', '.join(hosts)}",
                 where=call.location,
-                why="old releases cannot use a repository after `backstay maintainers` has changed it",
+                why="backstay 0.1.0 may be unable to use a repository after `backstay maintainers` has changed it",
             )
         if not call.dry_run:
             put_trust(opened, root, now=call.now(), writers=after)

@@ -21,6 +21,7 @@ from backstay.cluster.local.next_command import has_quorum, next_command
 from backstay.cluster.local.processes import ProcessIdentity, find_member, send
 from backstay.cluster.local.up import exclusive
 from backstay.durable import Disk, translated, write_durable
+from backstay.errors.suggest import OWN, suggest
 from backstay.runtime.clock import Clock
 
 
@@ -59,7 +60,7 @@ def plan_kill(cluster: LocalCluster, name: str) -> BreakPlan:
         raise errors.USAGE.error(
             f"the member {member.name} is not running",
             where=str(cluster.directory),
-            next_step="`backstay cluster status` shows the running members",
+            next_step=f"`{suggest(OWN, 'backstay cluster status --directory {}', cluster.directory)}` shows the running members",
         )
     return BreakPlan(cluster, member, process, None)
 
@@ -78,7 +79,8 @@ def plan_empty(cluster: LocalCluster, name: str) -> BreakPlan:
         raise errors.USAGE.error(
             f"the member {member.name} has no data that could be removed",
             where=str(member.data_directory),
-            next_step="let the member join the cluster again: `backstay cluster up`",
+            next_step="let the member join the cluster again: "
+            f"`{suggest(OWN, 'backstay cluster up --directory {}', cluster.directory)}`",
         )
     taken = (member.data_directory.with_name(f"{member.name}.emptied-{number}") for number in range(1, 1000))
     return BreakPlan(cluster, member, find_member(cluster, member), next(path for path in taken if not path.exists()))

@@ -14,6 +14,7 @@ from backstay.cluster.local.processes import find_member, has_ended, start_membe
 from backstay.cluster.start_timeouts import seconds_to_start
 from backstay.durable import Disk
 from backstay.errors import BackstayError
+from backstay.errors.suggest import OWN, suggest
 from backstay.etcd.client import Client
 from backstay.runtime.clock import Clock
 from backstay.telemetry import Progress
@@ -84,7 +85,8 @@ class Starter:
                 f"the member {member.name} (etcd {self.cluster.program.version}) has ended unexpectedly",
                 where=str(log),
                 why=log_tail(log),
-                next_step="read the end of the member's log; `backstay cluster down` stops the other members",
+                next_step="read the end of the member's log; "
+                f"`{suggest(OWN, 'backstay cluster down --directory {}', self.cluster.directory)}` stops the other members",
             )
 
 

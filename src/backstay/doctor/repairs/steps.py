@@ -146,7 +146,7 @@ class WriteFile(Step):
             raise errors.REPAIR_REFUSED.error(
                 f"somebody has changed `{self.path}` since the repair was planned",
                 where=str(self.path),
-                next_step="make the change by hand; the journal of the repair has the old and the new text",
+                next_step="make the change by hand; if the repair had begun, its journal has the old and the new text",
             )
 
     def diff(self, *, is_undo: bool = False) -> Iterator[str]:

@@ -16,7 +16,7 @@ OLD = timedelta(hours=26)
 NO_BACKUP = declare(
     "no-backup",
     Severity.WARNING,
-    "No backup of etcd was found on this host. Without a backup, lost data cannot be restored.",
+    "No backup of this cluster was found on this host. Without a backup, lost data cannot be restored.",
     "save a backup now with `sudo backstay snapshot save FILE`; if you have backups in another directory, run doctor "
     "with --backups DIR",
 )
@@ -41,7 +41,7 @@ BACKUP_AHEAD = declare(
     "earlier state: it started with an empty data directory, or somebody restored an older backup. Kubernetes may look healthy "
     "although objects are missing.",
     "list the missing objects with `sudo backstay kube lost --from FILE`, where FILE is the backup; if they are from this "
-    "cluster and you want them back, restore the backup with `sudo backstay recover --from FILE`",
+    "cluster and you want them back, use `backstay kube restore` for some objects, or `backstay recover` for the whole cluster",
 )
 ON_DATA_DISK = declare(
     "backups-on-data-disk",

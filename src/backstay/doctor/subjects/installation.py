@@ -59,8 +59,8 @@ SEVERAL_INSTALLATIONS = declare(
 NO_ETCD_HERE = declare(
     "no-etcd-here",
     Severity.NOTE,
-    "This k3s or RKE2 server stores its Kubernetes objects in a database other than etcd, so there is no etcd to check on this "
-    "host.",
+    "This k3s or RKE2 server stores its Kubernetes objects in another database or on other hosts, so there is no etcd to check "
+    "here.",
     "back up that database; if it is SQLite, stop the server and copy `server/db` and `server/token` from the "
     "server's data directory",
 )
@@ -88,8 +88,9 @@ RECOVERY_OPEN = declare(
     Severity.ERROR,
     "A recovery of this host was started with `backstay recover`, but is not finished. It may have moved manifests or "
     "data.",
-    "if the recovery was interrupted, `sudo backstay recover --resume` finishes it, and `sudo backstay recover --rollback` "
-    "undoes it; if you stopped this host's control plane with --stand-by, continue the recovery of the whole cluster",
+    "if the recovery was interrupted, `sudo backstay recover --resume` finishes it, unless a rollback has begun. `sudo backstay "
+    "recover --rollback` undoes it; if you stopped this host's control plane with --stand-by, continue the recovery of the whole "
+    "cluster",
 )
 REPAIR_OPEN = declare(
     "repair-open",

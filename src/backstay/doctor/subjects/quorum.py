@@ -34,8 +34,8 @@ NO_QUORUM = declare(
     Severity.ERROR,
     "etcd runs, but cannot answer writes or normal (linearizable) reads, because it has no leader. To elect a leader, more "
     "than half of all members must run and reach each other.",
-    "start the other members first; only if they cannot run again, recover the cluster with `sudo backstay recover --from "
-    "SOURCE`, where SOURCE is a backup or this member's data directory",
+    "start the other members first; only if they cannot run again, create a new cluster from the best remaining data. `backstay "
+    "recover --help` has an example with three hosts",
 )
 NO_LEADER = declare(
     "no-leader",

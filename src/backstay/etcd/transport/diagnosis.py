@@ -169,7 +169,7 @@ def _refused(endpoint: Endpoint, credentials: Credentials, problem: ssl.SSLError
 
 def _client_certificate_missing(endpoint: Endpoint, reason: str) -> errors.BackstayError:
     return errors.ENDPOINT_TLS.error(
-        f"{endpoint} requires a client certificate, but none was given", where=str(endpoint), why=reason,
+        f"{endpoint} seems to require a client certificate, but none was given", where=str(endpoint), why=reason,
         next_step="give --cert and --key (kubeadm: /etc/kubernetes/pki/etcd/healthcheck-client.crt and .key)",
     )  # fmt: skip
 

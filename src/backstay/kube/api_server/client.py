@@ -92,7 +92,7 @@ class ApiServer(Closing):
                 self._forget_connection()
                 if tries >= _TRIES or isinstance(problem, ssl.SSLCertVerificationError):
                     raise errors.API_UNREACHABLE.error(
-                        "the API server does not answer",
+                        "the connection to the API server failed",
                         where=f"{self.access.server}, context {self.access.context}",
                         why=str(problem) or type(problem).__name__,
                     ) from problem

@@ -79,7 +79,7 @@ def _refuse_running(facts: RecoverFacts) -> None:
             where=client_url_of(facts.running[0].member, facts.etcd),
             next_step=f"run `{_vote_here(facts)}` on each of these hosts. That stops etcd there, and prints a --seen option. "
             "Then repeat your command here, and add each printed option. With these options, backstay checks whether one of the "
-            "hosts has newer data. If you cannot stop etcd there, you can force the recovery with "
+            "hosts has newer data. If you cannot stop etcd there, you can skip these hosts with "
             f"`{fragment('--cluster-name {}', facts.cluster_name)}`. The new cluster then lacks all writes that only "
             "those hosts have",
         )

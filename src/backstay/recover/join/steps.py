@@ -46,7 +46,8 @@ def check(work: Work[JoinPlan]) -> Result:
             f"the cluster no longer has a member with the id {work.plan.founder}",
             where=work.plan.url,
             why=f"the ids of its members are {', '.join(known)}",
-            next_step="undo this join with `backstay recover --rollback`, then join again, and specify the id of a present member "
+            next_step="do not use `--resume`. Run `sudo backstay recover --stand-by`, then join again, and specify the id of a "
+            "present member "
             "of the recovered cluster with --founder",
         )
     return {}

@@ -254,11 +254,9 @@ def _at_revision(repository: Repository, points: Sequence[Manifest], revision: i
     if len(found) > 1:
         several = ", ".join(f"{state.point.id} of {state.point.cluster}" for state in found[-_SHOWN:])
         raise errors.POINT_NOT_FOUND.error(
-            f"revision {revision} is ambiguous: it occurs more than once in the repository, for example in two clusters, or "
-            "before and after a restore",
+            f"revision {revision} is ambiguous: it occurs more than once in the repository, for example before and after a restore",
             why=several,
-            next_step=f"write the id of a backup and the revision, for example {found[-1].point.id}@{revision}, "
-            "or add --cluster NAME",
+            next_step=f"write the id of a backup and the revision, for example {found[-1].point.id}@{revision}",
         )
     if found:
         return found[0]

@@ -45,7 +45,7 @@ def pieces(kind: str, source: BinaryIO, where: str) -> Iterator[bytes]:
             "unpacking the file takes more memory than backstay allows",
             where=where,
             why=str(problem),
-            next_step=f"unpack the file with `{tool} {where}`, and specify the unpacked file",
+            next_step=f"unpack the file with `{tool} < FILE > NEW-FILE`, and specify the new file",
         ) from problem
 
 

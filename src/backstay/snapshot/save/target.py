@@ -93,7 +93,7 @@ def refuse_other_files(path: Path) -> None:
         head = b"?"
     if path.is_symlink() or not path.is_file() or (head and not is_database(head)):
         raise errors.TARGET_EXISTS.error(
-            f"backstay does not replace `{path}`, because it is not a snapshot",
+            f"backstay does not replace `{path}`, because it is a link, or not a plain snapshot",
             where=str(path),
             next_step="specify another file",
         )

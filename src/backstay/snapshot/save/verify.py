@@ -146,7 +146,8 @@ def _refuse_differences(source: HashSource, own: Comparison, others: Sequence[Co
             where=", ".join(comparison.endpoint for comparison in different),
             why="\n".join(f"{comparison.endpoint}: {comparison.why}" for comparison in different),
             next_step="do not compact or restart any member; save a snapshot of each member with "
-            "`--endpoints MEMBER --skip-other-members`, and compare the snapshots to find the member that differs",
+            "`backstay snapshot save FILE --endpoints MEMBER --skip-other-members`, and compare the snapshots to find the member "
+            "that differs",
         )
 
 

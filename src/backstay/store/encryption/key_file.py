@@ -82,5 +82,6 @@ def _refuse(why: str, where: str) -> NoReturn:
         "the key file cannot be used",
         where=where,
         why=why,
-        next_step="write each key once, on its own line, as 32 bytes in base64; `backstay encryption new-key FILE` adds a new key",
+        next_step="write each key once, on its own line, as 32 bytes in base64; `backstay encryption new-key NEW-FILE` makes such "
+        "a file",
     )

@@ -196,7 +196,7 @@ def command(
     _refuse_strays("--from, or alone", founds, {"--at": sources.at, "--cluster": sources.cluster})
     _refuse_strays("--join", join, {"--founder": founder, "--replaces": replaces})
     has_others = founds or stand_by or rollback or resume
-    _refuse_strays("--from, --stand-by, --resume or --rollback", has_others, {"--gone": gone, "--seen": seen})
+    _refuse_strays("--from, --stand-by, --resume, --rollback, or alone", has_others, {"--gone": gone, "--seen": seen})
     _refuse_strays("--stand-by or --from", stand_by or source, {"--for": whom})
     _refuse_strays("--rollback", rollback, {"--before": before})
     call.dry_run = call.dry_run or plan_only

@@ -205,7 +205,7 @@ def _run(
             raise errors.USAGE.error(
                 f"{option} cannot be used with an identity (private key)",
                 where=option,
-                why=f"{option} makes a backup, but with an identity, `run` only tests existing backups and deletes expired ones",
+                why=f"{option} makes a backup, but with an identity, `run` only tests, merges and deletes existing backups",
                 next_step="leave out --identity and --passphrase, and unset BACKSTAY_IDENTITY and BACKSTAY_PASSPHRASE",
             )
         if is_maintainer:
@@ -294,8 +294,8 @@ def _tell_role(access: Access, reporting: Reporting) -> None:
     names = ("BACKSTAY_IDENTITY", "BACKSTAY_PASSPHRASE")
     if not access.identity_files and (given := next((name for name in names if access.environment.get(name)), "")):
         reporting.note(
-            f"{given} is set, so `run` makes no backups: with a key that decrypts backups, it only tests existing backups and "
-            "deletes expired ones"
+            f"{given} is set, so `run` makes no backups: with a key that decrypts backups, it only tests, merges and deletes "
+            "existing backups"
         )
 
 
