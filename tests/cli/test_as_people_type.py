@@ -229,7 +229,7 @@ def test_a_host_that_lost_its_state_gets_a_new_key_by_the_printed_command(user: 
     said = user.type("backup", "near", "--from", "backup.db", "--cluster", "shop", status=7)[1]
     assert "`backstay admit REPO --root-key KIT`" in said
     assert (
-        "if that key is lost, revoke it (KIT is the file with the recovery kit): `backstay revoke REPO"
+        "if that key is lost and not yet revoked, run `backstay revoke REPO"
         in user.type("admit", "near", "--root-key", "kit.txt")[1]
     )
     user.type("backup", "near", "--from", "backup.db", "--cluster", "shop")

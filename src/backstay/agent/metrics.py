@@ -72,7 +72,7 @@ LAST_VERIFIED = Metric(
 )
 WAITING = Metric(
     "backstay_oldest_unverified_timestamp_seconds",
-    "Take the backup in a copy that has waited longest for a verification. This is the time since which it has been waiting.",
+    "All backups of a copy that are older than this time have been verified again since then.",
     _COPY,
 )
 RTO_MEASURED = Metric(

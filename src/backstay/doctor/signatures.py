@@ -321,7 +321,7 @@ OF_KUBELET = (
         "use sysctl to set the kernel parameter to the value that the log names; the kubelet's setting protectKernelDefaults "
         "requires that value"),
     Signature(_FAILS, ("10250: bind: address already in use", "listen tcp ... :102 ... address already in use"),
-        "the log names a port; end the program that uses this port, usually a second kubelet"),
+        "end the program that uses this port, usually a second kubelet"),
     Signature(_FAILS, ("k8s_POD_etcd ... is already in use by", "failed to reserve sandbox name ... etcd"),
         "restart the container runtime, or remove etcd's old pod from the runtime; etcd's data is on the host and stays"),
     Signature(_FAILS, ("eviction manager: ... etcd- ... evicted", "eviction manager: ... evicted ... etcd-",

@@ -9,7 +9,7 @@ SNAPSHOT_TOO_SMALL = declare(
     ExitStatus.VERIFICATION_FAILED,
     Side.CLUSTER,
     "The new snapshot is valid but smaller than --min-size: the cluster may have lost its data, or it may be the wrong cluster. "
-    "`snapshot rotate` reports this with the code snapshot-invalid.",
+    "This code is reserved: at present, backstay reports the case as snapshot-invalid.",
     "list the keys of the cluster with `sudo backstay keys live`; if the cluster is really that small, lower --min-size. The new "
     "snapshot was deleted, and all older snapshots were kept",
 )

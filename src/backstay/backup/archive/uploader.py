@@ -209,8 +209,7 @@ def _sent_of(entries: Sequence[Entry], stored: set[str]) -> set[str]:
 
 def _loss(what: str, problem: errors.BackstayError) -> errors.BackstayError:
     return errors.ARCHIVE_STOPPED.error(
-        f"{what} is missing or damaged in the storage, and cannot be uploaded again. So backstay makes a new "
-        "backup. If this host still has the file's changes, the new backup includes them. Otherwise you cannot "
-        "restore the moments between that file and the new backup",
+        f"{what} is missing or damaged in the storage, and backstay has failed to replace it. So backstay makes a new backup. "
+        "Afterwards, `backstay list REPO` shows whether the archive has a gap",
         why=str(problem),
     )

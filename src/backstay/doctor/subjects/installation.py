@@ -88,9 +88,9 @@ RECOVERY_OPEN = declare(
     Severity.ERROR,
     "A recovery of this host was started with `backstay recover`, but is not finished. It may have moved manifests or "
     "data.",
-    "if the recovery was interrupted, `sudo backstay recover --resume` finishes it, unless a rollback has begun. `sudo backstay "
-    "recover --rollback` undoes it; if you stopped this host's control plane with --stand-by, continue the recovery of the whole "
-    "cluster",
+    "to finish an interrupted recovery, run `sudo backstay recover --resume`. To undo it, or to finish an interrupted rollback, "
+    "run `sudo backstay recover --rollback`. If this host only waits after --stand-by, continue the recovery on the other "
+    "hosts",
 )
 REPAIR_OPEN = declare(
     "repair-open",

@@ -213,8 +213,8 @@ def _refuse_halving(replaced: Member | None, others: Sequence[Member]) -> None:
         raise errors.JOIN_REFUSED.error(
             f"the old member {replaced.name} must be removed from the cluster before this host can join",
             where=", ".join(replaced.peer_urls),
-            why="the cluster has only two voting members. To join, this host must first stop its old member. The other member "
-            "would then have no majority, and could not change the list of members",
+            why="the cluster has only two voting members. The join would stop the old member. The other member would then have no "
+            "majority, and could not change the list of members",
             next_step=f"remove the old member while both members run: `{_leave(replaced)}`; then let this host join again",
         )
 

@@ -71,10 +71,11 @@ class NewCluster:
         for member in self.members:
             if member.name == name:
                 return member
+        names = ", ".join(member.name for member in self.members) or "none"
         raise errors.MEMBERSHIP_INVALID.error(
             f"couldn't find local name {_quoted(name)} in the initial cluster configuration",
             where="--name",
-            why=f"the names in --initial-cluster are {', '.join(member.name for member in self.members) or 'empty'}",
+            why=f"--initial-cluster lists these members: {names}",
         )
 
 
