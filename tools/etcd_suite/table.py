@@ -17,7 +17,8 @@ DOCUMENT = Path(__file__).resolve().parents[2] / "docs" / "compatibility.md"
 BEGIN, END = "<!-- etcd-suite: begin, written by make etcd-suite -->", "<!-- etcd-suite: end -->"
 
 _FORMS = (
-    "In the column *form*, *published* is etcd's unchanged test, and *one-member* is the test with a single member."
+    "In the column *form*, *published* is etcd's unchanged test, and *one-member* is the test with a single member. "
+    "In tests with `V3Discovery` in their names, backstay is only the discovery service."
 )
 
 

@@ -72,7 +72,8 @@ LAST_VERIFIED = Metric(
 )
 WAITING = Metric(
     "backstay_oldest_unverified_timestamp_seconds",
-    "All backups of a copy that are older than this time have been verified again since then.",
+    "Shows whether old backups are still being verified. For example, a value of 1 March means that every backup in the copy "
+    "was created or verified on 1 March or later.",
     _COPY,
 )
 RTO_MEASURED = Metric(

@@ -100,9 +100,9 @@ MEMBERS_RUNNING = declare(
     Side.YOU,
     "Members of the old cluster still run on other hosts. If this host created a new cluster now, the newest writes to those "
     "members could be lost.",
-    "on each of these hosts, stop the member with `sudo backstay recover --stand-by --for NAME`. NAME is the --name of the etcd "
-    "on the host that shows this message. Then repeat your command here, with the --seen options that those hosts have printed. "
-    "Or, to accept the loss, repeat your command with --cluster-name NAME",
+    "suppose that this host's member is called cp1. On each of the other hosts, run `sudo backstay recover --stand-by --for "
+    "cp1`, which stops etcd and prints a --seen option. Then repeat your command on cp1, with these options. Or, to accept the "
+    "loss, add --cluster-name cp1",
 )
 MEMBERS_UNACCOUNTED = declare(
     "members-unaccounted",

@@ -133,8 +133,8 @@ BLOB_TOO_LARGE = declare(
     "blob-too-large",
     ExitStatus.STORAGE,
     Side.BACKSTAY,
-    "An object is too large. Either backstay has found a larger object in the storage than it expects, or an upload that must "
-    "not overwrite anything exceeds 64 MiB.",
+    "An object is too large. Either it is in the storage, and larger than backstay expects. Or it was to be uploaded with "
+    "protection against overwriting, which works only up to 64 MiB.",
     "if a command of backstay fails with this error, report a defect. If your own program uploads through backstay's Python "
     "library, write smaller objects or allow overwriting",
 )
