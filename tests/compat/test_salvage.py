@@ -219,7 +219,9 @@ def test_real_etcd_starts_on_the_salvaged_file_and_verify_names_its_origin(
     _, store = stores
     damaged = tmp_path / "damaged.db"
     chance = random.Random(1)
-    damaged.write_bytes(overwritten(store.database, some_pages(store.database, chance), chance))
+    # Most pages are free, so ten random ones may hold no record.
+    hit = some_pages(store.database, chance) | store.pages[max(store.pages)]
+    damaged.write_bytes(overwritten(store.database, hit, chance))
     before = damaged.read_bytes()
     target = tmp_path / "new.db"
     words = ["snapshot", "salvage", str(damaged), "--to", str(target), "-o", "json"]
