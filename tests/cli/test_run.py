@@ -122,7 +122,7 @@ def test_a_test_fails_if_one_place_gets_no_backup_and_needs_an_agent(host: Host)
     (host.root / "far").rename(host.root / "gone")
     assert "far: not saved" in host.say("run", "--test", status=3)
     host.say("run", "--test", "--identity", host.key, status=2)
-    assert "with an identity, `run` only tests existing backups and deletes expired ones" in host.err
+    assert "with an identity, `run` only tests, merges and deletes existing backups" in host.err
 
 
 def test_a_dry_run_prints_the_action_and_changes_nothing(host: Host) -> None:

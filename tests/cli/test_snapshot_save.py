@@ -153,7 +153,7 @@ def test_other_files_and_newer_snapshots_are_not_replaced(
 ) -> None:
     target, cluster = tmp_path / "notes.txt", Cluster()
     target.write_text("mine")
-    assert "is not a snapshot" in failing([str(target), "--replace", "--endpoints", member.endpoint], capsys)
+    assert "not a plain snapshot" in failing([str(target), "--replace", "--endpoints", member.endpoint], capsys)
     assert target.read_text() == "mine"
     while cluster.revision <= member.revision:
         cluster.put(b"a", b"b")

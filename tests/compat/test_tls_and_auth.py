@@ -161,7 +161,7 @@ def refused_call(endpoint: str, credentials: Credentials) -> None:
 
 
 CASES: dict[str, tuple[list[str], ErrorKind, str, int]] = {
-    "no client certificate": (["--cacert", "{ca}"], errors.ENDPOINT_TLS, "requires a client certificate", 5),
+    "no client certificate": (["--cacert", "{ca}"], errors.ENDPOINT_TLS, "seems to require a client certificate", 5),
     "wrong CA": (
         ["--cacert", "{other_ca}", "--cert", "{client}", "--key", "{client_key}"],
         errors.ENDPOINT_TLS, "is not signed by the CA in", 5,

@@ -41,7 +41,7 @@ BACKUP_AHEAD = declare(
     "earlier state: it started with an empty data directory, or somebody restored an older backup. Kubernetes may look healthy "
     "although objects are missing.",
     "list the missing objects with `sudo backstay kube lost --from FILE`, where FILE is the backup; if they are from this "
-    "cluster and you want them back, use `backstay kube restore` for some objects, or `backstay recover` for the whole cluster",
+    "cluster, `backstay kube restore --help` says how to bring some back, and `backstay recover` restores the whole cluster",
 )
 ON_DATA_DISK = declare(
     "backups-on-data-disk",
