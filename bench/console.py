@@ -162,7 +162,14 @@ def clusters(state: Path) -> Iterator[Line]:
             assert console.body.count('class="name"') == console_inputs.CLUSTERS
             assert "cannot be read" not in console.body
         took = run([*OURS, "status", "--config", files, "--state-dir", state / "status"], allowed=(0, 3, 5))
-    yield Line("100 clusters: `status`", took.seconds, took.processor_seconds, 0, took.private_bytes, 5.0)
+    yield Line(
+        "100 clusters: the command `status`, without the console",
+        took.seconds,
+        took.processor_seconds,
+        0,
+        took.private_bytes,
+        5.0,
+    )
 
 
 PARTS: dict[str, Callable[[Path], Iterator[Line]]] = {
@@ -200,7 +207,7 @@ def main(arguments: Sequence[str]) -> int:
     parser.add_argument("--write", action="store_true", help=f"put the table into {DOCUMENT.name}")
     chosen, load = parser.parse_args(arguments), os.getloadavg()[0]
     rows = [
-        "| page | seconds | processor seconds | the console's peak memory so far, MiB | size of the page, kB |",
+        "| what | seconds | processor seconds | peak memory of the process so far, MiB | size of the page, kB |",
         "|---|---:|---:|---:|---:|",
     ]
     print(*rows, sep="\n")

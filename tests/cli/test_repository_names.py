@@ -75,7 +75,7 @@ def test_a_misspelt_name_is_answered_with_the_nearest(root: Path, capsys: pytest
     _, said = say(capsys, "retention", "plan", "near", "--keep", "5", status=2)
     assert "see `backstay retention plan --help`" in said
     _, said = say(capsys, "list", "plain", status=2)
-    assert "age or gpg, zstd and etcdutl" in said
+    assert "restore it with etcdutl" in said
 
 
 def test_a_location_needs_no_configuration_and_meets_no_mistake_in_it(

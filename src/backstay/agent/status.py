@@ -24,9 +24,8 @@ from backstay.text.values import span_text
 
 _LET_MAINTAIN = (
     "add the line `maintain = true` below [clusters.NAME] in backstay.toml. Then `backstay run` makes test restores, and "
-    "deletes expired backups. Or let another host do both: admit it with `backstay admit REPO --maintainer --root-key KIT`, and "
-    "run `backstay run --identity FILE` there, where FILE has the private "
-    "key of the backups"
+    "deletes expired backups. Or let another host do both. On that host, run `backstay admit REPO --maintainer --root-key KIT`, "
+    "and then `backstay run --identity FILE`, where FILE has the private key of the backups"
 )
 _ASK_RUN = (
     "run `backstay run --now` on the host that makes the backups: it tests and deletes, or prints why it does not"

@@ -8,8 +8,8 @@ SNAPSHOT_TOO_SMALL = declare(
     "snapshot-too-small",
     ExitStatus.VERIFICATION_FAILED,
     Side.CLUSTER,
-    "The new snapshot is valid but smaller than --min-size: the cluster may have lost its data, or it may be the wrong cluster. "
-    "This code is reserved: at present, backstay reports the case as snapshot-invalid.",
+    "No command reports this code. If a new snapshot is smaller than --min-size, `snapshot rotate` reports snapshot-invalid. The "
+    "cluster may then have lost its data, or it may be the wrong cluster.",
     "list the keys of the cluster with `sudo backstay keys live`; if the cluster is really that small, lower --min-size. The new "
     "snapshot was deleted, and all older snapshots were kept",
 )

@@ -22,7 +22,7 @@ INTERRUPTED = declare(
     "interrupted",
     ExitStatus.INTERRUPTED,
     Side.YOU,
-    "The command was interrupted. It left no incomplete files.",
+    "The command was interrupted before it had finished.",
     "run the command again. After an interrupted `recover`, continue with `backstay recover --resume`, or undo it with `backstay "
     "recover --rollback`",
 )

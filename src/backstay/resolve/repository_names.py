@@ -71,7 +71,8 @@ def look_up(text: str, config: str, environment: Mapping[str, str], directory: P
             f"`{text}` keeps backups as plain files, and this command needs a repository",
             where=str(file),
             why=f'the configuration has `form = "plain"` for `{text}`',
-            next_step=f"open the files in {entry.location} with age or gpg, zstd and etcdutl, or specify a repository",
+            next_step=f"specify a repository. The files in {entry.location} need no backstay: decrypt one with age or gpg, unpack "
+            "it with zstd, and restore it with etcdutl",
         )
     return Named(entry, configuration, file)
 

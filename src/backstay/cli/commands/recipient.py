@@ -278,7 +278,7 @@ def _rewrapped_text(plan: RewrapPlan, done: Rewrapped | None) -> str:
 @root_key_option
 @switch_option(
     "--writer-key",
-    help="Also give this host a new signing key; the old one stays valid only for what it has stored so far.",
+    help="Also give this host a new signing key; existing backups stay valid, but new ones need the new key.",
 )
 def rotate(call: RepositoryCall, *, root_key: Path, writer_key: bool) -> None:
     """Make each host encrypt its next backup in REPO with a new key. Without this command, a host changes its key once a day.
