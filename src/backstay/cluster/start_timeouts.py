@@ -6,6 +6,7 @@ A large store on a slow disk takes minutes to read and to copy, so fixed timeout
 from __future__ import annotations
 
 import contextlib
+import os
 from collections.abc import Callable
 from pathlib import Path
 from typing import TypeVar
@@ -42,9 +43,12 @@ def seconds_to_start(data_directory: Path, least: float) -> float:
 def newest_write(directory: Path) -> int:
     """The time of the newest change below `directory`. Files may appear and disappear while etcd copies."""
     newest = 0
-    for path in directory.rglob("*"):
-        with contextlib.suppress(OSError):
-            newest = max(newest, path.stat().st_mtime_ns)
+    for parent, folders, files in os.walk(
+        directory
+    ):  # unlike `Path.rglob`, this skips a directory that has disappeared
+        for name in (*folders, *files):
+            with contextlib.suppress(OSError):
+                newest = max(newest, Path(parent, name).stat().st_mtime_ns)
     return newest
 
 
