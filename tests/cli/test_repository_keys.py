@@ -74,6 +74,15 @@ def test_an_epoch_that_does_not_open_is_named_and_proves_nothing(cli: Repository
     assert cli.run("recipient", "test", cli.place, "-i", cli.directory / "audit.key") == 7
 
 
+def test_a_key_that_works_does_not_hide_a_file_that_opens_nothing(cli: RepositoryCli) -> None:
+    cli.back_up(small_history())
+    foreign, both = cli.directory / "audit.key", cli.directory / "both.key"
+    assert cli.run("recipient", "test", cli.place, "-i", cli.key, "-i", foreign) == 7
+    assert "audit.key opens no backup" in cli.err
+    both.write_text(f"{AUDIT.secret}\n{cli.key.read_text()}")
+    assert cli.run("recipient", "test", cli.place, "-i", both, "-i", cli.kit) == 0
+
+
 def test_a_rewrap_follows_the_recipients(cli: RepositoryCli) -> None:
     cli.back_up(small_history())
     keys = ("--root-key", cli.kit, "-i", cli.key)

@@ -8,7 +8,7 @@ the recipients of the repository decrypt it; their credentials come from the env
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
@@ -102,18 +102,22 @@ class Access:
 
     def identities(self) -> tuple[AgeIdentity, ...]:
         """The identities of the files and of the environment. Raises `IDENTITY_INVALID`."""
+        return tuple(identity for identities in self.identities_by_file().values() for identity in identities)
+
+    def identities_by_file(self) -> dict[str, Sequence[AgeIdentity]]:
+        """The identities under the name of their file or variable. Raises `IDENTITY_INVALID`."""
         from backstay.crypto.identity_files import is_ssh_key
         from backstay.crypto.key_slots import read_identities
 
-        found: list[AgeIdentity] = []
-        for name, text in given_identities(self.identity_files, self.environment):
-            if not is_ssh_key(text):  # an SSH key can open files, but not a repository
-                found += read_identities(text, name)
+        found: dict[str, Sequence[AgeIdentity]] = {
+            name: () if is_ssh_key(text) else read_identities(text, name)  # an SSH key opens no repository
+            for name, text in given_identities(self.identity_files, self.environment)
+        }
         configured = self.named.entry.identity if self.named is not None else None
         # The configured file exists only on a few hosts. On the other hosts, commands show only what is not encrypted.
-        if not found and configured is not None and configured.exists():
-            found += read_identities(read_identity(configured), str(configured))
-        return tuple(found)
+        if not any(found.values()) and configured is not None and configured.exists():
+            found[str(configured)] = read_identities(read_identity(configured), str(configured))
+        return found
 
     def unpacking(
         self,

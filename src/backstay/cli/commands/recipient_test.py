@@ -39,8 +39,8 @@ from backstay.resolve.repositories import Access, asked_identities, read_root_ke
 def command(call: RepositoryCall, *, root_key: Path | None) -> int:
     """Test that the given identities open the backups of REPO, for example that the printed recovery kit still works.
 
-    The command opens one backup with each key. The result is stored in REPO with its date, and `recipient list` and `kit` show
-    it; --dry-run stores nothing. The exit status is 7 if a key cannot decrypt the backup.
+    The command opens one backup of each day. The result is stored in REPO with its date, and `recipient list` and `kit` show
+    it; --dry-run stores nothing. The exit status is 7 if one of the given key files cannot decrypt a backup.
     """
     tried: list[tuple[TrustedRecipient, list[EpochProof]]] = []
     with call.opened() as opened:
@@ -49,6 +49,9 @@ def command(call: RepositoryCall, *, root_key: Path | None) -> int:
             opened, (*call.access.identities(), *asked_identities(call.access, opened))
         ):
             tried.append((recipient, prove(opened, catalogue, recipient, identities)))
+        foreign = _foreign_files(opened, call.access)
+        for name in foreign:
+            call.reporting.warn(f"{name} opens no backup: it has no key of a recipient of this repository")
         proof = KeyProof(
             call.now(), tuple(_summary(trusted_recipient, epochs) for trusted_recipient, epochs in tried if epochs)
         )
@@ -69,7 +72,8 @@ def command(call: RepositoryCall, *, root_key: Path | None) -> int:
         "recorded": key is not None,
     }
     call.show(data, lambda: _table(tried))
-    return ExitStatus.OK if all(epoch.opened for _, found in tried for epoch in found) else ExitStatus.KEY_OR_PERMISSION
+    is_proven = not foreign and all(epoch.opened for _, found in tried for epoch in found)
+    return ExitStatus.OK if is_proven else ExitStatus.KEY_OR_PERMISSION
 
 
 def owners(
@@ -90,6 +94,16 @@ def owners(
             where=repository.store.location,
         )
     return found
+
+
+def _foreign_files(repository: Repository, access: Access) -> list[str]:
+    """The given key files in which no key belongs to a recipient. A file may also have keys for other repositories."""
+    recipients = {recipient.public for recipient in repository.trust.recipients}
+    return [
+        name
+        for name, identities in access.identities_by_file().items()
+        if repository.is_sealed and recipients.isdisjoint(identity.public for identity in identities)
+    ]
 
 
 def _signing_key(repository: Repository, access: Access, root_key: Path | None) -> SigningKey | None:
