@@ -87,3 +87,13 @@ def test_a_dry_run_writes_nothing(
     assert capsys.readouterr().out.startswith("Would copy ")
     with destination.client() as there:
         assert content(there) == {}
+
+
+def test_nothing_is_sent_in_plain_text_if_the_destination_must_have_tls(source: EtcdProcess, destination: Etcd) -> None:
+    source.etcdctl("put", "secret", "value")
+    command = [sys.executable, "-m", "backstay", "ctl", f"--endpoints={source.address}", "make-mirror"]
+    flags = ["--dest-insecure-transport=false", destination.address]
+    done = subprocess.run([*command, *flags], capture_output=True, text=True, timeout=SECONDS, check=False)
+    assert done.returncode != 0 and f"https://{destination.address}" in done.stderr
+    with destination.client() as there:
+        assert content(there) == {}

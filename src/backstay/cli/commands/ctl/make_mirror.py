@@ -51,7 +51,7 @@ REPORT_SECONDS = 30.0
 @text("--dest-key", help="The key of that certificate.", metavar="FILE")
 @text("--dest-user", help="The user of the destination's own authentication.", metavar="NAME[:PASSWORD]")
 @text("--dest-password", help="The password; --dest-user then has only the name.")
-@flag("--dest-insecure-transport", default=True, help="Allow plain text to the destination.")
+@flag("--dest-insecure-transport", default=True, help="Allow plain text to the destination; the default.")
 def command(
     *,
     ctl: Ctl,
@@ -73,6 +73,8 @@ def command(
     if no_dest_prefix and dest_prefix:
         bad_arguments("`--dest-prefix` and `--no-dest-prefix` cannot be set at the same time, choose one")
     renamed = "" if no_dest_prefix else dest_prefix or prefix
+    if not dest_insecure_transport:
+        destination["dest_insecure_transport"] = "false"
     with interruptible(), ctl.client() as source, _destination(words[0], destination) as target:
         mirror = Mirror(source, target, golang.bytes_of(prefix), golang.bytes_of(renamed), max(max_txn_ops, 1))
         if ctl.dry_run:
