@@ -63,6 +63,8 @@ def test_a_cluster_out_of_space_takes_writes_again_and_none_is_touched_while_one
         before = hash_kv_of(store, store.revision)
     done = told(capsys, str(tmp_path / "one"))
     assert done["after"] <= done["before"]
+    assert run(["defragment", str(tmp_path / "one"), "--compact"], {}) == 0
+    assert "--compact is ignored" in capsys.readouterr().err
     with open_file(database) as store:
         assert hash_kv_of(store, store.revision) == before
     with cluster, connect(cluster.members["one"].endpoint) as etcd:

@@ -30,10 +30,10 @@ from backstay.text.values import size_text
     changes=True,
 )
 @connection_options
-@switch_option("--compact", help="First compact: remove all revisions but the newest of each key.")
+@switch_option("--compact", help="First compact: remove all revisions but the newest of each key. Ignored with DIR.")
 @click.argument("directory", required=False, type=click.Path(path_type=Path), metavar="[DIR]")
 def command(call: Call, *, directory: Path | None, compact: bool, connection: ConnectionSettings) -> None:
-    """Return the space of deleted and overwritten keys to the disk.
+    """Return the unused space in etcd's database to the disk.
 
     A member answers no requests while its database is rewritten, which takes about a second for 100 MB. So all members must be
     healthy. Followers come first and the leader last, each after the previous one serves again. Finally, the alarm NOSPACE is
@@ -42,6 +42,8 @@ def command(call: Call, *, directory: Path | None, compact: bool, connection: Co
     With DIR, the command rewrites the database of a stopped member instead.
     """
     if directory is not None:
+        if compact:
+            call.reporting.warn("--compact is ignored, because only a running etcd can compact; old revisions stay")
         _of_directory(directory, dry_run=call.dry_run, output=call.output)
         return
     clock = call.clock
