@@ -53,7 +53,7 @@ stateDir: ""
 # The directory of the node in which node_exporter looks for *.prom files: backstay writes its metrics there.
 metricsDir: ""
 
-# The memory limit of a container, and the size of its temporary volume, which must have room for a snapshot of etcd.
+# The memory limit of a container, and the size of its temporary volume, which needs three times the size of etcd's database for a test restore.
 memory: 1Gi
 scratch: 16Gi
 

@@ -26,7 +26,10 @@ from backstay.resolve.repositories import read_root_key, remember_trust
 )
 @root_key_option
 @click.option(
-    "--writer", default="", metavar="LABEL", help="The name of this host in the repository. Default: the hostname."
+    "--writer",
+    default="",
+    metavar="LABEL",
+    help="The name of this host in the repository. Default: the hostname, or HOSTNAME-maintainer with --maintainer.",
 )
 @switch_option(
     "--maintainer",

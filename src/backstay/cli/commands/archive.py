@@ -48,7 +48,7 @@ from backstay.text.values import size_text
     "--cluster",
     default="",
     metavar="NAME",
-    help="The name of the cluster; default: the name in backstay.toml, else `etcd`.",
+    help="The name of the cluster; default: `etcd`. If REPO is a name from backstay.toml, the default comes from that file.",
 )
 @click.option(
     "--scratch",

@@ -77,7 +77,7 @@ _WARNING_CODES = (create_backup.SLOT_MISSING.code, create_backup.BACKUP_NOT_REME
     "--cluster",
     default="",
     metavar="NAME",
-    help="The name of the cluster; default: the name in backstay.toml, else `etcd`.",
+    help="The name of the cluster; default: `etcd`. If REPO is a name from backstay.toml, the default comes from that file.",
 )
 @click.option(
     "--tag", multiple=True, metavar="TEXT", help="A name by which you can find the backup later; may be repeated."

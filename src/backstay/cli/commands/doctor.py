@@ -105,9 +105,9 @@ def command(
 
     The command works even if the API server and etcd are down, and changes nothing without --fix or --undo.
 
-    --fix saves what it will change, makes the repair, and compares etcd's keys with those from before. If etcd is then in a worse
-    state, --fix undoes the repair. Without --cause, `--fix --yes` makes only two repairs: freeing space after the alarm NOSPACE,
-    and correcting the permissions of etcd's data and private keys.
+    --fix saves what it will change, and makes the repair. Where possible, it then compares etcd's keys with those from before. If
+    etcd is then in a worse state, --fix undoes the repair. Without --cause, `--fix --yes` makes only two repairs: freeing space
+    after the alarm NOSPACE, and correcting the permissions of etcd's data and private keys.
 
     The exit status is 0 when nothing is wrong, 3 with warnings, and 4 with errors; after --fix, it is that of a new diagnosis.
 

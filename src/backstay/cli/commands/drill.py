@@ -96,7 +96,7 @@ def command(
     With --members, the first member gets the data and the others join it, like after a real disaster, and all are compared. The
     report names each failed check. If the backup is in a repository, the result is stored there, signed by this host.
 
-    The exit status is 0 when the data is equal, 3 when no etcd was found, and 4 when the data differs.
+    The exit status is 0 when the data is equal, 3 when no etcd could be asked, and 4 when the data differs.
 
     For a check that needs no etcd, use `backstay snapshot verify` on a file, or `backstay verify` on a repository.
     """

@@ -61,8 +61,7 @@ def command(
     """Estimate the size and cost of a cluster's backups from two snapshots. The option --every gives the time between them.
 
     The command backs up both into a temporary repository, and measures the size of each backup. It computes the total with a
-    formula, which it prints. It also estimates the total for each built-in backup policy (tier). A key that changes several times
-    between two backups is counted once.
+    formula, which it prints. It also estimates the total for each built-in backup policy (tier).
     """
     apart, kept = _period("--every", every), _period("--keep", keep)
     environment = call.environment

@@ -80,7 +80,7 @@ def command(
     single_writer: bool,
 ) -> None:
     """Create a repository at REPO: a directory, s3://..., az://..., gs://..., or sftp://... The location must be empty.
-    A missing directory is created; a bucket must exist.
+    A missing directory is created, but not its parent; a bucket must exist.
 
     At least two keys (recipients) can decrypt the backups, so you can lose one key and still restore. One key is kept offline.
     The text under "Recovery kit" is shown once: print it and lock it away.

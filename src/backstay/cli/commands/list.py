@@ -47,7 +47,7 @@ from backstay.text.values import size_text
 def list_backups(call: RepositoryCall, *, cluster: str, expired: bool, archive: bool) -> int:
     """List the backups in REPO, oldest first. Other commands take an id from this list as BACKUP.
 
-    Without --identity you see times and sizes, but no revisions and no number of keys. If the signed list of backups is broken,
+    Without an identity you see times and sizes, but no revisions and no number of keys. If the signed list of backups is broken,
     the command lists the backups that it can still trust, and then fails with exit status 6.
     """
     with call.opened() as opened:

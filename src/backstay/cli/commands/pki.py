@@ -33,7 +33,7 @@ class PkiReport:
     examples="""
     backstay pki init pki --hosts etcd.example.com,10.0.0.5
     backstay pki init pki --hosts 10.0.0.5 --dry-run -o json
-    # certificates have expired: etcd reads the new ones at its next handshake
+    # etcd's certificates have expired: it reads the new ones at its next handshake
     sudo backstay pki init /etc/kubernetes/pki --renew
     # as kubeadm makes them
     backstay pki init /etc/kubernetes/pki --hosts control-plane-1,10.0.0.5 --key-algorithm rsa-2048
@@ -60,7 +60,7 @@ class PkiReport:
 @click.option(
     "--renew",
     is_flag=True,
-    help="Renew certificates that have expired, or will expire within 30 days. Their keys do not change.",
+    help="Renew certificates that have expired, or will expire within 30 days, but not the CA. Their keys do not change.",
 )
 @click.argument("directory", type=click.Path(path_type=Path, file_okay=False), metavar="[DIR]", default=Path("pki"))
 def init(call: Call, *, directory: Path, hosts: str, days: int, ca_days: int, key_algorithm: str, renew: bool) -> int:

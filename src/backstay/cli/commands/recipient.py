@@ -283,8 +283,8 @@ def _rewrapped_text(plan: RewrapPlan, done: Rewrapped | None) -> str:
 def rotate(call: RepositoryCall, *, root_key: Path, writer_key: bool) -> None:
     """Make each host encrypt its next backup in REPO with a new key. Without this command, a host changes its key once a day.
 
-    A host keeps today's key in its state directory, so use this command if somebody may have stolen that directory. The stolen key
-    cannot decrypt later backups. Older backups do not change.
+    A host keeps today's key in its state directory, so run this command there with --writer-key if somebody may have copied that
+    directory. The stolen key cannot decrypt later backups. Older backups do not change.
     """
     root = read_root_key(root_key)
     with call.opened() as opened:

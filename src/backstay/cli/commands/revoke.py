@@ -45,7 +45,7 @@ def revoke(call: RepositoryCall, *, writer: str, since: tuple[str, ...], root_ke
     """Stop trusting a host. WRITER is its name in REPO, or its key. What the host has stored so far stays valid, unless you add
     --from BACKUP. With that option, you lose BACKUP, WRITER's later backups, and the changes that only WRITER has
     archived. The files stay as evidence. Backups of other hosts stay valid. Use --dry-run first: it
-    lists the backups and the periods that you could no longer restore.
+    lists the backups that you could no longer restore; with --identity, also the periods of the archive.
     """
     root = read_root_key(root_key)
     with call.opened() as opened:

@@ -58,8 +58,8 @@ def command(call: RepositoryCall, *, cluster: str, scale: float, html: Path | No
     """Show whether the backups of each cluster in backstay.toml are recent, and tested.
 
     For each cluster, it shows how much would be lost now (RPO), how long a restore takes (RTO), and the state of each repository.
-    With REPO, it shows the clusters in that repository. --config also takes a directory of configurations. If there are many
-    clusters, each gets one line, and the worst comes first.
+    With REPO, it shows the clusters in that repository, and checks no RPO or RTO. --config also takes a directory of
+    configurations. If there are many clusters, each gets one line, and the worst comes first.
 
     The command reads the storages, so it works on any host that reaches them. The exit status is that of the worst
     problem: 6 for a forged or replaced repository, 4 for a failed verification, 5 for a missed RPO or RTO or no backup at all,

@@ -23,7 +23,7 @@ def version(call: Call) -> None:
     """Print the versions of backstay and Python, and the etcd version that `backstay serve` reports.
 
     The implementation is `native` when the Rust extension runs. It is `python` when everything runs in Python, which is
-    slower and gives the same results; the reason is printed too.
+    slower; the reason is printed too.
     """
     facts: dict[str, Plain] = {
         "version": backstay.__version__,

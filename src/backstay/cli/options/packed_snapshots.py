@@ -31,8 +31,8 @@ SOURCE = "Source"
 def adopt_log_parameter() -> Option:
     """The option --adopt-log."""
     help_text = (
-        "For a data directory: also apply entries of its write-ahead log that are not marked as committed. `recover` does this "
-        "by itself."
+        "For a data directory: also apply entries of its write-ahead log that are not marked as committed. `recover` does this if "
+        "the log is undamaged."
     )
     return SwitchOption(["--adopt-log"], default=False, section=SOURCE, help=help_text)
 
@@ -44,7 +44,8 @@ def source_wal_dir_parameter() -> Option:
         type=click.Path(path_type=Path, readable=False),
         metavar="DIR",
         section=SOURCE,
-        help="For a data directory: the directory of its write-ahead log (etcd's --wal-dir). Not needed on the member's own host.",
+        help="For a data directory: the directory of its write-ahead log (etcd's --wal-dir). Default: from etcd's manifest or "
+        "unit on this host.",
     )
 
 

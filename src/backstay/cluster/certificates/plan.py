@@ -241,13 +241,13 @@ def _notices(
             next_step="move this certificate and its key to another directory; or replace etcd/ca.crt and etcd/ca.key in this "
             "directory with those of the authority that issued this certificate",
         )
-    again = f"to renew it, run the command again with --renew, or move {path.name} and its key aside first"
+    replace = f"move {path.name} and its key aside, and run the command again"
     notices = []
     if found.not_valid_after_utc <= now:
-        notices.append(f"{path} expired on {found.not_valid_after_utc:%Y-%m-%d} but is kept; {again}")
+        notices.append(f"{path} expired on {found.not_valid_after_utc:%Y-%m-%d} but is kept; add --renew, or {replace}")
     missing = [host for host in hosts if host not in names_of(found)] if kind.for_servers else []
     if missing:
-        notices.append(f"{path} is kept but is not valid for {', '.join(missing)}; {again}")
+        notices.append(f"{path} is kept but is not valid for {', '.join(missing)}; to replace it, {replace}")
     return notices
 
 

@@ -141,8 +141,8 @@ def command(
     Then `backstay deploy systemd --start` starts the backups. The host also tests a restore daily, and deletes expired backups.
 
     The command also writes operator.key, and a recovery kit for each repository. These files decrypt the backups, so move them off
-    this host; the daily test works without them. The command overwrites no file. On a terminal, it asks for missing options. With
-    --alert, it sends a test message.
+    this host; the daily test works without them. The command overwrites no file. Without --to, it asks questions on the terminal.
+    With --alert, it sends a test message.
 
     To create only a repository, or to choose its keys yourself, use `backstay init`.
     """

@@ -67,7 +67,12 @@ def ctl_parameters(*, hidden: bool = False) -> list[click.Parameter]:
     )  # fmt: skip
     synonym = collecting(["--output", "-o", "output_synonym"], "output", hidden=True)
     hexadecimal = collecting(
-        ["--hex"], "hex", kind=SwitchOption, section=OUTPUT, hidden=hidden, help="Print bytes and ids in hex."
+        ["--hex"],
+        "hex",
+        kind=SwitchOption,
+        section=OUTPUT,
+        hidden=hidden,
+        help="Print keys, values and ids in hex, in the formats where etcdctl does.",
     )
     # These options are accepted because scripts use them. They have no effect, because our client has no such limits.
     limits = [

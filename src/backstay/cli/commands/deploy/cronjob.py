@@ -107,7 +107,7 @@ IMAGE = "backstay:latest"
     default="16Gi",
     show_default=True,
     metavar="SIZE",
-    help="The size limit of the temporary volume, which must have room for one snapshot of etcd.",
+    help="The size limit of the temporary volume, which needs three times the size of etcd's database for a test restore.",
 )
 @directory_option
 @click.argument("cluster", required=False, default="", metavar="[CLUSTER]")

@@ -98,7 +98,7 @@ def diff(
 
     A and B can be a snapshot file, a data directory, a repository or `live`. With --from or --to, one source is compared with
     itself at another revision. Values of Secrets are hidden unless you add --show-secrets, but differences are reported. The exit
-    status is 3 if no object in either source matches the types, names and namespace that you gave.
+    status is 3 if no object in either source matches the types and namespace that you gave.
 
     To see what an accident has deleted or changed, use `backstay kube lost`.
     """

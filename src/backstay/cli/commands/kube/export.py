@@ -89,8 +89,8 @@ def command(
 
     Objects that a cluster creates by itself are left out, unless you name them: Pods of workloads, events, leases,
     tokens and the API server's default objects. stderr lists them with the reasons. CustomResourceDefinitions must exist before
-    their objects, so apply the output twice, or apply its directories one by one. The exit status is 3 if SOURCE has objects but
-    none was exported.
+    their objects, so apply the output twice, or apply its directories one by one. The exit status is 3 if SOURCE has no objects of
+    the given types and namespace.
 
     To bring deleted objects back into the same cluster, use `backstay kube restore`.
     """

@@ -124,8 +124,8 @@ def _next_line(progress: Progress, current: Current | None, left: Mapping[str, A
 def check(call: Call) -> int:
     """Check which goals of the lab you have reached, and what is missing for the next one.
 
-    The command checks only the cluster, not what you typed, so you can use any tool. The exit status is 0 when the lab is solved,
-    and 3 when it is not.
+    The command checks the cluster and your `lab answer`, not your commands, so you can use any tool. The exit status is 0 when the
+    lab is solved, and 3 when it is not.
     """
     practice = output.practice()
     current = practice.inside()

@@ -31,7 +31,7 @@ _ETCD = click.option(
     "--etcd",
     type=click.Path(path_type=Path),
     metavar="FILE",
-    help="The etcd program for the lab. Default: the one in PATH.",
+    help="The etcd program for the lab. Default for a new lab: the one in PATH.",
 )
 _FOR = click.option(
     "--for",
@@ -64,8 +64,8 @@ def start(call: Call, *, name: str | None, etcd: Path | None, length: str, no_sh
     """Set up the practice lab NAME, open a shell there, and start the clock.
 
     Without a name, it starts the next unsolved lab. Everything runs in one directory and on loopback, and stops by itself. The
-    shell is cut off from your own clusters, if the kernel allows network namespaces. Without a real etcd, the lab uses
-    backstay's own store.
+    shell is cut off from your own clusters, if the kernel lets you create user namespaces. Without a real etcd, all labs but
+    `quorum` use backstay's own store.
     """
     practice = output.practice()
     lab = load(name or _chosen(practice, blind))

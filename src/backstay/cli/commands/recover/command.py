@@ -171,7 +171,7 @@ def command(
 
     Without options, it chooses the best of these sources: etcd's data directory, a backup plus the later writes from etcd's
     write-ahead log, a repository in backstay.toml, or a snapshot file. The plan shows what would be lost. To choose the source
-    yourself, use --from or --at. On a new host, --from REPO also installs the certificates and manifests of the backup.
+    yourself, use --from or --at. On a new host, --from REPO also installs the certificates and manifests, if the backup has them.
 
     The command stops the API server, the controllers and etcd, and restores the data into a new directory beside the old data.
     If this host has an etcd program, the command verifies the restored data with it. Then the command moves the old data aside,

@@ -36,7 +36,8 @@ def apply_plan(call: RepositoryCall, *, retention: RetentionOptions, wanted: str
 
     The plan is computed again and refused with status 9 if it has changed. The first 8 digits of the hash are enough. Nothing is
     deleted yet: `retention sweep` deletes the marked backups, by default a day later at the earliest. Until then, `retention
-    undelete` can remove the marks. If REPO is in backstay.toml, you cannot mark backups that the rules in that file keep.
+    undelete` can remove the marks. If exactly one cluster of backstay.toml uses REPO, you cannot mark backups that the rules in
+    that file keep.
     """
     now, wanted = call.now(), wanted.strip().lower()
     if not _HASH.fullmatch(wanted):

@@ -44,9 +44,9 @@ def plan(call: RepositoryCall, *, retention: RetentionOptions, now: str) -> int:
 
     A rule such as `15m:7d` keeps the last backup of every 15 minutes for 7 days, counted from the newest backup. Protected backups,
     the newest backups, and the most thoroughly verified backup always stay. A backup also has a history: the older revisions that
-    it has saved. Kept backups that are older than --all-within lose this history, but still restore every key. If REPO has an
-    archive of every change, periods of that archive may be dropped too. With --identity, the plan lists these periods. The exit
-    status is 9 when the plan looks like a mistake and is refused.
+    it has saved. Backups that are older than --all-within lose this history, unless they are protected. They still restore every
+    key. If REPO has an archive of every change, periods of that archive may be dropped too. With --identity, the plan lists these
+    periods. The exit status is 9 when the plan looks like a mistake and is refused.
     """
     time = given_time(now, "--now") if now else call.now()
     with call.opened() as opened:

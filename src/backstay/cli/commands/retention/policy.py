@@ -114,13 +114,13 @@ def policy_options(function: CommandBody) -> CommandBody:
 
     parameters = [
         Option(["--keep"], multiple=True, metavar="EVERY:FOR", section=POLICY,
-               help="Keep one backup per interval EVERY, for the period FOR: 1d:7d keeps seven daily backups. May be repeated; "
-               "default: backstay.toml, else 15m:7d 1h:30d 1d:90d 1mo:1y."),
+               help="Keep one backup per interval EVERY, for the period FOR, such as 1d:30d. May be repeated. With --keep, "
+               "backstay.toml is not read. Default: backstay.toml, else 15m:7d 1h:30d 1d:90d 1mo:1y."),
         Option(["--all-within"], metavar="PERIOD", section=POLICY,
                help="Keep all backups younger than PERIOD. Default: computed from `keep` and `archive` in backstay.toml, "
                "else 7d."),
         Option(["--minimum-points"], type=click.IntRange(1), section=POLICY,
-               help=f"Keep at least this many backups. Default: {DEFAULT.minimum_points}."),
+               help=f"Keep at least this many backups. Default: `keep_last` in backstay.toml, else {DEFAULT.minimum_points}."),
         Option(["--zone"], metavar="NAME", section=POLICY,
                help="The time zone in which days, weeks and months begin. Default: the tier's in backstay.toml, or UTC."),
         Option(["--allow"], multiple=True, type=click.Choice([guard.value for guard in Guard]), section=POLICY,

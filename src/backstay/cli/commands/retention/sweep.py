@@ -57,9 +57,9 @@ def sweep_marked(call: RepositoryCall, *, grace: str, allow_many: bool, only_dec
     The command first records what it will delete in a signed document. It keeps files that the storage has locked, and files needed
     by a remaining backup or a running restore.
 
-    Somebody may have marked backups with a stolen key. So if REPO is in backstay.toml, the command deletes a marked backup only
-    if the rules in that file do not keep it. If REPO is not in that file, the command refuses (exit status 9) to delete more than
-    a fifth of all backups at once.
+    Somebody may have marked backups with a stolen key. So if exactly one cluster of backstay.toml uses REPO, the command deletes a
+    marked backup only if the rules in that file do not keep it. In all other cases, the command refuses (exit status 9) to
+    delete more than a fifth of all backups at once.
 
     --identity is needed only to verify files that another host has merged. The exit status is 11 while another host has locked
     the repository, and 6 when a merged file differs from the files that it replaces.

@@ -105,8 +105,9 @@ def command(
 ) -> None:
     """Run an etcd v3 server in one process.
 
-    It accepts etcd's flags and ETCD_* variables, or its --config-file. The data directory has etcd's own format: real etcd 3.4
-    to 3.7 starts on it, and this command starts on the directory of an etcd with a single member. Clients see etcd 3.7.3.
+    It accepts most of etcd's flags and ETCD_* variables, or its --config-file. The data directory has etcd's own format: real etcd
+    3.4 to 3.7 starts on a directory that this command has created. And this command starts on the directory of an etcd with a
+    single member. Clients see etcd 3.7.3.
 
     With --from, the server is read-only. A backup of a repository is first rebuilt and verified, in a temporary file that
     disappears when the server ends.

@@ -100,7 +100,7 @@ def command(
 ) -> None:
     """Save a snapshot of a running etcd as FILE, or in DIR/ as etcd-backup-YYYYmmdd-HHMMSS.db (local time).
 
-    With several endpoints, the command takes the snapshot from a healthy follower. It verifies the SHA-256, the pages and the
+    With several endpoints, the command prefers a healthy follower. It verifies the SHA-256, the pages and the
     revisions of the snapshot, and compares the hash of its keys (HashKV) with that of the members. If a check fails, no file
     remains. An existing file is replaced only with --replace, after the new one is verified. Without --endpoints, the etcd of
     this host is found automatically.
