@@ -203,3 +203,26 @@ def test_marks_that_this_host_has_not_made_are_reported_and_delete_nothing(host:
     assert said["waiting"][1]["why"] == "the policy keeps it: daily 7 of 30, at least until 2022-07-03 00:00 UTC"
     assert host.findings() == {"points-disputed"}
     assert "Old backups of etcd are not deleted as planned" in host.subjects()
+
+
+def test_in_a_shared_repository_each_cluster_is_swept_by_its_own_rules(host: Host, etcd: Etcd) -> None:
+    host.edit("keep_daily = 3", "keep_daily = 30")
+    with (host.root / "backstay.toml").open("a") as file:
+        file.write('[tiers.short]\nschedule = "0 2 * * *"\nkeep_daily = 1\n')
+        file.write(f'[clusters.lab]\nendpoints = ["{etcd.endpoint}"]\ntier = "short"\nrepositories = ["near"]\n')
+    for _ in range(6):
+        host.now += timedelta(days=1)
+        host.run("backup", "near", "--cluster", "etcd")
+        host.run("backup", "near", "--cluster", "lab")
+    host.run("verify", "near", "--all", "--level", "coherent")
+    rules = ("--keep", "1d:1d", "--all-within", "1d", "--allow", "many-points")
+    plan = host.run("retention", "plan", "near", *rules)["hash"]
+    host.run("retention", "apply", "near", "--plan", plan, *rules, status=9)
+    assert "the rules in backstay.toml keep 3 of the backups" in host.err
+
+    (host.root / "empty.toml").write_text("")
+    host.run("retention", "apply", host.root / "near", "--plan", plan, *rules, "--config", host.root / "empty.toml")
+    marked = {each["id"]: each["cluster"] for each in host.run("list", "near", "--expired")}
+    swept = host.run("retention", "sweep", "near", "--grace", 0, "--allow-many")
+    assert [marked[name] for name in swept["points"]] == ["lab"] * 3
+    assert [marked[each["id"]] for each in swept["waiting"]] == ["etcd"] * 3

@@ -41,7 +41,7 @@ from backstay.retention.mark import apply, recallable, undelete
 from backstay.retention.merge import merge
 from backstay.retention.plan import make_plan
 from backstay.retention.policy_check import every_point, judge, leaving_points, stored_runs
-from backstay.retention.sweep import sweep
+from backstay.retention.sweep import ClusterPolicy, sweep
 from backstay.telemetry import SilentProgress
 from tests.support.forged_commits import FORGERIES, Forger
 from tests.support.maintained_repository import GRACE, MaintainedRepository
@@ -145,10 +145,10 @@ class AttackedRepository(MaintainedRepository):
         false = [each for each in every_point(there, stored_runs(self.opened())) if each.where in self.forger.forged]
         judged = judge(there, [*before.values(), *false], stored, [], self.policy, now, kept=Kept(held=active))
         needed = {name for name in before if name in active or (self.knows_policy and name in judged.wanted)}
-        policy = self.policy if self.knows_policy else None
+        policies = [ClusterPolicy(self.policy)] if self.knows_policy else []
         try:
             done = sweep(
-                self.opened(readable=self.source.random() < 0.5), _MAINTAINER, clock=self.clock, policy=policy,
+                self.opened(readable=self.source.random() < 0.5), _MAINTAINER, clock=self.clock, policies=policies,
                 proven=self.proven,
             )  # fmt: skip
             self.proven = done.merges.rows

@@ -161,10 +161,10 @@ def sweep(
 ) -> Done:
     """Delete points that were marked long enough ago. `policy` is checked again, because any agent can mark points."""
     try:
+        policies = [retention_sweep.ClusterPolicy(policy, cluster, copied)]
         swept = retention_sweep.sweep(
-            repository, key, clock=clock, progress=progress, policy=policy, cluster=cluster,
-            copied=copied, proven=state.proven_merges(),
-        )  # fmt: skip
+            repository, key, clock=clock, progress=progress, policies=policies, proven=state.proven_merges()
+        )
         state.remember_merges(swept.merges.rows)
     except _BUSY:
         return Done()

@@ -77,9 +77,10 @@ def configured_policy(access: Access, cluster: str) -> ConfiguredPolicy | None:
     return ConfiguredPolicy(entry.retention(chosen.tier), chosen, policy_source, others if entry.requires_copy else ())
 
 
-def only_configured_policy(access: Access, cluster: str = "") -> ConfiguredPolicy | None:
-    """The policy of `cluster`, or of the only cluster that has a copy in the repository; else None."""
-    return configured_policy(access, cluster) if len(_clusters(access, cluster)) == 1 else None
+def configured_policies(access: Access) -> list[ConfiguredPolicy]:
+    """The policy of each cluster that has backups in the repository, according to backstay.toml."""
+    found = (configured_policy(access, cluster.name) for cluster in _clusters(access, ""))
+    return [configured for configured in found if configured is not None]
 
 
 def _clusters(access: Access, cluster: str) -> tuple[Cluster, ...]:

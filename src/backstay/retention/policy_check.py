@@ -34,7 +34,7 @@ _TIME = attrgetter("time")
 
 @dataclass(frozen=True, slots=True)
 class Judgement:
-    """`wanted` has a reason for each point that must stay. `with_history` has the ids of points that keep their history."""
+    """`wanted` has a reason for each point that the policy keeps. `with_history` has the ids of points that keep their history."""
 
     wanted: Mapping[str, str]
     with_history: Collection[str]
@@ -72,7 +72,7 @@ def judge(
     cluster: str = "",
     kept: Kept | None = None,
 ) -> Judgement:
-    """Apply `policy` to the points of `cluster` (empty for all) among `every`. Points of other clusters stay."""
+    """Apply `policy` to the points of `cluster` (empty for all) among `every`. Points of other clusters keep their history."""
     parents = catalogue.parents_among(every)
     levels = {name: rank(point.level) for name, (_, point) in newest_by_point(facts).items()}
     points = [
@@ -82,14 +82,9 @@ def judge(
     ]
     decision = decide(points, now, policy, kept)
     faded = {point.id for point in fading_points(decision)}
-    reasons = decision.reasons
     ends = {name: f", at least until {end:%Y-%m-%d %H:%M} UTC" for name, end in kept_until(decision, policy).items()}
     wanted = {
-        manifest.id: f"the policy keeps it: {reasons[manifest.id][0]}{ends.get(manifest.id, '')}"
-        if manifest.id in reasons
-        else "it belongs to another cluster"
-        for manifest in every
-        if reasons.get(manifest.id, ("",))
+        name: f"the policy keeps it: {why[0]}{ends.get(name, '')}" for name, why in decision.reasons.items() if why
     }
     return Judgement(wanted, {manifest.id for manifest in every if manifest.id not in faded})
 

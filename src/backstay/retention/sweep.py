@@ -31,7 +31,8 @@ from backstay.repository import object_names
 from backstay.repository.archive.index import batches_in
 from backstay.repository.lineage.catalogue import Catalogue, read_catalogue
 from backstay.repository.lineage.maintenance_changes import Sweep
-from backstay.repository.notes.verification_results import read_facts
+from backstay.repository.lineage.manifest import Manifest
+from backstay.repository.notes.verification_results import Fact, read_facts
 from backstay.repository.repository import Repository
 from backstay.repository.retention.holds import read_holds
 from backstay.repository.retention.maintenance_lock import MaintenanceLease, maintaining
@@ -50,6 +51,15 @@ from backstay.telemetry import Progress, SilentProgress
 BATCH = 100
 _ATTEMPTS = 5
 _LOCKED = (errors.BlobLocked, errors.StorageDenied)
+
+
+@dataclass(frozen=True, slots=True)
+class ClusterPolicy:
+    """The policy for the points of `cluster` (empty for all). If `copied` is given, only the points in it may be deleted."""
+
+    policy: Policy
+    cluster: str = ""
+    copied: Collection[str] | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -100,9 +110,7 @@ def plan_sweep(
     *,
     now: datetime,
     grace: timedelta = GRACE,
-    policy: Policy | None = None,
-    cluster: str = "",
-    copied: Collection[str] | None = None,
+    policies: Sequence[ClusterPolicy] = (),
     proven: Collection[str] = (),
     writer: str = "",
 ) -> SweepPlan:
@@ -114,10 +122,8 @@ def plan_sweep(
     catalogue = read_catalogue(repository).require_sound()
     around = replace(_circumstances(repository, now, grace), writer=writer)
     every = every_point(catalogue, around.sizes)
-    if policy is not None:
-        kept = Kept(around.held, around.pinned, copied)
-        judged = judge(catalogue, every, around.stored, read_facts(repository), policy, now, cluster=cluster, kept=kept)
-        around = replace(around, protected=judged.wanted, protected_history=judged.with_history)
+    if policies:
+        around = _with_protected(around, catalogue, every, read_facts(repository), policies)
     merges = prove_rows(repository, catalogue.lineages, around.sizes, proven)
     batches = frozenset(batch.name for batch in batches_in(around.stored.values(), catalogue.named_runs))
     around = replace(around, proven=merges.rows, batches=batches, continuing=catalogue.parents_among(every))
@@ -139,18 +145,15 @@ def sweep(
     clock: Clock,
     grace: timedelta = GRACE,
     progress: Progress | None = None,
-    policy: Policy | None = None,
-    cluster: str = "",
-    copied: Collection[str] | None = None,
+    policies: Sequence[ClusterPolicy] = (),
     proven: Collection[str] = (),
     allow_many: bool = False,
 ) -> Swept:
     """Delete the points that were marked at least `grace` ago, and objects that no manifest names.
 
-    With a `policy`, only points of `cluster` (empty for all) are deleted, and only if the policy drops them too. If `copied` is
-    given, only points in `copied` are deleted. Without a policy, `RETENTION_REFUSED` is raised if more than a fifth of all points
-    would be deleted, unless `allow_many` is set. Runs that a merged run has replaced are deleted only if their row is in `proven`,
-    or if this host has an identity and can prove the row now.
+    With `policies`, a point is deleted only if its cluster has a policy, and that policy drops it too. Without any policy,
+    `RETENTION_REFUSED` is raised if more than a fifth of all points would be deleted, unless `allow_many` is set. Runs that a
+    merged run has replaced are deleted only if their row is in `proven`, or if this host has an identity and can prove the row now.
 
     Without a `key`, nothing is committed, and only objects that earlier sweeps named are deleted; this is the mode for copies.
     Raises `LEASE_HELD`, `LEASE_LOST`, `SIGNING_KEY_INVALID`, `RETENTION_CHANGED`, and the damage of the catalogue.
@@ -161,11 +164,11 @@ def sweep(
     with maintaining(repository.store, clock) as lease:
         for attempt in range(1, _ATTEMPTS + 1):
             plan = plan_sweep(
-                repository, now=lease.now(), grace=grace, policy=policy, cluster=cluster, copied=copied, proven=proven,
+                repository, now=lease.now(), grace=grace, policies=policies, proven=proven,
                 writer="" if key is None else key.public,
             )  # fmt: skip
             proven = plan.merges.rows
-            if policy is None and not allow_many:
+            if not policies and not allow_many:
                 _refuse_many(repository, plan)
             if key is None:
                 break
@@ -295,6 +298,26 @@ def _circumstances(repository: Repository, now: datetime, grace: timedelta) -> C
         for blob in store.list(prefix)
     }
     return Circumstances(now, grace, stored, held, pinned_points(store, now))
+
+
+def _with_protected(
+    around: Circumstances,
+    catalogue: Catalogue,
+    every: Sequence[Manifest],
+    facts: Sequence[Fact],
+    policies: Sequence[ClusterPolicy],
+) -> Circumstances:
+    """`around` with what the policies keep. Each point follows the policy of its cluster; a point without one stays whole."""
+    judged_clusters = {own.cluster for own in policies}
+    others = (point for point in every if judged_clusters.isdisjoint(("", point.cluster)))
+    protected = {point.id: "it belongs to another cluster" for point in others}
+    with_history = {point.id for point in every}
+    for own in policies:
+        kept = Kept(around.held, around.pinned, own.copied)
+        judged = judge(catalogue, every, around.stored, facts, own.policy, around.now, cluster=own.cluster, kept=kept)
+        protected.update(judged.wanted)
+        with_history.intersection_update(judged.with_history)
+    return replace(around, protected=protected, protected_history=with_history)
 
 
 def _orphans(catalogue: Catalogue, around: Circumstances) -> Iterator[str]:

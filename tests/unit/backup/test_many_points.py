@@ -16,7 +16,7 @@ from backstay.repository.repository import Repository
 from backstay.repository.retention.holds import read_holds
 from backstay.restore.verify import verify
 from backstay.retention.plan import make_plan
-from backstay.retention.sweep import plan_sweep
+from backstay.retention.sweep import ClusterPolicy, plan_sweep
 from backstay.snapshot.verify import Level
 from backstay.telemetry import SilentProgress
 from tests.support.many_points import LargeRepository, growth
@@ -40,7 +40,7 @@ def plan(crowd: LargeRepository, repository: Repository) -> None:
 
 
 def sweep(crowd: LargeRepository, repository: Repository) -> None:
-    plan_sweep(repository, now=crowd.now, policy=POLICY)
+    plan_sweep(repository, now=crowd.now, policies=[ClusterPolicy(POLICY)])
 
 
 @pytest.mark.parametrize("act", [check, plan, sweep])

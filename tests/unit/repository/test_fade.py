@@ -21,7 +21,7 @@ from backstay.repository.retention.pins import pinned
 from backstay.restore.restore import plan_restore
 from backstay.restore.verify import verify
 from backstay.retention.mark import commit_change, undelete
-from backstay.retention.sweep import sweep
+from backstay.retention.sweep import ClusterPolicy, sweep
 from backstay.snapshot.verify import Level
 from backstay.telemetry import SilentProgress
 from tests.support.forged_commits import Forger
@@ -169,9 +169,9 @@ def test_a_stolen_agents_key_cannot_let_the_history_go_that_the_policy_keeps(rep
         sweep(repo.repository(), repo.writer, clock=repo.clock)
     assert raised.value.kind is errors.RETENTION_REFUSED
     assert "lose their older revisions" in str(raised.value)
-    sweep(repo.repository(), repo.writer, clock=repo.clock, policy=HOURLY, cluster="other")
+    sweep(repo.repository(), repo.writer, clock=repo.clock, policies=[ClusterPolicy(HOURLY, "other")])
     assert {run.name for each in points for run in each.runs} <= repo.run_names()
-    sweep(repo.repository(), repo.writer, clock=repo.clock, policy=HOURLY, cluster="prod")
+    sweep(repo.repository(), repo.writer, clock=repo.clock, policies=[ClusterPolicy(HOURLY, "prod")])
     wanted = {run.name for each in points[-2:] for run in each.of_kind(ObjectClass.HISTORY)}
     assert histories(repo) == wanted
 
@@ -182,7 +182,7 @@ def test_a_sweep_commit_alone_deletes_nothing_that_the_policy_keeps(repo: Mainta
     _declare(repo, Sweep((), tuple(sorted(every)), None))
     assert faded(repo) == [1, 2, 3, 4]
     repo.pass_time(days=2)
-    sweep(repo.repository(), repo.writer, clock=repo.clock, policy=HOURLY, cluster="prod")
+    sweep(repo.repository(), repo.writer, clock=repo.clock, policies=[ClusterPolicy(HOURLY, "prod")])
     assert histories(repo) == {run.name for each in points[-2:] for run in each.of_kind(ObjectClass.HISTORY)}
 
 

@@ -27,7 +27,7 @@ from backstay.repository.retention.run_merge import RowWriter, merge_row
 from backstay.repository.trust.documents import TrustedWriter
 from backstay.repository.trust.update import plan_revocation, put_trust
 from backstay.retention.policy_check import notice
-from backstay.retention.sweep import Swept, sweep
+from backstay.retention.sweep import ClusterPolicy, Swept, sweep
 from backstay.telemetry import SilentProgress
 from tests.support.forged_commits import FORGERIES, Forger
 from tests.support.maintained_repository import MaintainedRepository, SetClock, copied
@@ -73,7 +73,13 @@ def repo(prepared: MaintainedRepository) -> MaintainedRepository:
 
 def swept(repo: MaintainedRepository, policy: Policy | None = ALL, *, identity: bool = False) -> Swept:
     repository = repo.opened(readable=identity)
-    return sweep(repository, repo.writer, clock=repo.clock, policy=policy, proven=repo.proven)
+    return sweep(
+        repository,
+        repo.writer,
+        clock=repo.clock,
+        policies=[ClusterPolicy(policy)] if policy else [],
+        proven=repo.proven,
+    )
 
 
 def revoke(repo: MaintainedRepository, key: SigningKey, since: dict[str, int]) -> None:
@@ -150,7 +156,7 @@ def test_a_copy_of_a_forged_chain_is_swept_by_the_same_rules(repo: MaintainedRep
         with pytest.raises(BackstayError) as raised:
             sweep(repo.opened(target, readable=False), None, clock=repo.clock)
         assert raised.value.kind is errors.RETENTION_REFUSED
-    sweep(repo.opened(target, readable=False), None, clock=repo.clock, policy=ALL)
+    sweep(repo.opened(target, readable=False), None, clock=repo.clock, policies=[ClusterPolicy(ALL)])
     assert before <= {blob.name for blob in target.list()}
     if kind != "sweep":
         assert repo.assert_all_restore(target) == POINTS

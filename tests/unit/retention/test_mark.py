@@ -21,7 +21,7 @@ from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.retention.holds import put_hold, read_holds
 from backstay.retention.mark import apply, undelete
 from backstay.retention.plan import Plan, make_plan
-from backstay.retention.sweep import sweep
+from backstay.retention.sweep import ClusterPolicy, sweep
 from tests.support.maintained_repository import MaintainedRepository
 from tests.support.sample_repository import Cluster
 
@@ -210,9 +210,11 @@ def test_a_stolen_agents_key_cannot_let_the_maintainer_delete_what_the_policy_ke
     with pytest.raises(BackstayError) as raised:
         sweep(repo.repository(), repo.writer, clock=repo.clock)
     assert raised.value.kind is errors.RETENTION_REFUSED
-    swept = sweep(repo.repository(), repo.writer, clock=repo.clock, policy=DAILY, cluster="prod")
+    swept = sweep(repo.repository(), repo.writer, clock=repo.clock, policies=[ClusterPolicy(DAILY, "prod")])
     assert swept.points
     assert {each.id for each in repo.catalogue().expired} == wanted
-    assert sweep(repo.repository(), repo.writer, clock=repo.clock, policy=DAILY, cluster="other").points == ()
+    assert (
+        sweep(repo.repository(), repo.writer, clock=repo.clock, policies=[ClusterPolicy(DAILY, "other")]).points == ()
+    )
     undelete(repo.repository(), repo.catalogue(), repo.catalogue().expired, "stolen", repo.writer, now=repo.now)
     assert {each.id for each in repo.catalogue().points} == wanted

@@ -10,7 +10,7 @@ from backstay.policy.retention.policy import DAY, Count, Policy
 from backstay.repository.notes.verification_results import Fact, PointFact
 from backstay.retention.mark import apply
 from backstay.retention.plan import make_plan
-from backstay.retention.sweep import sweep
+from backstay.retention.sweep import ClusterPolicy, sweep
 from tests.support.maintained_repository import MaintainedRepository
 from tests.support.metered_store import MeteredStore
 from tests.support.sample_repository import small_history
@@ -24,7 +24,7 @@ def prune(repo: MaintainedRepository) -> None:
     fact = Fact(repo.now, "test", (PointFact(newest.lineage, newest.sequence, "coherent", "coherent"),))
     plan = make_plan(repository, catalogue, [fact], (), POLICY, now=repo.now, readable=lambda _: None, gradual=True)
     apply(repository, plan, repo.writer, now=repo.now)
-    sweep(repository, repo.writer, clock=repo.clock, policy=POLICY)
+    sweep(repository, repo.writer, clock=repo.clock, policies=[ClusterPolicy(POLICY)])
 
 
 def test_no_backup_from_before_a_restore_outlives_the_policy(tmp_path: Path) -> None:

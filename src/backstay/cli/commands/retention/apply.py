@@ -12,7 +12,7 @@ from backstay.cli.commands.retention.plan import WHY_REFUSED, as_plain, as_text
 from backstay.cli.commands.retention.policy import RetentionOptions, policy_options
 from backstay.cli.options.repository import RepositoryCall, repository_command
 from backstay.policy.retention.decide import decide
-from backstay.resolve.retention_policy import ConfiguredPolicy, only_configured_policy, with_entry_of
+from backstay.resolve.retention_policy import ConfiguredPolicy, configured_policies, with_entry_of
 from backstay.retention.mark import apply
 from backstay.retention.plan import Plan
 
@@ -36,7 +36,7 @@ def apply_plan(call: RepositoryCall, *, retention: RetentionOptions, wanted: str
 
     The plan is computed again and refused with status 9 if it has changed. The first 8 digits of the hash are enough. Nothing is
     deleted yet: `retention sweep` deletes the marked backups, by default a day later at the earliest. Until then, `retention
-    undelete` can remove the marks. If exactly one cluster of backstay.toml uses REPO, you cannot mark backups that the rules in
+    undelete` can remove the marks. If REPO is in backstay.toml, you cannot mark backups that the rules in
     that file keep.
     """
     now, wanted = call.now(), wanted.strip().lower()
@@ -62,7 +62,8 @@ def apply_plan(call: RepositoryCall, *, retention: RetentionOptions, wanted: str
                 where=call.location,
                 why="; ".join(f"{WHY_REFUSED[guard]} ({guard.value})" for guard in plan.refused),
             )
-        _require_one_policy(plan, only_configured_policy(access, retention.cluster), now)
+        for configured in configured_policies(access):
+            _require_one_policy(plan, configured, now)
         if not call.dry_run:
             state = call.state(opened)
             state.remember_marks(apply(opened, plan, state.maintaining_key(), now=now).manifests)
@@ -75,10 +76,8 @@ def apply_plan(call: RepositoryCall, *, retention: RetentionOptions, wanted: str
     )
 
 
-def _require_one_policy(plan: Plan, configured: ConfiguredPolicy | None, now: datetime) -> None:
+def _require_one_policy(plan: Plan, configured: ConfiguredPolicy, now: datetime) -> None:
     """Raise `RETENTION_REFUSED` if the plan drops backups that backstay.toml keeps: no sweep would delete them."""
-    if configured is None:
-        return
     own = (point for point in plan.decision.points if point.cluster == configured.cluster.name)
     reasons = decide(own, now, configured.policy).reasons
     if kept := [point.id for point in plan.decision.drop if reasons.get(point.id)]:

@@ -10,9 +10,9 @@ from backstay.cli.options.shared import switch_option
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.reporter import Reporting
 from backstay.errors import ExitStatus
-from backstay.resolve.retention_policy import copied_points, only_configured_policy, with_entry_of
+from backstay.resolve.retention_policy import configured_policies, copied_points, with_entry_of
 from backstay.retention.merge_proof import MERGE_WRONG, Proven
-from backstay.retention.sweep import SweepPlan, Swept, plan_sweep, sweep
+from backstay.retention.sweep import ClusterPolicy, SweepPlan, Swept, plan_sweep, sweep
 from backstay.text.values import size_text
 
 
@@ -57,8 +57,8 @@ def sweep_marked(call: RepositoryCall, *, grace: str, allow_many: bool, only_dec
     The command first records what it will delete in a signed document. It keeps files that the storage has locked, and files needed
     by a remaining backup or a running restore.
 
-    Somebody may have marked backups with a stolen key. So if exactly one cluster of backstay.toml uses REPO, the command deletes a
-    marked backup only if the rules in that file do not keep it. In all other cases, the command refuses (exit status 9) to
+    Somebody may have marked backups with a stolen key. So if REPO is in backstay.toml, the command deletes a
+    marked backup only if the rules in that file do not keep it. If REPO is not in that file, the command refuses (exit status 9) to
     delete more than a fifth of all backups at once.
 
     --identity is needed only to verify files that another host has merged. The exit status is 11 while another host has locked
@@ -68,21 +68,21 @@ def sweep_marked(call: RepositoryCall, *, grace: str, allow_many: bool, only_dec
     clock, progress = call.clock, call.reporting.watch()
     try:
         with call.opened() as opened:
-            configured = only_configured_policy(with_entry_of(call.location, call.access))
-            policy, cluster = (None, "") if configured is None else (configured.policy, configured.cluster.name)
-            copied = None if configured is None else copied_points(opened, configured, call.access, call.reporting)
+            policies = [
+                ClusterPolicy(own.policy, own.cluster.name, copied_points(opened, own, call.access, call.reporting))
+                for own in configured_policies(with_entry_of(call.location, call.access))
+            ]
             state = call.state(opened)
             if call.dry_run:
                 plan = plan_sweep(
-                    opened, now=clock.now(), grace=length, policy=policy, cluster=cluster,
-                    copied=copied, proven=state.proven_merges(),
-                )  # fmt: skip
+                    opened, now=clock.now(), grace=length, policies=policies, proven=state.proven_merges()
+                )
                 call.show(_plan_plain(plan), lambda: _plan_text(plan))
                 return report_merges(plan.merges, call.reporting)
             key = None if only_declared else state.maintaining_key()
             swept = sweep(
-                opened, key, clock=clock, grace=length, progress=progress, policy=policy, cluster=cluster,
-                copied=copied, proven=state.proven_merges(), allow_many=allow_many,
+                opened, key, clock=clock, grace=length, progress=progress, policies=policies,
+                proven=state.proven_merges(), allow_many=allow_many,
             )  # fmt: skip
             state.remember_merges(swept.merges.rows)
     finally:
