@@ -28,7 +28,7 @@ cluster: ""
 
 # Existing Secrets in the namespace of the release. The chart creates none.
 secrets:
-  # Variables with the credentials of the storages, such as AWS_ACCESS_KEY_ID. Needed for everything but directories; unless
+  # Variables with the credentials of the storages, such as AWS_ACCESS_KEY_ID. Needed for buckets, SFTP and etcd's password; unless
   # given, the Secret has the name of the CronJob, backstay-CLUSTER.
   credentials: ""
   # Its file signing.key signs backups. Not needed on nodes that have a key in `stateDir`.

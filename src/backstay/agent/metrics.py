@@ -45,7 +45,11 @@ RPO_PROMISED = Metric(
 RTO_PROMISED = Metric(
     "backstay_promised_rto_seconds", "The RTO of the tier: a restore may take at most this time.", _CLUSTER
 )
-INTERVAL = Metric("backstay_run_interval_seconds", "The time between two backups while nothing fails.", _CLUSTER)
+INTERVAL = Metric(
+    "backstay_run_interval_seconds",
+    "The time between two backups while nothing fails. With a schedule, it is the shortest such time.",
+    _CLUSTER,
+)
 LAST_RUN = Metric(
     "backstay_last_run_timestamp_seconds", "When `run` last started, whether it succeeded or not.", ("cluster", "role")
 )

@@ -173,7 +173,7 @@ SERVER_ADDRESS_OLD = declare(
     "server-address-old",
     Severity.ERROR,
     "k3s or RKE2 does not start Kubernetes, because this host has a new address, and etcd's list of members has the old one "
-    "(`this server is a not a member of the etcd cluster`).",
+    "(`not a member of the etcd cluster`).",
     "write the new address into the list, as `sudo backstay doctor --fix` does; the server continues within seconds",
 )
 
