@@ -27,7 +27,7 @@ class Message(NamedTuple):
 
 MESSAGES: tuple[Message, ...] = (
     Message(
-        ("this server is ... not a member of the etcd cluster",),
+        ("not a member of the etcd cluster",),
         "A k3s or RKE2 server has a new address, and etcd's list of members has the old one.",
         "backstay doctor",
         "write the new address into the list: `backstay doctor --fix`",
