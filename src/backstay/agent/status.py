@@ -35,7 +35,7 @@ RPO_BREACHED = declare(
     "rpo-breached",
     Severity.ERROR,
     "The newest backup is older than the cluster's backup policy (`tier` in backstay.toml) allows.",
-    "run `backstay run --now --cluster NAME` on a host that can connect to the cluster: the command makes a "
+    "run `backstay run --now --cluster NAME` on the host that makes the backups: the command makes a "
     "backup, or prints the error",
 )
 RTO_BREACHED = declare(
@@ -76,14 +76,14 @@ NOTHING_SAVED = declare(
     "nothing-saved",
     Severity.ERROR,
     "backstay found no backup of this cluster in the storages that it could read.",
-    "run `backstay run --now --cluster NAME` on a host that can connect to the cluster: the command makes a "
+    "run `backstay run --now --cluster NAME` on the host that makes the backups: the command makes a "
     "backup, or prints the error",
 )
 COPY_BEHIND = declare(
     "copy-behind",
     Severity.WARNING,
     "One storage does not have the newest backups, which another storage has.",
-    "run `backstay run --now --cluster NAME` on a host that can connect to the cluster: the command sends a new "
+    "run `backstay run --now --cluster NAME` on the host that makes the backups: the command sends a new "
     "backup to the storage, or prints the error",
 )
 COPY_UNREACHABLE = declare(

@@ -8,8 +8,8 @@ MEMBER_LAGS = declare(
     "member-lags",
     ExitStatus.SOURCE_UNREACHABLE,
     Side.CLUSTER,
-    "A member of etcd is behind the other members, and did not send the newest changes in time. backstay now "
-    "reads the changes from another member.",
+    "A member of etcd is behind the other members, and did not send the newest changes in time. backstay tries the next endpoint, "
+    "if there is one.",
     "if the message repeats, find out with `backstay doctor` why the member is behind, or list only the other "
     "members in --endpoints",
     retryable=True,
@@ -30,7 +30,7 @@ ARCHIVE_STOPPED = declare(
     Side.YOU,
     "backstay could not store some of etcd's changes, so its archive of changes may have a gap. You cannot restore etcd to a time "
     "within the gap. The archive needs a new backup to continue from, and backstay makes that backup automatically.",
-    "wait a minute, because backstay tries to make this backup every minute; if the message repeats, run "
+    "wait, because backstay keeps trying to make this backup; if the message repeats, run "
     "`backstay backup REPO` on this host to see the error",
     retryable=True,
 )

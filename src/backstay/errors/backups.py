@@ -19,7 +19,7 @@ RECIPIENT_INVALID = declare(
     Side.YOU,
     "backstay cannot encrypt to this recipient (public key). For example, the recipient is mistyped, or it does not match exactly "
     "one key in the keyring of gpg.",
-    "give an `age1...` or `ssh-ed25519 ...` public key, or a fingerprint that `gpg --list-keys` shows",
+    "give an `age1...` public key. For single files, an SSH public key or a gpg fingerprint works too",
 )
 GPG_MISSING = declare(
     "gpg-missing",

@@ -143,7 +143,7 @@ PKI_UNFIT = declare(
     Side.YOU,
     "The certificates and keys in a directory do not fit together: a key is missing or wrong, or certificates come from different "
     "authorities. Nothing was written.",
-    "`backstay pki show DIR` lists all files. If a certificate or key does not fit, move it to another directory. Then repeat "
+    "`backstay pki show DIR` lists etcd's certificates. If one does not fit, move it and its key to another directory. Then repeat "
     "your command",
 )
 CLUSTER_ABSENT = declare(

@@ -73,7 +73,7 @@ DIRECTORY_IN_USE = declare(
     ExitStatus.REFUSED,
     Side.YOU,
     "A running etcd uses this data directory, and changes its files while backstay reads them.",
-    "stop etcd first; or, to read from the running etcd, write `live` instead of the path",
+    "stop etcd first; or save a snapshot with `backstay snapshot save FILE`, and use that file",
 )
 DIRECTORY_SEVERAL_MEMBERS = declare(
     "directory-several-members",
@@ -127,7 +127,7 @@ SOURCE_NOT_FOUND = declare(
     ExitStatus.SOURCE_UNREACHABLE,
     Side.YOU,
     "The file or directory to read does not exist.",
-    "check the path; to read the running etcd of this host, write `live` instead; to get a file from a backup, run "
+    "check the path; commands such as `kube get` also take `live`, the running etcd; to get a file from a backup, run "
     "`backstay restore REPO --to FILE`",
 )
 SOURCE_UNREADABLE = declare(
@@ -151,8 +151,8 @@ SOURCE_UNKNOWN = declare(
     "source-unknown",
     ExitStatus.USAGE,
     Side.YOU,
-    "The source is neither a snapshot file, nor an etcd data directory, nor `live`.",
-    "specify a snapshot file, a data directory (the one that contains `member/`), or `live` for the running etcd of this host",
+    "This command cannot read this kind of source.",
+    "specify a snapshot file, or a data directory (the one that contains `member/`)",
 )
 
 

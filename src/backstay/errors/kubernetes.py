@@ -55,7 +55,7 @@ RESOURCE_UNKNOWN = declare(
     ExitStatus.USAGE,
     Side.YOU,
     "The source has no resource type with that name: neither Kubernetes nor a CustomResourceDefinition defines the type.",
-    "write the type as for kubectl: pods, deploy, deployments.apps; `backstay kube tree SOURCE` lists the resources",
+    "write the type as for kubectl: pods, deploy, deployments.apps; `backstay kube counts SOURCE` lists the kinds",
 )
 API_UNREACHABLE = declare(
     "api-unreachable",
@@ -117,14 +117,13 @@ RESTORE_CONFLICT = declare(
     "restore-conflict",
     ExitStatus.WARNINGS,
     Side.YOU,
-    "Some objects in the cluster differ from the backup. The restore did not change them.",
+    "After the restore, some objects in the cluster still differ from the backup.",
     "to see the differences, repeat the restore with --dry-run; to replace an object, add --overwrite TYPE/NAME",
 )
 KUBERNETES_KEY = declare(
     "kubernetes-key",
     ExitStatus.REFUSED,
     Side.YOU,
-    "The key belongs to a Kubernetes API server. Writing directly to etcd bypasses the checks of the API server, and can damage "
-    "the object.",
+    "The key belongs to a Kubernetes API server, or its value is encrypted. Writing such a key directly to etcd can damage it.",
     "change the object with kubectl, or restore it from a backup with `backstay kube restore SOURCE TYPE/NAME`",
 )

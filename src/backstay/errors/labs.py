@@ -22,8 +22,8 @@ LAB_ABSENT = declare(
     "lab-absent",
     ExitStatus.USAGE,
     Side.YOU,
-    "You have not started a lab, or it has ended.",
-    "`backstay lab start` starts the next lab",
+    "No lab is running.",
+    "`backstay lab resume` continues a paused lab; `backstay lab start` starts the next lab",
 )
 LAB_FAILED = declare(
     "lab-failed",

@@ -163,8 +163,7 @@ COMMIT_LOST = declare(
     "commit-lost",
     ExitStatus.TRANSIENT,
     Side.STORAGE,
-    "backstay tried several times to add this backup, but each time another host changed the repository first. The "
-    "backup was not added.",
+    "Another host changed the repository at the same time, so this command's backup or change was not stored.",
     "run the command again; if the error comes back, find out which other host makes backups under the same cluster name",
     retryable=True,
 )
@@ -224,19 +223,16 @@ COMPANIONS_SEALED = declare(
     "The certificates and other files in this backup are encrypted, and none of the given identities (private keys) "
     "can decrypt them.",
     "run `backstay show REPO --at ID --identity FILE`, where ID is the id of this backup, to see which recipients can decrypt "
-    "these files. "
-    "Then give the private key of one of these recipients with --identity FILE",
+    "these files. Then give the private key of one of these recipients with --identity FILE",
 )
 COMPANIONS_MISSING = declare(
     "companions-missing",
     ExitStatus.NOT_RESTORABLE,
     Side.YOU,
     "The backup has only the data of etcd, no certificates or other files. Usually it was made without --with-companions or the "
-    "setting "
-    "`companions` in backstay.toml.",
-    "check with `backstay show REPO --at ID --identity FILE` whether another backup has the files, or copy the files from another "
-    "control plane "
-    "host",
+    "setting `companions` in backstay.toml.",
+    "check with `backstay show REPO --at ID --identity FILE` whether another backup has the files, or copy the files from "
+    "another control plane host",
 )
 COMPANION_UNREADABLE = declare(
     "companion-unreadable",
@@ -251,7 +247,8 @@ RETENTION_REFUSED = declare(
     ExitStatus.REFUSED,
     Side.YOU,
     "The plan for deleting old backups looks like a mistake or an attack. For example, the plan would delete too many backups, or "
-    "very new ones. backstay also refuses the plan if the newest backup is unverified, or has lost most of etcd's keys.",
+    "very new ones. backstay also refuses the plan if the newest backup is unverified, or has lost most of etcd's keys (checked "
+    "only with --identity).",
     "check the plan with `backstay retention plan REPO`; if the plan is correct, add --allow CHECK for each safety check that "
     "the error names in parentheses",
 )
@@ -276,9 +273,9 @@ LEASE_HELD = declare(
     "lease-held",
     ExitStatus.LEASE_HELD,
     Side.YOU,
-    "Another host has locked this repository to delete old backups or to merge their files. If that host has crashed, its lock "
-    "expires after a minute.",
-    "wait a minute and try again. If you cannot wait, remove the lock, which stops the work of the other host. For example, if "
+    "Another process has locked this repository to delete old backups or to merge their files. If that process has crashed, its "
+    "lock expires after a minute.",
+    "wait a minute and try again. If you cannot wait, remove the lock, which stops the work of that process. For example, if "
     "the error calls the lock `lease 12`, run `backstay retention break-lease REPO 12`",
 )
 LEASE_LOST = declare(

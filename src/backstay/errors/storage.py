@@ -25,7 +25,7 @@ STORAGE_BROKEN_OFF = declare(
     "storage-broken-off",
     ExitStatus.STORAGE,
     Side.STORAGE,
-    "A transfer to or from the storage ended too early. An interrupted upload leaves no incomplete object.",
+    "A transfer to or from the storage ended too early.",
     "try again",
     retryable=True,
 )

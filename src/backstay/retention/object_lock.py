@@ -25,8 +25,8 @@ NOT_LOCKED = declare(
     "objects-not-locked",
     Severity.WARNING,
     "backstay.toml requires that the storage protects backups against deletion (object lock), but backstay could not lock them.",
-    "turn on Object Lock for the S3 bucket. With other storages, set a retention time on the bucket instead, and remove `lock` "
-    "(docs/reference/storages.md), or remove `lock` from backstay.toml",
+    "turn on Object Lock for the S3 bucket. Or remove `lock` from backstay.toml, and protect the backups in another way "
+    "(docs/reference/storages.md)",
 )
 
 LEAST_LEFT = 0.25

@@ -126,7 +126,7 @@ ALARM_INSIDE = findings.declare(
 AUTH_ENABLED = findings.declare(
     "auth-enabled",
     Severity.NOTE,
-    "Authentication is on: the restored cluster requires the passwords that were valid when the backup was made.",
+    "Authentication is on: the restored cluster has the users and passwords from the time of the backup.",
     "keep the password of the etcd user `root` together with the backup",
 )
 CONSISTENT_INDEX_MISSING = findings.declare(
@@ -156,8 +156,8 @@ VALUES_SEALED = findings.declare(
     Severity.NOTE,
     "`backstay serve --encryption-config` encrypted the values in this snapshot. You can restore the snapshot without the "
     "encryption keys, but you need these keys to read the values.",
-    "keep the encryption keys as long as you keep this snapshot. To check that you have the right ones, read the value of one "
-    "etcd key: `backstay get SNAPSHOT KEY --encryption-config FILE`",
+    "keep the encryption keys as long as you keep this snapshot. To read a value, run `backstay get SNAPSHOT KEY "
+    "--encryption-config FILE`",
 )
 SALVAGED = findings.declare(
     "snapshot-salvaged",

@@ -31,7 +31,7 @@ ENTRY_INVALID = findings.declare(
     "entry-invalid",
     Severity.ERROR,
     "An entry with data about the cluster (a lease, a member, an alarm, a user ...) cannot be decoded.",
-    "use another copy of this file; a restore of this one would lose or change the entry",
+    "use another copy of this file; backstay does not restore this one",
 )
 ENTRY_UNKNOWN = findings.declare(
     "entry-unknown",

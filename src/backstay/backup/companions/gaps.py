@@ -22,8 +22,7 @@ AUTHORITY_KEY_ELSEWHERE = declare(
     "authority-key-elsewhere",
     Severity.NOTE,
     "The key of etcd's certificate authority is not beside its certificate, so backups may lack it. A restore works without the "
-    "key, "
-    "but a new member needs a certificate that the key has signed.",
+    "key, but a new member needs a certificate that the key has signed.",
     "keep a copy of the key in another safe place",
 )
 

@@ -43,7 +43,7 @@ def command(call: Call, *, directory: Path | None, compact: bool, connection: Co
     """
     if directory is not None:
         if compact:
-            call.reporting.warn("--compact is ignored, because only a running etcd can compact; old revisions stay")
+            call.reporting.warn("--compact is ignored with a directory, so old revisions stay")
         _of_directory(directory, dry_run=call.dry_run, output=call.output)
         return
     clock = call.clock

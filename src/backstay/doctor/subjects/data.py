@@ -68,7 +68,7 @@ LOG_ELSEWHERE = declare(
     Severity.ERROR,
     "etcd does not answer clients, because it is configured to use an old write-ahead log. The newest log of this member is in "
     "another directory.",
-    "in etcd's manifest or unit, set --wal-dir to the directory that has the newest log; do not restore a backup, because "
+    "in etcd's settings, set --wal-dir to the directory that has the newest log; do not restore a backup, because "
     "nothing is lost",
 )
 

@@ -53,7 +53,7 @@ MANIFEST_UNSEALED = declare(
     "If this host loses its etcd data, its etcd may create a new, empty cluster beside the running one. The API server of "
     "this host then shows a Kubernetes without objects. The flag --initial-cluster-state=existing prevents this, but is missing "
     "here. kubeadm can remove the flag at each upgrade.",
-    f"add --{STATE}={EXISTING} to etcd's flags in the manifest or unit, and again after each `kubeadm upgrade`",
+    f"add --{STATE}={EXISTING} to etcd's settings, and again after each `kubeadm upgrade`",
 )
 CLUSTER_MISMATCH = declare(
     "cluster-mismatch",

@@ -83,14 +83,14 @@ OPEN_CLIENT_PORT = declare(
     Severity.ERROR,
     "etcd's client port can be reached from other hosts and requires no client certificate. Unless etcd requires a password, "
     "anybody on the network can read and write everything.",
-    "in etcd's manifest or unit, use only https in --listen-client-urls, and set --cert-file, --key-file, --client-cert-auth "
+    "in etcd's settings, use only https in --listen-client-urls, and set --cert-file, --key-file, --client-cert-auth "
     "and --trusted-ca-file; until then, block the port in the firewall",
 )
 NO_CLIENT_CERTIFICATE = declare(
     "no-client-certificate",
     Severity.WARNING,
     "etcd requires no client certificate. Unless it requires a password, every user of this host can read and write everything.",
-    "in etcd's manifest or unit, use only https in --listen-client-urls, and set --cert-file, --key-file, --client-cert-auth "
+    "in etcd's settings, use only https in --listen-client-urls, and set --cert-file, --key-file, --client-cert-auth "
     "and --trusted-ca-file",
 )
 OTHER_CLIENTS = declare(

@@ -64,7 +64,7 @@ PROCESSOR_UNSUPPORTED = declare(
 FEW_FILES = declare(
     "few-files",
     Severity.ERROR,
-    "etcd does not start, because its limit of open files is 150 or less.",
+    "etcd does not start, because its limit of open files is too low.",
     "set LimitNOFILE=65536 in etcd's unit, run `sudo systemctl daemon-reload`, then start etcd",
 )
 DATABASE_LOCKED = declare(

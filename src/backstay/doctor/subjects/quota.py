@@ -85,8 +85,8 @@ KEY_LARGE = declare(
     Severity.WARNING,
     "A value in etcd is larger than 512 KiB. Such a value slows down the requests that read it, including lists. By default, etcd "
     "refuses writes of more than 1.5 MiB.",
-    "look at the value with `backstay get FILE KEY`, where FILE is a backup; then split the object, or store its data "
-    "outside etcd",
+    "look at the value with `backstay get FILE KEY --show-secrets`, where FILE is a backup; then split the object, or store its "
+    "data outside etcd",
 )
 
 

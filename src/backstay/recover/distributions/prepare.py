@@ -120,8 +120,8 @@ def joining(distribution: Distribution, url: str, root: Path) -> Joining:
     if distribution is Distribution.K0S and found.k0s is not None:
         return k0s.joining(found.k0s, url, files)
     raise errors.LAYOUT_UNSUPPORTED.error(
-        f"--join is not needed with {distribution.title}: members join the cluster by themselves",
-        next_step="wait until this host has joined the cluster",
+        f"--join does not work with {distribution.title}",
+        next_step="after a restore, members join by themselves; to replace one broken member, follow the distribution's manual",
     )
 
 

@@ -132,8 +132,8 @@ def _unanswered(options: JoinOptions, problem: BackstayError) -> BackstayError:
             where=options.url,
             why=problem.why or problem.what,
             next_step="start the stopped members. If too many members are lost for good, create a new cluster. To begin, run "
-            "`sudo backstay recover --look` on each remaining host. Then run `sudo backstay recover --from "
-            "DATA-DIRECTORY` on the host that printed the highest `last=`. For all steps, see docs/guide/three-members.md",
+            "`sudo backstay recover --look` on each remaining host. The host that prints the highest `last=` then creates the new "
+            "cluster. For all steps, see docs/guide/three-members.md",
         )
     return problem
 

@@ -47,8 +47,7 @@ def check(work: Work[JoinPlan]) -> Result:
             where=work.plan.url,
             why=f"the ids of its members are {', '.join(known)}",
             next_step="do not use `--resume`. Run `sudo backstay recover --stand-by`, then join again, and specify the id of a "
-            "present member "
-            "of the recovered cluster with --founder",
+            "present member of the recovered cluster with --founder",
         )
     return {}
 

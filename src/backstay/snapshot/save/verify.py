@@ -40,8 +40,8 @@ MEMBER_RELEASE_SUSPECT = findings.declare(
 HASH_NOT_COMPARED = findings.declare(
     "hashkv-not-compared",
     Severity.WARNING,
-    "The keys in the saved file could not be compared with those of the member, because the member did not return their "
-    "hash (HashKV). All other checks were made.",
+    "The keys in the saved file could not be compared with those of the member, because the member returned no comparable hash "
+    "(HashKV). All other checks were made.",
     "remove the cause that this warning reports, and save again",
 )
 MEMBER_NOT_COMPARED = findings.declare(

@@ -200,8 +200,8 @@ def _tell_schedule(schedule: str, deployment: Deployment, reporting: Reporting) 
     if times := first_times(schedule):
         reporting.note(
             f"the CronJob starts at {times} in the time zone of the controller manager (usually UTC). The CronJob makes a backup "
-            f"only if the last one is at least {span_text(deployment.interval)} old. For backups at fixed times, set `schedule` "
-            "in the section [tiers.NAME] of backstay.toml"
+            f"only if one is due, usually {span_text(deployment.interval)} after the last one. For backups at fixed times, set "
+            "`schedule` in the section [tiers.NAME] of backstay.toml"
         )
     if (pause := longest_pause(schedule, deployment.interval)) > deployment.rpo:
         reporting.warn(

@@ -76,9 +76,8 @@ def _top_text(usage: Usage) -> str:
     compacted = "never compacted" if usage.compact_revision is None else f"compacted at {usage.compact_revision}"
     events = usage.events
     parts = [
-        f"revision {usage.revision}, {compacted}: "
-        f"{total.live} keys of {size_text(total.live_bytes)}, "
-        f"and {total.history} superseded or deleted revisions of {size_text(total.history_bytes)}",
+        f"revision {usage.revision}, {compacted}: {total.live} keys of {size_text(total.live_bytes)}, and {total.history} "
+        f"superseded or deleted revisions of {size_text(total.history_bytes)}",
         shares("KIND", usage.kinds),
         shares("NAMESPACE", usage.namespaces),
         columns(("LARGEST", "BYTES"), [(name, size_text(size)) for name, size in usage.largest]),
