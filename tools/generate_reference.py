@@ -206,7 +206,8 @@ def codes_page() -> str:
             "# Codes", "", "`backstay explain CODE` prints one entry. A code keeps its meaning; its wording may change.",
             "", "## Errors", "", "| code | exit | who must act | retry | meaning | next step |",
             "| --- | --- | --- | --- | --- | --- |", *rows,
-            "", "## Findings", "", "| code | severity | meaning | remedy |", "| --- | --- | --- | --- |", *found,
+            "", "## Findings", "", "The table gives the usual severity. A command may report another one, depending on the case.",
+            "", "| code | severity | meaning | remedy |", "| --- | --- | --- | --- |", *found,
         ]
     ) + "\n"  # fmt: skip
 

@@ -8,8 +8,8 @@ SNAPSHOT_TOO_SMALL = declare(
     "snapshot-too-small",
     ExitStatus.VERIFICATION_FAILED,
     Side.CLUSTER,
-    "No command reports this code. If a new snapshot is smaller than --min-size, `snapshot rotate` reports snapshot-invalid. The "
-    "cluster may then have lost its data, or it may be the wrong cluster.",
+    "The new snapshot is smaller than --min-size. The cluster may have lost its data, or it may be the wrong cluster. `snapshot "
+    "rotate` reports this case under the more general code snapshot-invalid.",
     "list the keys of the cluster with `sudo backstay keys live`; if the cluster is really that small, lower --min-size. The new "
     "snapshot was deleted, and all older snapshots were kept",
 )

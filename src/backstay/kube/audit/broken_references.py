@@ -37,8 +37,8 @@ NO_DEFINITION = declare(
 NO_VOLUME = declare(
     "kube-no-volume",
     Severity.WARNING,
-    "A PersistentVolumeClaim is bound to a volume that is missing or not bound, or a PersistentVolume to a claim that does not "
-    "exist.",
+    "A PersistentVolumeClaim refers to a volume that is missing, or that is not in the phase Bound. Or a PersistentVolume refers "
+    "to a claim that does not exist.",
     "find the data in your storage before you delete anything; a volume with the reclaim policy Retain can be bound again",
 )
 ENDING = declare(

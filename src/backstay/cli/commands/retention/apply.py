@@ -86,6 +86,6 @@ def _require_one_policy(plan: Plan, configured: ConfiguredPolicy, now: datetime)
             "plan would delete",
             where=configured.policy_source,
             why=f"for example, the rules keep the backup {kept[0]} (reason: {reasons[kept[0]][0]})",
-            next_step="change the rules in backstay.toml, in a tier of your own: for example keep_daily = 7, or keep = "
+            next_step="change the rules in the section [tiers.NAME] of backstay.toml: for example keep_daily = 7, or keep = "
             '["1d:30d"]. `run`, `status` and this command all use these rules',
         )
