@@ -22,6 +22,7 @@ of the process to its end. *Ratio* is ours / theirs: below 1, backstay is faster
 when memory is short. The table shows the highest value of all runs. In a cell such as "13, 8", the first figure is ours, and the
 second is theirs.
 
+Each row is measured separately, so one command can have different times in two rows.
 The two commands run in turns, and their input is in the page cache. `bench/stores.py` generates the stores from a seed.
 """
 
