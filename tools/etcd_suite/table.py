@@ -166,7 +166,7 @@ def write(report: Report) -> None:
 def render(report: Report) -> str:
     """The generated part of the document."""
     lines = [
-        "| package | form | cases with one member | passed by etcd | passed by both etcd and backstay |",
+        "| package | form | cases tried with `serve` | passed by etcd | passed by both etcd and backstay |",
         "|---|---|---|---|---|",
     ]
     for package in PACKAGES:

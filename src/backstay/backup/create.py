@@ -246,14 +246,14 @@ def trusted_key(repository: Repository, state: WriterState) -> SigningKey:
         raise errors.SIGNING_KEY_INVALID.error(
             "the repository does not trust the signing key of this host",
             where=str(state.directory),
-            why=f"the public key of this host is {key.public}",
+            why=f"the key {key.public} is not among the valid keys of the repository",
             next_step="create a trusted key for this host: `backstay admit REPO --root-key KIT`, with the recovery kit as KIT",
         )
     if writer.revoked is not None:
         raise errors.WRITER_REVOKED.error(
             f"the signing key of this host ({writer.label}) was revoked, so this host can no longer add backups",
             where=str(state.directory),
-            why=f"the public key of this host is {key.public}",
+            why=f"the repository lists the key {key.public} as revoked",
             next_step="find out why the key was revoked; if this host is safe, create a new key: "
             "`backstay admit REPO --writer NEW_NAME --root-key KIT`, with the recovery kit as KIT",
         )

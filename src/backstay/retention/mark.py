@@ -183,7 +183,7 @@ def require_maintainer(repository: Repository, key: SigningKey) -> None:
         raise errors.SIGNING_KEY_INVALID.error(
             "the repository does not trust the signing key of this host, so this host cannot change backups",
             where=repository.store.location,
-            why=f"the public key of this host is {key.public}",
+            why=f"the key {key.public} is not among the valid keys of the repository",
         )
     if not writer.maintains:
         maintainers = ", ".join(

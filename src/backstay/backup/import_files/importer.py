@@ -165,7 +165,7 @@ def run(
         raise errors.SIGNING_KEY_INVALID.error(
             "the repository does not trust the signing key of this host",
             where=repository.store.location,
-            why=f"the public key of this host is {key.public}",
+            why=f"the key {key.public} is not among the valid keys of the repository",
         )
     others = OtherImports(repository, options.cluster)
     catalogue = read_catalogue(repository).require_sound()

@@ -44,7 +44,7 @@ def apply_plan(call: RepositoryCall, *, retention: RetentionOptions, wanted: str
         raise errors.USAGE.error(
             f"`{wanted}` is not the hash of a plan",
             where="--plan",
-            why="a hash consists of the digits 0-9 and a-f, and at least the first 8 of them are needed",
+            why="--plan needs at least the first 8 characters of the hash, which has only 0-9 and a-",
             next_step="copy the hash from the last line of `backstay retention plan REPO`",
         )
     with call.opened() as opened:
