@@ -20,9 +20,8 @@ from pathlib import Path
 from tests.support import peers
 from tests.support.kubelet import ControlPlane
 with ControlPlane(Path(sys.argv[1]) / "host", peers.peer(sys.argv[2])) as plane:
-    while (process := plane.kubelet.process("etcd")) is None:
-        time.sleep(0.01)
-    print(process.pid, flush=True)
+    plane.wait_ready()  # a program that is still starting has not yet asked to end with its parent
+    print(plane.kubelet.process("etcd").pid, flush=True)
     time.sleep(600)
 """
 
