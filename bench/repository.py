@@ -149,7 +149,7 @@ def points(chosen: argparse.Namespace, directory: Path, results: Results) -> Non
     results.say()
     cpu = mean(each.processor_seconds for each in measured[1:])
     results.say(
-        f"One backup of the measured snapshot file ({size / MIB:.0f} MiB) uses {cpu:.2f} s of processor time and "
+        f"One backup of a snapshot file of {size / MIB:.0f} MiB uses {cpu:.2f} s of processor time and "
         f"{max(each.private_bytes for each in measured) / MIB:.0f} MiB of private memory.\n"
     )
 

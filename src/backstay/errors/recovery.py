@@ -110,9 +110,9 @@ MEMBERS_UNACCOUNTED = declare(
     Side.YOU,
     "This host cannot create a new cluster yet: etcd on another host could start again and continue the old cluster. Then there "
     "would be two clusters with different data.",
-    "on the other host, stop etcd with `sudo backstay recover --stand-by --for NAME`. NAME is the --name of the etcd that you "
-    "are recovering. That command prints a --seen option: add it to your command here, and try again. If the other host is "
-    "lost for good, add --gone MEMBER instead, where MEMBER is the --name of the etcd on that host",
+    "on the other host, stop etcd with `sudo backstay recover --stand-by --for NAME`. NAME is etcd's --name on this host, where "
+    "you create the new cluster. That command prints a --seen option: add it to your command here, and try again. If the other "
+    "host is lost for good, add --gone MEMBER instead, where MEMBER is the --name of the etcd on that host",
 )
 HOST_BOUND = declare(
     "host-bound",

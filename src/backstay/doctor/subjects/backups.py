@@ -40,8 +40,8 @@ BACKUP_AHEAD = declare(
     "The newest backup has a higher revision than the running etcd. If the backup is of this cluster, etcd has gone back to an "
     "earlier state: it started with an empty data directory, or somebody restored an older backup. Kubernetes may look healthy "
     "although objects are missing.",
-    "list the missing objects with `sudo backstay kube lost --from FILE`, where FILE is the backup; if they are from this "
-    "cluster, `backstay kube restore --help` says how to bring some back, and `backstay recover` restores the whole cluster",
+    "list the missing objects with `sudo backstay kube lost --from FILE`, where FILE is the backup; if those objects belong to "
+    "this cluster, restore some of them (`backstay kube restore --help`), or everything (`backstay recover`)",
 )
 ON_DATA_DISK = declare(
     "backups-on-data-disk",

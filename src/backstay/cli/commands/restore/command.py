@@ -52,7 +52,7 @@ from backstay.text.values import size_text
     # the certificates, manifests and tokens that were stored with it
     backstay restore /mnt/backups --companions brought-back/ --identity operator.key
     # all members of a new cluster, a directory for each
-    backstay restore /mnt/backups -i operator.key --to new/ --all-members --initial-cluster a=http://h1:2380,b=http://h2:2380
+    backstay restore /mnt/backups -i key --to new --all-members --initial-cluster a=http://a:2380,b=http://b:2380
     """,
     changes=True,
 )

@@ -67,9 +67,7 @@ def command(call: Call, *, file: Path, level: str, etcd_version: str, unpacking:
         refuse_living(file)
     call.show(as_data(file, verification), lambda: as_text(file, verification))
     if call.output is Format.TABLE and worst(verification.findings) is Severity.ERROR:
-        call.reporting.note(
-            f"Do not restore this file, but use another backup. As a last resort, {last_resort(typed(file))}"
-        )
+        call.reporting.note(f"Do not restore this file, but use another backup; {last_resort(typed(file))}")
     return exit_status(verification.findings)
 
 
