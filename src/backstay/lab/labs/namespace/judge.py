@@ -5,9 +5,10 @@ Each condition is a function. It returns "" if the condition holds, otherwise on
 
 from __future__ import annotations
 
-from backstay.kube.compare import Change
+from backstay.kube.export import ExportContext, Left, left_out
 from backstay.kube.export.lost import lost
 from backstay.kube.objects import open_objects
+from backstay.kube.values import KubernetesObject
 from backstay.lab.cluster.scene import Scene
 from backstay.lab.definition import Fact, Unsolvable
 from backstay.lab.labs.namespace.state import BACKUP, NEWER
@@ -29,7 +30,7 @@ def answer(scene: Scene, word: str) -> str:
 
 
 def is_back(scene: Scene) -> str:
-    """People's objects are as they were on Monday. `kube lost` also lists the rollout history, which the lab does not ask for."""
+    """People's objects are as they were on Monday."""
     if not scene.path(BACKUP).exists():
         raise Unsolvable(f"{BACKUP} is gone")
     if scene.values is None:
@@ -39,7 +40,7 @@ def is_back(scene: Scene) -> str:
         found = [
             change
             for change in lost(before, open_objects(living), namespace="production").changes
-            if change.change is not Change.CREATED and change.identity.resource != "replicasets"
+            if change.before is not None and not _is_of_a_controller(change.before)
         ]
     if not found:
         return ""
@@ -50,6 +51,11 @@ def is_back(scene: Scene) -> str:
     if back <= 0:
         return "production does not exist yet; Monday's backup has all of it"
     return f"{back} of {OBJECTS} are as they were; still missing or different: {', '.join(names[:3])}"
+
+
+def _is_of_a_controller(obj: KubernetesObject) -> bool:
+    """`kube lost` lists these if they are missing, but the lab's kubectl runs no controllers."""
+    return obj.identity.resource == "replicasets" or left_out(obj.identity, obj.json, ExportContext()) is Left.MADE
 
 
 def others_kept(scene: Scene) -> str:
