@@ -82,7 +82,7 @@ class MaintainedRepository(SampleRepository):
                         kind(own, "", "test", 3600),
                         self.writer,
                         lineage=lineage.id,
-                        cluster="prod",
+                        cluster=lineage.manifests[-1].cluster,
                         since=lineage.last,
                         now=self.now,
                     )

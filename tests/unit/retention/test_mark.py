@@ -218,3 +218,44 @@ def test_a_stolen_agents_key_cannot_let_the_maintainer_delete_what_the_policy_ke
     )
     undelete(repo.repository(), repo.catalogue(), repo.catalogue().expired, "stolen", repo.writer, now=repo.now)
     assert {each.id for each in repo.catalogue().points} == wanted
+
+
+CLUSTERS = ("prod", "lab", "edge")
+POLICIES = st.builds(
+    lambda rule, least: Policy((Rule.parse(rule),), timedelta(0), least, timedelta(0), timedelta(0)),
+    st.sampled_from(["1h:6h", "1d:3d", "1d:30d", "1w:1y"]),
+    st.integers(1, 3),
+)
+
+
+@settings(max_examples=40, deadline=None)
+@given(
+    backups=st.lists(
+        st.tuples(st.sampled_from(CLUSTERS), st.sampled_from([-30, 1, 1, 24, 170])), min_size=6, max_size=14
+    ),
+    policies=st.dictionaries(st.sampled_from(CLUSTERS), POLICIES, min_size=1),
+)
+def test_whatever_is_marked_each_cluster_keeps_what_its_own_policy_keeps(
+    backups: list[tuple[str, int]], policies: dict[str, Policy], tmp_path_factory: pytest.TempPathFactory
+) -> None:
+    """Each backup comes some hours after the last one; a wrong clock goes back. A cluster without a policy keeps everything."""
+    repo = DatedRepository([], tmp_path_factory.mktemp("shared"))
+    clusters, memories, latest = {name: Cluster() for name in CLUSTERS}, {}, repo.now
+    for number, (name, hours) in enumerate(backups):
+        repo.pass_time(hours=hours)
+        clusters[name].put(name.encode(), b"%d" % number)
+        repo.cluster, repo.memory, latest = name, memories.get(name), max(latest, repo.now)
+        memories[name] = repo.commit(clusters[name]).memory
+    points, later = repo.catalogue().points, latest + timedelta(days=3)
+    wanted = {point.id for point in points if point.cluster not in policies}
+    for name, policy in policies.items():
+        wanted |= {point.id for point in repo.plan(policy, later).decision.keep if point.cluster == name}
+
+    repo.now = latest
+    repo.expire(points)
+    repo.now = later
+    own = [ClusterPolicy(policy, name) for name, policy in policies.items()]
+    swept = sweep(repo.repository(), repo.writer, clock=repo.clock, policies=own)
+
+    assert set(swept.points) == {point.id for point in points} - wanted
+    assert {point.id for point in repo.recallable()} == wanted
