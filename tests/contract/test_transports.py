@@ -479,8 +479,9 @@ def test_a_client_is_refused_at_once_at_the_open_file_limit(
     """Otherwise the client would wait until its timeout, and the store would have no file left for its log."""
     needs_native()
 
-    # Each client takes two descriptors of this process, so fewer than `highest` clients reach the limit.
-    highest = max(map(int, os.listdir("/dev/fd"))) + 40
+    taken = os.listdir("/dev/fd")
+    highest = max(map(int, taken)) + 40
+    free = highest + 1 - len(taken)
     monkeypatch.setattr(frontend, "highest_file", lambda: highest)
 
     async def is_let_in(address: str) -> bool:
@@ -496,7 +497,7 @@ def test_a_client_is_refused_at_once_at_the_open_file_limit(
     async def story() -> None:
         async with serving(listeners=[Listener("127.0.0.1", 0)], native=True) as served:
             while await is_let_in(served.address):
-                assert len(held) < highest
+                assert len(held) < free
             assert len(held) > 1
             for writer in held:
                 writer.close()
