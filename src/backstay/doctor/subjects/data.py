@@ -138,7 +138,7 @@ def directories(facts: Facts) -> Iterator[Finding]:
 
 
 def _store_with_the_data(facts: Facts) -> OtherStore | None:
-    """Another directory whose history is far longer than etcd's own. The raised revision of a restore is no history.
+    """Another directory whose history is far longer than etcd's own. A restore's raised revision does not count as history.
 
     A restored directory counts only if etcd has no data at all, and nothing else has any. Members that serve have the newest data.
     """
