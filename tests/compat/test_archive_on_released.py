@@ -17,7 +17,7 @@ from tests.support.released_program import source_of
 from tests.support.sample_repository import small_history
 from tests.support.sampling import few
 
-RELEASES = ("79c1ae57", "b7ff140b", "6084967")
+RELEASES = ("79c1ae57", "994594d4", "b7ff140b", "6084967")
 
 
 @pytest.mark.parametrize("release", few(RELEASES, 1))

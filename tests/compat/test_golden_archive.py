@@ -1,4 +1,4 @@
-"""What version 0.2.0 has stored comes back whole, through the commands alone: an archive, its host, and an encrypted store."""
+"""What a release has stored comes back whole, through the commands alone: an archive, its host, and an encrypted store."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ SPAN_FIELDS = {"cluster", "first_revision", "from", "hole_until", "last_revision
 class GoldenDesk(RepositoryCli):
     """The directory that `tests/support/golden_archive.py` left."""
 
-    def __init__(self, directory: Path, capsys: pytest.CaptureFixture[str], name: str = "archive-79c1ae57") -> None:
+    def __init__(self, directory: Path, capsys: pytest.CaptureFixture[str], name: str) -> None:
         super().__init__(directory, capsys)
         with tarfile.open(GOLDEN / f"{name}.tar.xz") as packed:
             packed.extractall(directory, filter="data")
@@ -38,9 +38,9 @@ class GoldenDesk(RepositoryCli):
         target.unlink()
 
 
-@pytest.fixture
-def host(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> GoldenDesk:
-    return GoldenDesk(tmp_path, capsys)
+@pytest.fixture(params=["79c1ae57", "994594d4"])
+def host(request: pytest.FixtureRequest, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> GoldenDesk:
+    return GoldenDesk(tmp_path, capsys, f"archive-{request.param}")
 
 
 @pytest.mark.parametrize("times", few(["lost", "kept"], 1))
@@ -74,7 +74,8 @@ def test_the_list_of_the_archive_has_the_fields_that_scripts_know(host: GoldenDe
 def test_the_next_backup_takes_the_changes_from_the_spool(host: GoldenDesk) -> None:
     before = host.json("list", host.place, "-i", host.key)
     spooled = {path.name for path in host.state.rglob("*") if path.is_file()}
-    lost = [path for path in host.place.glob("runs/*/log/**/*") if any(name.endswith(path.name) for name in spooled)]
+    batches = filter(Path.is_file, host.place.glob("runs/*/log/**/*"))
+    lost = [path for path in batches if any(name.endswith(path.name) for name in spooled)]
     assert lost
     for path in lost:
         path.unlink()

@@ -29,7 +29,10 @@ ROOT = Path(__file__).parents[2]
 # This runs in the released source tree, so it imports the names of that time.
 _PROGRAM = """
 import contextlib, io, json, os, sys
-from backstay.cli.main import run
+try:
+    from backstay.cli.app import run
+except ImportError:
+    from backstay.cli.main import run
 from backstay.testing import Etcd
 
 answers, store = os.fdopen(os.dup(1), "w"), None
