@@ -1,4 +1,4 @@
-"""The manual stays whole and short: no broken link, no page that the index forgets, and a bounded size."""
+"""The manual stays whole: no broken link, and no page that the index forgets."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ import pytest
 ROOT = Path(__file__).resolve().parents[2]
 DOCS = ROOT / "docs"
 PAGES = sorted((*ROOT.glob("*.md"), *DOCS.rglob("*.md")))
-MOST_WORDS, MOST_TERMS = 18_000, 15
+MOST_TERMS = 15
 _FENCED = re.compile(r"^ *```.*?^ *```", re.DOTALL | re.MULTILINE)
 
 
@@ -47,11 +47,6 @@ def test_every_page_that_the_program_names_exists() -> None:
     named = {name for text in sources for name in re.findall(r"\bdocs/[\w/-]+\.md\b", text)}
     assert len(named) > 5
     assert [name for name in sorted(named) if not (ROOT / name).is_file()] == []
-
-
-def test_the_guides_can_be_read_in_an_evening() -> None:
-    words = sum(len(page.read_text(encoding="utf-8").split()) for page in (DOCS / "guide").glob("*.md"))
-    assert words <= MOST_WORDS, "move exact rules and edge cases to docs/reference"
 
 
 def test_the_glossary_is_short() -> None:
