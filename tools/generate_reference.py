@@ -4,7 +4,6 @@
     docs/reference/ctl.md        the same for the commands below `ctl`, which share their options
     docs/reference/codes.md      every error and finding, from the two catalogues
     docs/guide/failures/         the findings of each cause, from doctor's rules
-    src/backstay/errors/classes.pyi   the class of every error, for type checkers
 
 `--check` writes nothing and fails when a page is stale; a test runs it, so an undocumented command or code fails the build.
 """
@@ -27,7 +26,6 @@ from backstay.cli.options import shared as options
 from tools.failure_pages import failure_pages
 
 DIRECTORY = Path("docs/reference")
-ERROR_CLASSES = Path("src/backstay/errors/classes.pyi")
 SHARED = (options.CONNECTION, options.OUTPUT)
 COMMON = "Common options"
 ALSO = "Also takes the common options: "
@@ -41,7 +39,7 @@ Common = Mapping[str, Mapping[str, Record]]
 
 def main(arguments: list[str]) -> int:
     """Write the pages, or with `--check` compare them; returns the exit status."""
-    files = {DIRECTORY / name: text for name, text in pages().items()} | {ERROR_CLASSES: error_classes()}
+    files = {DIRECTORY / name: text for name, text in pages().items()}
     files |= failure_pages()
     stale = [path for path, text in files.items() if not _is_current(path, text)]
     if "--check" in arguments:
@@ -53,15 +51,6 @@ def main(arguments: list[str]) -> int:
         path.write_text(files[path], encoding="utf-8")
         print(f"wrote {path}")
     return 0
-
-
-def error_classes() -> str:
-    """The stub that declares the class of every error."""
-    names = sorted(kind.class_name for kind in errors.catalogue().values())
-    return (
-        "# Made by tools/generate_reference.py from the catalogue of errors: do not edit.\n"
-        "from backstay.errors.kinds import BackstayError\n\n"
-    ) + "".join(f"class {name}(BackstayError): ...\n" for name in names)
 
 
 def pages() -> dict[str, str]:
@@ -155,7 +144,8 @@ def _heading(title: str) -> str:
 
 def _long_name(record: Record) -> str:
     """The first long name of an option: `--output` of `-o, --output table|json|yaml`."""
-    return next(word.rstrip(",") for word in record[0].split() if word.startswith("--"))
+    names = [word.rstrip(",") for word in record[0].split()]
+    return next((name for name in names if name.startswith("--")), names[0])
 
 
 def _options_table(title: str, records: Sequence[Record]) -> Iterator[str]:

@@ -14,7 +14,7 @@ from backstay import errors
 from backstay.blobs import Content, read_all
 from backstay.blobs.interface import Chunks
 from backstay.blobs.local import LocalStore
-from backstay.blobs.wrappers.retry import RetriesExhausted, RetryingStore, RetryPolicy
+from backstay.blobs.wrappers.retry import RetryingStore, RetryPolicy
 from backstay.durable import LocalDisk, hold_file, is_temporary
 from backstay.testing import SteppingClock
 from tests.support.faulty_disk import CountingDisk, FailingDisk
@@ -151,11 +151,12 @@ def test_retries_succeed_on_a_flaky_store() -> None:
 
 def test_exhausted_retries_report_all_attempts() -> None:
     clock = SteppingClock()
-    with pytest.raises(RetriesExhausted) as caught:
+    with pytest.raises(errors.StorageUnreachable) as caught:
         patient(FlakyStore(99), clock, attempts=4).put("one", b"x")
     assert caught.value.kind is errors.STORAGE_UNREACHABLE
-    assert [attempt.code for attempt in caught.value.attempts] == ["storage-unreachable"] * 4
-    seconds = [attempt.seconds for attempt in caught.value.attempts]
+    attempts = [line.split(": ") for line in caught.value.details.splitlines()]
+    assert [attempt[1] for attempt in attempts] == ["storage-unreachable"] * 4
+    seconds = [float(attempt[0].removesuffix(" s")) for attempt in attempts]
     assert seconds == sorted(set(seconds))
     assert "connection refused; gave up after 4 attempts" in caught.value.why
     assert len(clock.naps) == 3
@@ -163,7 +164,7 @@ def test_exhausted_retries_report_all_attempts() -> None:
 
 def test_retries_have_a_time_limit() -> None:
     clock = SteppingClock()
-    with pytest.raises(RetriesExhausted):
+    with pytest.raises(errors.BackstayError, match="gave up after"):
         patient(FlakyStore(99), clock, attempts=1000, total_seconds=60.0).put("one", b"x")
     assert clock.elapsed <= 60.0
     assert max(clock.naps) <= 30.0

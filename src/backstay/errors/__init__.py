@@ -6,15 +6,14 @@ declared in the module of its part (`files`, `cluster`, `storage`, ...) and reac
 is stable API; its text may improve. A function never returns `False` for an integrity problem: it raises an error, or returns a
 finding.
 
-A handler names the kind's class: `except errors.SomeKind`. These classes are only for catching.
+Each kind belongs to an ordinary class: `errors.SOME_KIND` is `errors.SomeKind.kind`, and `SOME_KIND.error(...)` is the same as
+`SomeKind(...)`. A handler names the class: `except errors.SomeKind`.
 
 The statuses here are backstay's own (docs/reference/exit-codes.md). Some commands exit with etcd's statuses instead (`snapshot
 save|status|restore`, `hashkv`); the command line translates them.
 """
 
 from __future__ import annotations
-
-from typing import TYPE_CHECKING
 
 from backstay.errors.agent import *
 from backstay.errors.archive import *
@@ -34,8 +33,3 @@ from backstay.errors.recovery import *
 from backstay.errors.repository import *
 from backstay.errors.server import *
 from backstay.errors.storage import *
-
-if TYPE_CHECKING:
-    from backstay.errors.classes import *
-else:
-    from backstay.errors.classes import __getattr__ as __getattr__

@@ -2,41 +2,72 @@
 
 from __future__ import annotations
 
-from backstay.errors.kinds import ExitStatus, Side, declare
+from backstay.errors.kinds import BackstayError, ErrorKind, ExitStatus, Side
 
-USAGE = declare(
-    "usage",
-    ExitStatus.USAGE,
-    Side.YOU,
-    "The arguments are wrong, or contradict each other.",
-    "add --help to the command to see its arguments",
-)
-CODE_UNKNOWN = declare(
-    "code-unknown",
-    ExitStatus.USAGE,
-    Side.YOU,
-    "No error or finding has this code.",
-    "run `backstay explain` without a code to list all codes",
-)
-INTERRUPTED = declare(
-    "interrupted",
-    ExitStatus.INTERRUPTED,
-    Side.YOU,
-    "The command was interrupted before it had finished.",
-    "run the command again. After an interrupted `recover`, continue with `backstay recover --resume`, or undo it with `backstay "
-    "recover --rollback`",
-)
-MEMORY_EXHAUSTED = declare(
-    "memory-exhausted",
-    ExitStatus.ERROR,
-    Side.YOU,
-    "The machine is out of memory, or this process has reached its memory limit. The command left no incomplete files.",
-    "give the command more memory (`ulimit -v`, MemoryMax= of a unit, the limit of a container), or process less data at once",
-)
-UNEXPECTED = declare(
-    "unexpected",
-    ExitStatus.ERROR,
-    Side.BACKSTAY,
-    "This is a defect in backstay.",
-    "report this defect with the text of the error; `--log-format json` prints the traceback",
-)
+
+class Usage(BackstayError):
+    kind = ErrorKind(
+        code="usage",
+        exit_status=ExitStatus.USAGE,
+        side=Side.YOU,
+        meaning="The arguments are wrong, or contradict each other.",
+        next_step="add --help to the command to see its arguments",
+    )
+
+
+USAGE = Usage.kind
+
+
+class CodeUnknown(BackstayError):
+    kind = ErrorKind(
+        code="code-unknown",
+        exit_status=ExitStatus.USAGE,
+        side=Side.YOU,
+        meaning="No error or finding has this code.",
+        next_step="run `backstay explain` without a code to list all codes",
+    )
+
+
+CODE_UNKNOWN = CodeUnknown.kind
+
+
+class Interrupted(BackstayError):
+    kind = ErrorKind(
+        code="interrupted",
+        exit_status=ExitStatus.INTERRUPTED,
+        side=Side.YOU,
+        meaning="The command was interrupted before it had finished.",
+        next_step="run the command again. After an interrupted `recover`, continue with `backstay recover --resume`, or undo it "
+        "with `backstay recover --rollback`",
+    )
+
+
+INTERRUPTED = Interrupted.kind
+
+
+class MemoryExhausted(BackstayError):
+    kind = ErrorKind(
+        code="memory-exhausted",
+        exit_status=ExitStatus.ERROR,
+        side=Side.YOU,
+        meaning="The machine is out of memory, or this process has reached its memory limit. The command left no incomplete "
+        "files.",
+        next_step="give the command more memory (`ulimit -v`, MemoryMax= of a unit, the limit of a container), or process less "
+        "data at once",
+    )
+
+
+MEMORY_EXHAUSTED = MemoryExhausted.kind
+
+
+class Unexpected(BackstayError):
+    kind = ErrorKind(
+        code="unexpected",
+        exit_status=ExitStatus.ERROR,
+        side=Side.BACKSTAY,
+        meaning="This is a defect in backstay.",
+        next_step="report this defect with the text of the error; `--log-format json` prints the traceback",
+    )
+
+
+UNEXPECTED = Unexpected.kind

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from enum import Enum, IntEnum
+from typing import Any, ClassVar, Self, cast
 
 from backstay.runtime.quick_dataclass import dataclass
 
@@ -47,35 +48,57 @@ class ErrorKind:
     next_step: str
     retryable: bool = False
 
-    @property
-    def class_name(self) -> str:
-        """The name of the class of these errors: `BlobExists` for the code `blob-exists`."""
-        return self.code.title().replace("-", "")
-
     def error(
         self, what: str, *, where: str = "", why: str = "", next_step: str = "", details: str = ""
     ) -> BackstayError:
         """An error of this kind. If `next_step` is given, it replaces the general next step from the catalogue."""
-        return BackstayError(self, what, where=where, why=why, next_step=next_step or self.next_step, details=details)
+        return _classes[self.code](what, where=where, why=why, next_step=next_step, details=details)
 
 
 class BackstayError(Exception):
-    """An error that was raised: `what` went wrong, `where`, `why`, and the next step. `kind` has the code and the exit status.
+    """An error that was raised: `what` went wrong, `where`, `why`, and the next step.
 
-    `details` are shown with --debug, and are always part of the JSON output. However it was made, an error is also an instance
-    of its kind's class, so `except errors.BlobExists` catches exactly the errors whose kind is `BLOB_EXISTS`.
+    Each declared error is a subclass that sets `kind`, which has the code and the exit status. `details` are shown with --debug,
+    and are always part of the JSON output.
+
+    `BackstayError(kind, what)` returns an instance of the kind's class, as `OSError(errno, text)` does.
     """
 
+    kind: ClassVar[ErrorKind]
+
+    def __init_subclass__(cls) -> None:
+        """Add a class with a kind of its own to the catalogue. Raises `ValueError` if another error has the same code."""
+        if "kind" not in vars(cls):
+            return
+        if cls.kind.code in _classes:
+            raise ValueError(f"error code {cls.kind.code!r} is declared twice")
+        _classes[cls.kind.code] = cls
+
+    def __new__(cls, *arguments: Any, **keywords: Any) -> Self:
+        if cls is not BackstayError:
+            return super().__new__(cls, *arguments)
+        if not arguments or not isinstance(arguments[0], ErrorKind):
+            raise TypeError("use the class of a declared error, such as `errors.Usage`")
+        return cast(Self, super().__new__(_classes[arguments[0].code]))
+
     def __init__(
-        self, kind: ErrorKind, what: str, *, where: str = "", why: str = "", next_step: str = "", details: str = ""
+        self,
+        kind_or_what: ErrorKind | str = "",
+        /,
+        what: str = "",
+        *,
+        where: str = "",
+        why: str = "",
+        next_step: str = "",
+        details: str = "",
     ) -> None:
+        if isinstance(kind_or_what, str):
+            what = what or kind_or_what
         super().__init__(what)
-        self.__class__ = class_of(kind, type(self))
-        self.kind = kind
         self.what = what
         self.where = where
         self.why = why
-        self.next_step = next_step or kind.next_step
+        self.next_step = next_step or self.kind.next_step
         self.details = details
 
     def __str__(self) -> str:
@@ -86,44 +109,14 @@ class BackstayError(Exception):
             text += f": {self.why}"
         return text
 
-
-_catalogue: dict[str, ErrorKind] = {}
-_classes: dict[tuple[str, type[BackstayError]], type[BackstayError]] = {}
-
-
-def class_of(kind: ErrorKind, base: type[BackstayError] = BackstayError) -> type[BackstayError]:
-    """The class of this kind's errors; for a `base` such as `FormatError`, a class that derives from both.
-
-    Classes are made on first use, because making all of them would slow the start of every command.
-    """
-    if (known := _classes.get((kind.code, base))) is not None:
-        return known
-    if base is BackstayError:
-        made = type(kind.class_name, (base,), {"__module__": "backstay.errors", "__doc__": kind.meaning})
-    elif issubclass(base, class_of(kind)):
-        made = base
-    else:
-        made = type(base.__name__, (base, class_of(kind)), {"__module__": base.__module__, "__doc__": base.__doc__})
-    return _classes.setdefault((kind.code, base), made)  # of two threads, both get the first one's class
+    def __reduce__(self) -> tuple[Any, ...]:
+        """Copy and pickle without calling `__init__`, whose parameters differ between the subclasses."""
+        return BackstayError.__new__, (type(self), *self.args), vars(self)
 
 
-def declare(
-    code: str,
-    exit_status: ExitStatus,
-    side: Side,
-    meaning: str,
-    next_step: str,
-    *,
-    retryable: bool = False,
-) -> ErrorKind:
-    """Add one error to the catalogue. Raises `ValueError` if another error has the same code."""
-    kind = ErrorKind(code, exit_status, side, meaning, next_step, retryable)
-    if code in _catalogue:
-        raise ValueError(f"error code {code!r} is declared twice")
-    _catalogue[code] = kind
-    return kind
+_classes: dict[str, type[BackstayError]] = {}
 
 
 def catalogue() -> dict[str, ErrorKind]:
     """Every declared error by its code, in the order of declaration."""
-    return dict(_catalogue)
+    return {code: error_class.kind for code, error_class in _classes.items()}

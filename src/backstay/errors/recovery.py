@@ -2,189 +2,322 @@
 
 from __future__ import annotations
 
-from backstay.errors.kinds import ExitStatus, Side, declare
+from backstay.errors.kinds import BackstayError, ErrorKind, ExitStatus, Side
 
-INSTALLATION_UNCLEAR = declare(
-    "installation-unclear",
-    ExitStatus.USAGE,
-    Side.YOU,
-    "backstay cannot find out which etcd on this host to recover, or how to recover it. For example, a manifest cannot be read, "
-    "or there are two data directories.",
-    "correct the problem that the message names; if there are two data directories, choose one with --data-dir DIR",
-)
-LAYOUT_UNSUPPORTED = declare(
-    "layout-unsupported",
-    ExitStatus.REFUSED,
-    Side.YOU,
-    "`backstay recover` does not support the way in which etcd runs on this host.",
-    "stop etcd as the documentation of your distribution describes, restore the data into a new directory with "
-    "`backstay snapshot restore FILE --data-dir DIR`, and start etcd on that directory. If etcd has several members, do this "
-    "for each member, and add its --name, --initial-cluster and --initial-advertise-peer-urls to the command",
-)
-SOURCE_UNCLEAR = declare(
-    "source-unclear",
-    ExitStatus.USAGE,
-    Side.YOU,
-    "The data directory and the backups that `backstay recover` found come from two different clusters. Neither cluster is "
-    "empty, so backstay does not guess which one you want.",
-    "specify the source with `backstay recover --from SOURCE`; `backstay kube diff A B` compares the two",
-)
-CLUSTER_HEALTHY = declare(
-    "cluster-healthy",
-    ExitStatus.REFUSED,
-    Side.YOU,
-    "The cluster is healthy. A recovery could replace its data with older data.",
-    "to replace the data anyway, add --cluster-name NAME, where NAME is the --name of the etcd on this host",
-)
-RECOVERY_UNFINISHED = declare(
-    "recovery-unfinished",
-    ExitStatus.REFUSED,
-    Side.YOU,
-    "An earlier recovery of this host is not finished, or is still running.",
-    "if that recovery is still running, wait until it has ended. Otherwise finish it with `backstay recover --resume`, or undo "
-    "it with `backstay recover --rollback`",
-)
-RECOVERY_ABSENT = declare(
-    "recovery-absent",
-    ExitStatus.USAGE,
-    Side.YOU,
-    "This host has no recovery to resume or roll back.",
-    "to see what a new recovery would do, run `backstay recover --plan`",
-)
-RECOVERY_OVERTAKEN = declare(
-    "recovery-overtaken",
-    ExitStatus.REFUSED,
-    Side.YOU,
-    "Another recovery of this host began while you were reading the plan. The plan is out of date, so backstay changed nothing.",
-    "run `sudo backstay doctor`; if the control plane is still down, repeat your `recover` command",
-)
-RECOVERY_UNPROVEN = declare(
-    "recovery-unproven",
-    ExitStatus.VERIFICATION_FAILED,
-    Side.BACKSTAY,
-    "etcd was started with the restored data, but its data differs from the snapshot.",
-    "undo the recovery with `backstay recover --rollback`; keep the snapshot, and report this as a bug in backstay",
-)
-START_PREVENTED = declare(
-    "start-prevented",
-    ExitStatus.REFUSED,
-    Side.YOU,
-    "The control plane of this host would be unable to start again, so backstay has not stopped it. Nothing was changed.",
-    "correct the problem that the message names, then run the same command again",
-)
-COMPONENT_STUCK = declare(
-    "component-stuck",
-    ExitStatus.TRANSIENT,
-    Side.CLUSTER,
-    "etcd, the API server or another component of the control plane did not stop or start in time.",
-    "look for the reason in the log of the kubelet (`journalctl -u kubelet`) or of the component, then continue with "
-    "`backstay recover --resume`",
-    retryable=True,
-)
-MANIFEST_LOST = declare(
-    "manifest-lost",
-    ExitStatus.ERROR,
-    Side.YOU,
-    "To stop static pods, the recovery moves their manifests to another directory, and later moves them back. One manifest is "
-    "now in neither directory, or in both.",
-    "if the manifest is missing, put it at the path that the message names; if there are two, delete the one that you do not "
-    "want. Then continue with `backstay recover --resume`, or undo the recovery with `backstay recover --rollback`",
-)
+
+class InstallationUnclear(BackstayError):
+    kind = ErrorKind(
+        code="installation-unclear",
+        exit_status=ExitStatus.USAGE,
+        side=Side.YOU,
+        meaning="backstay cannot find out which etcd on this host to recover, or how to recover it. For example, a manifest "
+        "cannot be read, or there are two data directories.",
+        next_step="correct the problem that the message names; if there are two data directories, choose one with --data-dir "
+        "DIR",
+    )
+
+
+INSTALLATION_UNCLEAR = InstallationUnclear.kind
+
+
+class LayoutUnsupported(BackstayError):
+    kind = ErrorKind(
+        code="layout-unsupported",
+        exit_status=ExitStatus.REFUSED,
+        side=Side.YOU,
+        meaning="`backstay recover` does not support the way in which etcd runs on this host.",
+        next_step="stop etcd as the documentation of your distribution describes, restore the data into a new directory with "
+        "`backstay snapshot restore FILE --data-dir DIR`, and start etcd on that directory. If etcd has several "
+        "members, do this for each member, and add its --name, --initial-cluster and --initial-advertise-peer-urls to "
+        "the command",
+    )
+
+
+LAYOUT_UNSUPPORTED = LayoutUnsupported.kind
+
+
+class SourceUnclear(BackstayError):
+    kind = ErrorKind(
+        code="source-unclear",
+        exit_status=ExitStatus.USAGE,
+        side=Side.YOU,
+        meaning="The data directory and the backups that `backstay recover` found come from two different clusters. Neither "
+        "cluster is empty, so backstay does not guess which one you want.",
+        next_step="specify the source with `backstay recover --from SOURCE`; `backstay kube diff A B` compares the two",
+    )
+
+
+SOURCE_UNCLEAR = SourceUnclear.kind
+
+
+class ClusterHealthy(BackstayError):
+    kind = ErrorKind(
+        code="cluster-healthy",
+        exit_status=ExitStatus.REFUSED,
+        side=Side.YOU,
+        meaning="The cluster is healthy. A recovery could replace its data with older data.",
+        next_step="to replace the data anyway, add --cluster-name NAME, where NAME is the --name of the etcd on this host",
+    )
+
+
+CLUSTER_HEALTHY = ClusterHealthy.kind
+
+
+class RecoveryUnfinished(BackstayError):
+    kind = ErrorKind(
+        code="recovery-unfinished",
+        exit_status=ExitStatus.REFUSED,
+        side=Side.YOU,
+        meaning="An earlier recovery of this host is not finished, or is still running.",
+        next_step="if that recovery is still running, wait until it has ended. Otherwise finish it with `backstay recover "
+        "--resume`, or undo it with `backstay recover --rollback`",
+    )
+
+
+RECOVERY_UNFINISHED = RecoveryUnfinished.kind
+
+
+class RecoveryAbsent(BackstayError):
+    kind = ErrorKind(
+        code="recovery-absent",
+        exit_status=ExitStatus.USAGE,
+        side=Side.YOU,
+        meaning="This host has no recovery to resume or roll back.",
+        next_step="to see what a new recovery would do, run `backstay recover --plan`",
+    )
+
+
+RECOVERY_ABSENT = RecoveryAbsent.kind
+
+
+class RecoveryOvertaken(BackstayError):
+    kind = ErrorKind(
+        code="recovery-overtaken",
+        exit_status=ExitStatus.REFUSED,
+        side=Side.YOU,
+        meaning="Another recovery of this host began while you were reading the plan. The plan is out of date, so backstay "
+        "changed nothing.",
+        next_step="run `sudo backstay doctor`; if the control plane is still down, repeat your `recover` command",
+    )
+
+
+RECOVERY_OVERTAKEN = RecoveryOvertaken.kind
+
+
+class RecoveryUnproven(BackstayError):
+    kind = ErrorKind(
+        code="recovery-unproven",
+        exit_status=ExitStatus.VERIFICATION_FAILED,
+        side=Side.BACKSTAY,
+        meaning="etcd was started with the restored data, but its data differs from the snapshot.",
+        next_step="undo the recovery with `backstay recover --rollback`; keep the snapshot, and report this as a bug in "
+        "backstay",
+    )
+
+
+RECOVERY_UNPROVEN = RecoveryUnproven.kind
+
+
+class StartPrevented(BackstayError):
+    kind = ErrorKind(
+        code="start-prevented",
+        exit_status=ExitStatus.REFUSED,
+        side=Side.YOU,
+        meaning="The control plane of this host would be unable to start again, so backstay has not stopped it. Nothing was "
+        "changed.",
+        next_step="correct the problem that the message names, then run the same command again",
+    )
+
+
+START_PREVENTED = StartPrevented.kind
+
+
+class ComponentStuck(BackstayError):
+    kind = ErrorKind(
+        code="component-stuck",
+        exit_status=ExitStatus.TRANSIENT,
+        side=Side.CLUSTER,
+        meaning="etcd, the API server or another component of the control plane did not stop or start in time.",
+        next_step="look for the reason in the log of the kubelet (`journalctl -u kubelet`) or of the component, then continue "
+        "with `backstay recover --resume`",
+        retryable=True,
+    )
+
+
+COMPONENT_STUCK = ComponentStuck.kind
+
+
+class ManifestLost(BackstayError):
+    kind = ErrorKind(
+        code="manifest-lost",
+        exit_status=ExitStatus.ERROR,
+        side=Side.YOU,
+        meaning="To stop static pods, the recovery moves their manifests to another directory, and later moves them back. One "
+        "manifest is now in neither directory, or in both.",
+        next_step="if the manifest is missing, put it at the path that the message names; if there are two, delete the one that "
+        "you do not want. Then continue with `backstay recover --resume`, or undo the recovery with `backstay recover "
+        "--rollback`",
+    )
+
+
+MANIFEST_LOST = ManifestLost.kind
 
 
 # Clusters of several members.
 
-MEMBERS_RUNNING = declare(
-    "members-running",
-    ExitStatus.REFUSED,
-    Side.YOU,
-    "Members of the old cluster still run on other hosts. If this host created a new cluster now, the newest writes to those "
-    "members could be lost.",
-    "suppose that this host's member is called cp1. On each of the other hosts, run `sudo backstay recover --stand-by --for "
-    "cp1`, which stops etcd and prints a --seen option. Then repeat your command on cp1, with these options. Or, to accept the "
-    "loss, add --cluster-name cp1",
-)
-MEMBERS_UNACCOUNTED = declare(
-    "members-unaccounted",
-    ExitStatus.REFUSED,
-    Side.YOU,
-    "This host cannot create a new cluster yet: etcd on another host could start again and continue the old cluster. Then there "
-    "would be two clusters with different data.",
-    "on the other host, stop etcd with `sudo backstay recover --stand-by --for NAME`. NAME is etcd's --name on this host, where "
-    "you create the new cluster. That command prints a --seen option: add it to your command here, and try again. If the other "
-    "host is lost for good, add --gone MEMBER instead, where MEMBER is the --name of the etcd on that host",
-)
-HOST_BOUND = declare(
-    "host-bound",
-    ExitStatus.REFUSED,
-    Side.YOU,
-    "This host is waiting for another host to create the new cluster, because somebody ran `backstay recover --stand-by --for` "
-    "here. If etcd started here too, there could be two clusters with different data.",
-    "suppose that this host is cp2, and waits for the host cp1. Choose one of three ways. (1) Finish the recovery on cp1; its "
-    "report ends with the command to run on cp2. (2) If cp1 has not created the cluster yet, swap the roles of the two hosts. "
-    "First run `sudo backstay recover --stand-by --for cp2` on cp1, so that cp1 waits for cp2. That command prints a --seen "
-    "option. Then repeat your command on cp2, and add that option. (3) If cp1 is lost for good, repeat your command on cp2 "
-    "with --gone cp1. In your commands, replace cp1 and cp2 with the --name of the etcd on each host",
-)
-DIRECTORY_OUTDONE = declare(
-    "directory-outdone",
-    ExitStatus.REFUSED,
-    Side.YOU,
-    "The recovery could lose writes that etcd has confirmed to clients. There are two possible reasons. (1) You are recovering "
-    "from older data than another host has. (2) Your data and the data of another host differ at the same revision, so one of "
-    "the two copies is wrong.",
-    "if the other host has newer data, run the recovery there. If the revisions are equal, copy both data directories to one "
-    "host, and compare them with `backstay kube diff A B`. To recover from this host's data anyway, confirm that with "
-    "--cluster-name NAME, where NAME is the --name of this host's etcd",
-)
-FOUNDER_UNKNOWN = declare(
-    "founder-unknown",
-    ExitStatus.REFUSED,
-    Side.YOU,
-    "backstay cannot tell whether the URL of --join leads to the recovered cluster, or to members of the old cluster that "
-    "still run. This host must not join the old cluster.",
-    "run `backstay recover --join URL --founder ID`, where ID is the id of a member of the recovered cluster. On the host that "
-    "you recovered first, `recover` has printed this command at the end of its report",
-)
-JOIN_REFUSED = declare(
-    "join-refused",
-    ExitStatus.REFUSED,
-    Side.CLUSTER,
-    "This host cannot join the cluster now. For example, the cluster has no majority, or another member is still joining.",
-    "correct the problem that the message names, then run the same command again",
-)
-LEAVE_REFUSED = declare(
-    "leave-refused",
-    ExitStatus.REFUSED,
-    Side.CLUSTER,
-    "The member cannot be removed now: too few other members are healthy, so the cluster would stop.",
-    "repair the other members first; to see what is wrong with them, run `sudo backstay doctor` on their hosts",
-)
-MEMBERSHIP_STUCK = declare(
-    "membership-stuck",
-    ExitStatus.TRANSIENT,
-    Side.CLUSTER,
-    "etcd refused several times to add, promote or remove a member.",
-    "correct the problem that the message or etcd's log names, then continue with `backstay recover --resume`",
-    retryable=True,
-)
-ROLLBACK_REFUSED = declare(
-    "rollback-refused",
-    ExitStatus.REFUSED,
-    Side.YOU,
-    "backstay refused to undo a recovery. There are three possible reasons. (1) The recovered cluster runs on another host, so "
-    "this host cannot return to its old data alone. (2) This host was recovered, and later stopped with `backstay recover "
-    "--stand-by`. So it is unclear whether you want to undo only the stop or the recovery too. (3) The etcd member of this host "
-    "was removed from its cluster for good.",
-    "in case (1), roll back all hosts. First run `sudo backstay recover --stand-by` on every host. On each host, the printed "
-    "plan shows a command with `--rollback --before ID`. When all hosts have stopped, run each of these commands on its host. "
-    "In cases (2) and (3), the error shows the command to run",
-)
-REPAIR_REFUSED = declare(
-    "repair-refused",
-    ExitStatus.REFUSED,
-    Side.YOU,
-    "`backstay doctor` refused to make or undo a repair. Either there is no repair to undo, or somebody has changed a file that "
-    "the repair affects.",
-    "run `sudo backstay doctor`, which examines the host as it is now",
-)
+
+class MembersRunning(BackstayError):
+    kind = ErrorKind(
+        code="members-running",
+        exit_status=ExitStatus.REFUSED,
+        side=Side.YOU,
+        meaning="Members of the old cluster still run on other hosts. If this host created a new cluster now, the newest "
+        "writes to those members could be lost.",
+        next_step="suppose that this host's member is called cp1. On each of the other hosts, run `sudo backstay recover "
+        "--stand-by --for cp1`, which stops etcd and prints a --seen option. Then repeat your command on cp1, with "
+        "these options. Or, to accept the loss, add --cluster-name cp1",
+    )
+
+
+MEMBERS_RUNNING = MembersRunning.kind
+
+
+class MembersUnaccounted(BackstayError):
+    kind = ErrorKind(
+        code="members-unaccounted",
+        exit_status=ExitStatus.REFUSED,
+        side=Side.YOU,
+        meaning="This host cannot create a new cluster yet: etcd on another host could start again and continue the old "
+        "cluster. Then there would be two clusters with different data.",
+        next_step="on the other host, stop etcd with `sudo backstay recover --stand-by --for NAME`. NAME is etcd's --name on "
+        "this host, where you create the new cluster. That command prints a --seen option: add it to your command "
+        "here, and try again. If the other host is lost for good, add --gone MEMBER instead, where MEMBER is the "
+        "--name of the etcd on that host",
+    )
+
+
+MEMBERS_UNACCOUNTED = MembersUnaccounted.kind
+
+
+class HostBound(BackstayError):
+    kind = ErrorKind(
+        code="host-bound",
+        exit_status=ExitStatus.REFUSED,
+        side=Side.YOU,
+        meaning="This host is waiting for another host to create the new cluster, because somebody ran `backstay recover "
+        "--stand-by --for` here. If etcd started here too, there could be two clusters with different data.",
+        next_step="suppose that this host is cp2, and waits for the host cp1. Choose one of three ways. (1) Finish the recovery "
+        "on cp1; its report ends with the command to run on cp2. (2) If cp1 has not created the cluster yet, swap the "
+        "roles of the two hosts. First run `sudo backstay recover --stand-by --for cp2` on cp1, so that cp1 waits for "
+        "cp2. That command prints a --seen option. Then repeat your command on cp2, and add that option. (3) If cp1 "
+        "is lost for good, repeat your command on cp2 with --gone cp1. In your commands, replace cp1 and cp2 with the "
+        "--name of the etcd on each host",
+    )
+
+
+HOST_BOUND = HostBound.kind
+
+
+class DirectoryOutdone(BackstayError):
+    kind = ErrorKind(
+        code="directory-outdone",
+        exit_status=ExitStatus.REFUSED,
+        side=Side.YOU,
+        meaning="The recovery could lose writes that etcd has confirmed to clients. There are two possible reasons. (1) You "
+        "are recovering from older data than another host has. (2) Your data and the data of another host differ at "
+        "the same revision, so one of the two copies is wrong.",
+        next_step="if the other host has newer data, run the recovery there. If the revisions are equal, copy both data "
+        "directories to one host, and compare them with `backstay kube diff A B`. To recover from this host's data "
+        "anyway, confirm that with --cluster-name NAME, where NAME is the --name of this host's etcd",
+    )
+
+
+DIRECTORY_OUTDONE = DirectoryOutdone.kind
+
+
+class FounderUnknown(BackstayError):
+    kind = ErrorKind(
+        code="founder-unknown",
+        exit_status=ExitStatus.REFUSED,
+        side=Side.YOU,
+        meaning="backstay cannot tell whether the URL of --join leads to the recovered cluster, or to members of the old "
+        "cluster that still run. This host must not join the old cluster.",
+        next_step="run `backstay recover --join URL --founder ID`, where ID is the id of a member of the recovered cluster. On "
+        "the host that you recovered first, `recover` has printed this command at the end of its report",
+    )
+
+
+FOUNDER_UNKNOWN = FounderUnknown.kind
+
+
+class JoinRefused(BackstayError):
+    kind = ErrorKind(
+        code="join-refused",
+        exit_status=ExitStatus.REFUSED,
+        side=Side.CLUSTER,
+        meaning="This host cannot join the cluster now. For example, the cluster has no majority, or another member is still "
+        "joining.",
+        next_step="correct the problem that the message names, then run the same command again",
+    )
+
+
+JOIN_REFUSED = JoinRefused.kind
+
+
+class LeaveRefused(BackstayError):
+    kind = ErrorKind(
+        code="leave-refused",
+        exit_status=ExitStatus.REFUSED,
+        side=Side.CLUSTER,
+        meaning="The member cannot be removed now: too few other members are healthy, so the cluster would stop.",
+        next_step="repair the other members first; to see what is wrong with them, run `sudo backstay doctor` on their hosts",
+    )
+
+
+LEAVE_REFUSED = LeaveRefused.kind
+
+
+class MembershipStuck(BackstayError):
+    kind = ErrorKind(
+        code="membership-stuck",
+        exit_status=ExitStatus.TRANSIENT,
+        side=Side.CLUSTER,
+        meaning="etcd refused several times to add, promote or remove a member.",
+        next_step="correct the problem that the message or etcd's log names, then continue with `backstay recover --resume`",
+        retryable=True,
+    )
+
+
+MEMBERSHIP_STUCK = MembershipStuck.kind
+
+
+class RollbackRefused(BackstayError):
+    kind = ErrorKind(
+        code="rollback-refused",
+        exit_status=ExitStatus.REFUSED,
+        side=Side.YOU,
+        meaning="backstay refused to undo a recovery. There are three possible reasons. (1) The recovered cluster runs on "
+        "another host, so this host cannot return to its old data alone. (2) This host was recovered, and later "
+        "stopped with `backstay recover --stand-by`. So it is unclear whether you want to undo only the stop or the "
+        "recovery too. (3) The etcd member of this host was removed from its cluster for good.",
+        next_step="in case (1), roll back all hosts. First run `sudo backstay recover --stand-by` on every host. On each host, "
+        "the printed plan shows a command with `--rollback --before ID`. When all hosts have stopped, run each of "
+        "these commands on its host. In cases (2) and (3), the error shows the command to run",
+    )
+
+
+ROLLBACK_REFUSED = RollbackRefused.kind
+
+
+class RepairRefused(BackstayError):
+    kind = ErrorKind(
+        code="repair-refused",
+        exit_status=ExitStatus.REFUSED,
+        side=Side.YOU,
+        meaning="`backstay doctor` refused to make or undo a repair. Either there is no repair to undo, or somebody has "
+        "changed a file that the repair affects.",
+        next_step="run `sudo backstay doctor`, which examines the host as it is now",
+    )
+
+
+REPAIR_REFUSED = RepairRefused.kind

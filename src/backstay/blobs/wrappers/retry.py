@@ -1,7 +1,7 @@
 """A blob store that repeats failed calls. The clock and the random source are parameters.
 
 A call is repeated only after a retryable error. The pauses between the attempts are random and grow. After the last attempt, the
-store raises `RetriesExhausted`: the last error, with the history of all attempts.
+store raises the last error, with the history of all attempts.
 
 Two calls are special. A `put` whose content can be read only once is not repeated. And an interrupted `put(create_only=True)` may
 have succeeded: if the name exists at the next attempt, the stored content is compared with the new content, and if both are equal,
@@ -10,6 +10,7 @@ the call has succeeded. An interrupted `get` continues at the same offset.
 
 from __future__ import annotations
 
+import logging
 import random
 from collections.abc import Callable, Iterator, Sequence
 from datetime import datetime
@@ -22,6 +23,8 @@ from backstay.blobs.wrappers.base import ForwardingStore
 from backstay.runtime.clock import Clock
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.text.plural import counted
+
+_log = logging.getLogger(__name__)
 
 T = TypeVar("T")
 
@@ -51,16 +54,14 @@ class Attempt(NamedTuple):
     text: str
 
 
-class RetriesExhausted(errors.BackstayError):
-    """The last error of several attempts; `attempts` is the history, oldest first."""
-
-    def __init__(self, last: errors.BackstayError, attempts: Sequence[Attempt]) -> None:
-        self.attempts = tuple(attempts)
-        tried = f"gave up after {counted(len(attempts), 'attempt')} in {attempts[-1].seconds:.0f} s"
-        others = dict.fromkeys(attempt.code for attempt in attempts[:-1] if attempt.code != last.kind.code)
-        before = f"; before that: {', '.join(others)}" if others else ""
-        why = f"{last.why}; {tried}{before}" if last.why else f"{tried}{before}"
-        super().__init__(last.kind, last.what, where=last.where, why=why, next_step=last.next_step)
+def _final_error(last: errors.BackstayError, attempts: Sequence[Attempt]) -> errors.BackstayError:
+    """The last error of several attempts. Its details list all attempts, oldest first."""
+    tried = f"gave up after {counted(len(attempts), 'attempt')} in {attempts[-1].seconds:.0f} s"
+    others = dict.fromkeys(attempt.code for attempt in attempts[:-1] if attempt.code != last.kind.code)
+    before = f"; before that: {', '.join(others)}" if others else ""
+    why = f"{last.why}; {tried}{before}" if last.why else f"{tried}{before}"
+    history = "\n".join(f"{attempt.seconds:.3f} s: {attempt.code}: {attempt.text}" for attempt in attempts)
+    return last.kind.error(last.what, where=last.where, why=why, next_step=last.next_step, details=history)
 
 
 class _Trial:
@@ -77,7 +78,7 @@ class _Trial:
         return bool(self._attempts)
 
     def failed(self, error: errors.BackstayError) -> None:
-        """Wait before the next attempt. Raises `error` if it is not retryable, and `RetriesExhausted` after the last attempt."""
+        """Wait before the next attempt. Raises `error` if it is not retryable, or after the last attempt."""
         if not error.kind.retryable:
             raise error
         elapsed = self._clock.monotonic() - self._begun
@@ -85,7 +86,8 @@ class _Trial:
         ceiling = self._policy.first_pause_seconds * 2.0 ** min(len(self._attempts) - 1, 60)
         pause = min(ceiling, self._policy.longest_pause_seconds) * (0.5 + self._random.random() / 2)
         if len(self._attempts) >= self._policy.attempts or elapsed + pause > self._policy.total_seconds:
-            raise RetriesExhausted(error, self._attempts) from error
+            raise _final_error(error, self._attempts) from error
+        _log.debug("attempt %d failed, retrying in %.1f s: %s", len(self._attempts), pause, error)
         self._clock.sleep(pause)
 
 

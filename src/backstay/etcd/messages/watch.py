@@ -183,11 +183,11 @@ class WatchPosition:
         return translate_text(StatusCode.UNKNOWN, reason or "etcd gave no reason", endpoint, doing="the watch")
 
 
-class WatchCompacted(errors.BackstayError):
+class WatchCompacted(errors.RevisionCompacted):
     """`REVISION_COMPACTED` with the numbers: the history before `compact_revision` is deleted; the watch needed `wanted`."""
 
     def __init__(self, what: str, *, where: str, why: str, compact_revision: Revision, wanted: Revision) -> None:
-        super().__init__(errors.REVISION_COMPACTED, what, where=where, why=why)
+        super().__init__(what, where=where, why=why)
         self.compact_revision = compact_revision
         self.wanted = wanted
 
