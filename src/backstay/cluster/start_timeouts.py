@@ -13,6 +13,7 @@ from typing import TypeVar
 
 from backstay import errors
 from backstay.runtime.clock import Clock
+from backstay.runtime.wait import wait_until
 
 T = TypeVar("T")
 
@@ -54,12 +55,7 @@ def newest_write(directory: Path) -> int:
 
 def lasts(is_so: Callable[[], bool], clock: Clock) -> bool:
     """Whether `is_so` stays true for `LASTING_SECONDS`. One check is not enough, because a failing etcd also runs for a moment."""
-    end = clock.monotonic() + LASTING_SECONDS
-    while clock.monotonic() < end:
-        if not is_so():
-            return False
-        clock.sleep(_LOOK_SECONDS)
-    return True
+    return not wait_until(lambda: not is_so(), clock, timeout=LASTING_SECONDS, interval=_LOOK_SECONDS)
 
 
 def after_election(ask: Callable[[], T], clock: Clock) -> T:

@@ -1,0 +1,35 @@
+"""Waiting with a deadline. Every loop that polls uses this module, so that none can wait forever or forget to pause."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+
+from backstay.runtime.clock import Clock
+
+INTERVAL_SECONDS = 0.1
+
+
+def poll(clock: Clock, *, timeout: float, interval: float = INTERVAL_SECONDS) -> Iterator[float]:
+    """Yield the elapsed seconds: at once, and then after each pause, until `timeout` seconds have passed.
+
+        for _ in poll(clock, timeout=30):
+            if member.is_ready():
+                return
+        raise errors.ClusterNotReady("the member was not ready within 30 s")
+
+    The body runs at least once. No pause goes beyond the deadline, and the body runs after every pause.
+    """
+    start = clock.monotonic()
+    yield 0.0
+    while (remaining := start + timeout - clock.monotonic()) > 0:
+        clock.sleep(min(interval, remaining))
+        yield clock.monotonic() - start
+        if remaining <= interval:
+            return
+
+
+def wait_until(
+    condition: Callable[[], bool], clock: Clock, *, timeout: float, interval: float = INTERVAL_SECONDS
+) -> bool:
+    """Wait until `condition` is true. Returns False if it is still false after `timeout` seconds."""
+    return any(condition() for _ in poll(clock, timeout=timeout, interval=interval))
