@@ -33,6 +33,7 @@ from backstay.blobs.interface import BlobStore, check_name
 from backstay.https.credential_variables import tidied
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.quick_dataclass import dataclass
+from backstay.telemetry.redaction import register_variables
 
 if TYPE_CHECKING:
     from backstay.blobs.object_store import ObjectBlobStore
@@ -165,6 +166,7 @@ def open_store(location: str | Location, environment: Mapping[str, str]) -> Blob
         return LocalStore(Path(where.path))
     drivers: Mapping[str, Callable[[Location, Mapping[str, str]], ObjectBlobStore | SftpStore]]
     drivers = {"s3": _open_s3, "az": _open_azure, "gs": _open_gcs, "sftp": _open_sftp}
+    register_variables(environment)  # they may come from a file
     store = drivers[where.scheme](where, tidied(environment))
     store.has_foreign_names = where.has_foreign_names
     return store

@@ -79,6 +79,13 @@ def run(
     environment = tidy(os.environ if environment is None else environment)
     root = build_root() if root is None else root
     invocation = Invocation(environment)
+    status = _run(root, arguments, invocation)
+    invocation.log.close(status)
+    return status
+
+
+def _run(root: command_groups.LazyGroup, arguments: Sequence[str], invocation: Invocation) -> int:
+    environment = invocation.environment
     try:
         if COMPLETION_VARIABLE in environment:
             return _complete(root, environment[COMPLETION_VARIABLE], invocation)
@@ -107,10 +114,12 @@ def _invoke(root: command_groups.LazyGroup, arguments: list[str], invocation: In
 def _report(caught: BaseException, arguments: Sequence[str], invocation: Invocation) -> int:
     status = error_handler.exit_status(caught, invocation.command)
     as_json = error_handler.wants_json(caught, arguments, invocation.environment)
+    error_handler.log_failure(caught)
     text = error_handler.render(
         caught,
         status=status,
         as_json=as_json,
+        log=invocation.log.path,
         with_details="--debug" in arguments or any(map(invocation.environment.get, _DEBUG_VARIABLES)),
     )
     if not as_json and not isinstance(caught, error_handler.EtcdctlFailure):

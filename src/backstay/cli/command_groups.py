@@ -136,6 +136,7 @@ class Command(click.Command):
             raise extra_argument(problem, self) from None
 
     def invoke(self, ctx: click.Context) -> Any:
+        _start_log(ctx)
         try:
             ctx.meta[option_groups.TYPED] = ctx.params
             ctx.params = option_groups.made(self.callback, ctx.params)
@@ -153,6 +154,28 @@ class Command(click.Command):
 
     def format_epilog(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         _write_verbatim(self.epilog, formatter)
+
+
+def _start_log(ctx: click.Context) -> None:
+    """The log names the command and its options, but not their values, which may be secret."""
+    invocation = ctx.find_object(Invocation)
+    if invocation is None:
+        return
+    flags = option_groups.given_flags(ctx)
+    options = [
+        option.opts[0]
+        for option in ctx.command.params
+        if isinstance(option, click.Option)
+        and ctx.get_parameter_source(option.name or "") is click.core.ParameterSource.COMMANDLINE
+    ]
+    log_format = flags.get("log_format", (invocation.environment.get("BACKSTAY_LOG_FORMAT"),))[-1]
+    output = flags.get("output", ("",))[-1]
+    invocation.log.start(
+        " ".join([ctx.command_path, *options]),
+        invocation.environment,
+        verbosity=sum(map(int, flags.get("verbosity", ()))),
+        as_json="json" in (log_format, output),
+    )
 
 
 class EtcdCommand(Command):

@@ -6,6 +6,7 @@
       where: ...
       why: ...
       next: ...
+      log: the diagnostic log, if the command keeps one
       code: some-code (backstay explain some-code)
 
 and with `--log-format json` or `-o json` one JSON object on one line. A traceback is shown only for a defect, and only
@@ -26,6 +27,7 @@ import click
 
 from backstay import errors
 from backstay.cli.command_groups import Command
+from backstay.cli.diagnostic_log import printed_log
 from backstay.cli.exit_codes import ExitStatuses, Failure
 from backstay.cli.options.shared import UnsupportedOutputFormat
 from backstay.durable.hints import step_for
@@ -129,25 +131,41 @@ def wants_json(failure: BaseException, arguments: Sequence[str], environment: Ma
     return log_format == "json" or (follows_output and output == "json")
 
 
-def render(failure: BaseException, *, status: int, as_json: bool, with_details: bool) -> str:
+def log_failure(failure: BaseException) -> None:
+    """Write the error to the diagnostic log. For a defect, log the stack instead of the text, which may quote a value."""
+    error = describe(failure)
+    if error.kind is errors.UNEXPECTED:
+        stack = [
+            f"{PurePath(frame.filename).name}:{frame.lineno}" for frame in traceback.extract_tb(failure.__traceback__)
+        ]
+        printed_log.info("error: unexpected %s at %s", type(failure).__name__, " > ".join(stack))
+    else:
+        printed_log.info("error: %s: %s", error.kind.code, error)
+
+
+def render(
+    failure: BaseException, *, status: int, as_json: bool, with_details: bool, log: PurePath | None = None
+) -> str:
     """The text for stderr, without the last line break."""
     if isinstance(failure, EtcdctlFailure) and not as_json:
         return f"Error: {failure.message}"
     error = describe(failure)
     trace = "".join(traceback.format_exception(failure)) if error.kind is errors.UNEXPECTED else ""
     if as_json:
-        return _json(error, status, trace)
+        return _json(error, status, trace, log)
     lines = [f"Error: {error.what}"]
     for label, text in (("where", error.where), ("why", error.why), ("next", error.next_step)):
         if text:
             lines += [f"  {label}: " + text.replace("\n", "\n    ")]
+    if log is not None:
+        lines.append(f"  log: {log}")
     lines.append(f"  code: {error.kind.code} ({suggest(OWN, 'backstay explain {}', error.kind.code)})")
     if with_details:
         lines += [text.rstrip("\n") for text in (error.details, trace) if text]
     return "\n".join(lines)
 
 
-def _json(error: BackstayError, status: int, trace: str) -> str:
+def _json(error: BackstayError, status: int, trace: str, log: PurePath | None) -> str:
     fields: dict[str, object] = {
         "level": "error",
         "code": error.kind.code,
@@ -160,6 +178,8 @@ def _json(error: BackstayError, status: int, trace: str) -> str:
     }
     if error.details:
         fields["details"] = error.details
+    if log is not None:
+        fields["log"] = str(log)
     if trace:
         fields["traceback"] = trace
     return json.dumps(fields, ensure_ascii=False)

@@ -108,8 +108,8 @@ _MISSING_OPTIONS = {
         "Every backup is compressed",
     "--exclude --include --iexclude --prefix":
         "A backup always has all keys; `backstay kube restore` and `backstay restore-keys` bring back a part",
-    "--verbose -v -vv --verbosity --log-level --debug-level":
-        "Without --quiet, a command already prints everything; --version shows the release",
+    "--verbose --verbosity --log-level --debug-level":
+        "-v logs phases and decisions, and -vv also each request",
     _BUCKET:
         "A bucket is a location such as s3://bucket/etcd?endpoint=https://minio:9000, with its keys in AWS_ACCESS_KEY_ID and "
         "AWS_SECRET_ACCESS_KEY",

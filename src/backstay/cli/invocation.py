@@ -11,6 +11,8 @@ from dataclasses import dataclass, field
 
 import click
 
+from backstay.cli.diagnostic_log import DiagnosticLog
+
 
 @dataclass(slots=True)
 class Invocation:
@@ -18,6 +20,7 @@ class Invocation:
 
     environment: Mapping[str, str] = field(default_factory=dict)
     command: click.Command | None = None
+    log: DiagnosticLog = field(default_factory=DiagnosticLog)
 
 
 def current() -> Invocation:

@@ -14,6 +14,7 @@ from urllib.parse import urlsplit
 from backstay import errors
 from backstay.etcd import timeouts
 from backstay.runtime.quick_dataclass import dataclass
+from backstay.telemetry.redaction import register_secret
 
 DEFAULT_PORT = 2379
 
@@ -154,6 +155,7 @@ class Credentials:
     insecure_transport: bool = False
 
     def __post_init__(self) -> None:
+        register_secret(self.password, self.token)
         if bool(self.cert) != bool(self.key):
             given, missing = ("--cert", "--key") if self.cert else ("--key", "--cert")
             raise errors.USAGE.error(

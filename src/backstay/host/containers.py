@@ -7,8 +7,8 @@ import subprocess
 from pathlib import Path
 
 from backstay import errors
+from backstay.host.commands import run_command
 from backstay.host.interface import Container
-from backstay.runtime.child_processes import environment_for
 
 COMMAND_SECONDS = 30.0
 _POD_UID = "io.kubernetes.pod.uid"
@@ -51,11 +51,4 @@ class Crictl:
             )
 
     def _run(self, *arguments: str, seconds: float = COMMAND_SECONDS) -> subprocess.CompletedProcess[str]:
-        command = [self._crictl, *arguments]
-        try:
-            return subprocess.run(
-                command, env=environment_for(*_SETTINGS),
-                stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=seconds, check=False,
-            )  # fmt: skip
-        except (OSError, subprocess.TimeoutExpired) as problem:
-            return subprocess.CompletedProcess(command, 1, "", str(problem))
+        return run_command([self._crictl, *arguments], variables=_SETTINGS, timeout=seconds)

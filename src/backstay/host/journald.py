@@ -7,10 +7,9 @@
 from __future__ import annotations
 
 import re
-import subprocess
 from pathlib import Path
 
-from backstay.runtime.child_processes import environment_for
+from backstay.host.commands import run_command
 
 LINES = 2000
 COMMAND_SECONDS = 15.0
@@ -37,14 +36,8 @@ def last_run(journalctl: Path, unit: str) -> str:
 
 def _lines(journalctl: Path, *chosen: str) -> tuple[str, ...]:
     command = [str(journalctl), "--no-pager", "--quiet", f"--lines={LINES}", *chosen]
-    try:
-        done = subprocess.run(
-            command, env=environment_for("DBUS_*", "SYSTEMD_*"),
-            stdin=subprocess.DEVNULL, capture_output=True, timeout=COMMAND_SECONDS, check=False,
-        )  # fmt: skip
-    except (OSError, subprocess.TimeoutExpired):
-        return ()
-    return tuple(done.stdout.decode(errors="replace").splitlines())
+    done = run_command(command, variables=("DBUS_*", "SYSTEMD_*"), timeout=COMMAND_SECONDS)
+    return tuple(done.stdout.splitlines())
 
 
 def without_origin(line: str) -> str:

@@ -13,15 +13,12 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.errors.suggest import arguments
+from backstay.host.commands import TIMED_OUT, run_command
 from backstay.host.interface import UnitState
 from backstay.host.journald import last_run, read_run
-from backstay.runtime.child_processes import environment_for
 
 COMMAND_SECONDS = 90.0
 """If `systemctl` takes longer, it is called again. The new call waits for the same job."""
-
-_UNDER_WAY = -1000
-"""The exit status that `_run` returns if `systemctl` takes too long. No signal has this number."""
 
 _STATES = {
     "active": UnitState.ACTIVE,
@@ -87,7 +84,7 @@ class Systemd:
         return int(status) if properties.get("ExecMainCode") == str(os.CLD_EXITED) and status.isdigit() else None
 
     def _act(self, *words: str) -> None:
-        while (done := self._run(*words)).returncode == _UNDER_WAY and self.state(words[-1]) is not UnitState.ABSENT:
+        while (done := self._run(*words)).returncode == TIMED_OUT and self.state(words[-1]) is not UnitState.ABSENT:
             pass
         if done.returncode != 0:
             raise errors.HOST_REFUSED.error(
@@ -98,12 +95,4 @@ class Systemd:
 
     def _run(self, *arguments: str) -> subprocess.CompletedProcess[str]:
         command = [self._systemctl, "--no-pager", "--no-ask-password", *arguments]
-        try:
-            return subprocess.run(
-                command, env=environment_for("DBUS_*", "SYSTEMD_*"),
-                stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=COMMAND_SECONDS, check=False,
-            )  # fmt: skip
-        except subprocess.TimeoutExpired as problem:
-            return subprocess.CompletedProcess(command, _UNDER_WAY, "", str(problem))
-        except OSError as problem:
-            return subprocess.CompletedProcess(command, 1, "", str(problem))
+        return run_command(command, variables=("DBUS_*", "SYSTEMD_*"), timeout=COMMAND_SECONDS)

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import logging
 import random
 import re
 from collections.abc import Callable
 
 from backstay.https.connection import HttpResponse
 from backstay.runtime.clock import Clock
+
+_log = logging.getLogger(__name__)
 
 PAUSES_SECONDS = (0.5, 1.0, 2.0, 4.0)
 _BUSY_STATUSES = frozenset({412, 429, 500, 502, 503, 504})
@@ -25,6 +28,7 @@ def with_retries(ask: Callable[[], HttpResponse], clock: Clock) -> HttpResponse:
         answer = ask()
         if not _is_busy(answer):
             return answer
+        _log.debug("the service is busy (status %d), retrying within %.1f s", answer.status, pause)
         clock.sleep(pause * (0.5 + random.random() / 2))  # so that hosts do not all ask again at the same moment
     return ask()
 

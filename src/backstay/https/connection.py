@@ -4,9 +4,14 @@ from __future__ import annotations
 
 import contextlib
 import http.client
+import logging
 import ssl
 from collections.abc import Mapping
 from typing import NamedTuple
+
+from backstay.telemetry.log import log_request
+
+_log = logging.getLogger(__name__)
 
 HTTP_FAILURES = (OSError, http.client.HTTPException)
 """What a request raises if the server cannot be reached, or does not answer in HTTP."""
@@ -43,9 +48,11 @@ def send_once(
     limit: int,
 ) -> HttpResponse:
     """Send one request, read at most `limit` bytes of the response's body, and close the connection. Raises `HTTP_FAILURES`."""
-    with contextlib.closing(connection):
+    request = f"{method} to {connection.host}:{connection.port}"  # the target may be a secret
+    with contextlib.closing(connection), log_request(_log, request):
         connection.request(method, target, body, headers or {})
         response = connection.getresponse()
+        _log.log(logging.INFO if response.status >= 400 else logging.DEBUG, "%s: status %d", request, response.status)
         content = response.read(limit) if limit else b""  # even `read(0)` waits for the size of the first chunk
         return HttpResponse(response.status, content, response.headers.get("Location", ""))
 

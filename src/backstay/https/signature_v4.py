@@ -13,6 +13,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 
+from backstay.telemetry.redaction import register_secret
+
 
 @dataclass(frozen=True, slots=True)
 class Credentials:
@@ -21,6 +23,9 @@ class Credentials:
     key_id: str
     secret: str = field(repr=False)
     token: str = field(default="", repr=False)
+
+    def __post_init__(self) -> None:
+        register_secret(self.secret, self.token)
 
 
 @dataclass(frozen=True, slots=True)

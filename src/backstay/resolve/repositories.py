@@ -177,10 +177,11 @@ def opened_store(
 
     from backstay.blobs import open_store, parse_location
     from backstay.blobs.wrappers.read_only import ReadOnlyStore
+    from backstay.blobs.wrappers.request_log import with_request_log
     from backstay.blobs.wrappers.retry import RetryingStore, RetryPolicy
 
     where = parse_location(location) if isinstance(location, str) else location
-    with closing(open_store(where, access.environment)) as store:
+    with closing(with_request_log(open_store(where, access.environment))) as store:
         if access.upload is not None or access.download is not None:
             from backstay.blobs.wrappers.rate_limit import LimitedStore
 

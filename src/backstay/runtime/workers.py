@@ -7,6 +7,7 @@ atomic.
 
 from __future__ import annotations
 
+import logging
 import operator
 import queue
 import threading
@@ -16,6 +17,9 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Protocol, TypeVar
 
 from backstay import errors
+from backstay.telemetry.log import describe_failure
+
+_log = logging.getLogger(__name__)
 
 Result = TypeVar("Result")
 
@@ -55,7 +59,11 @@ class ThreadedWorkers:
             except queue.Empty:
                 break
             found[name] = ended
-        return {name: found[name] if name in found else _late(name, seconds) for name in jobs}
+        results = {name: found[name] if name in found else _late(name, seconds) for name in jobs}
+        for name, result in results.items():
+            if isinstance(result, errors.BackstayError):
+                _log.info("%s failed: %s", name, describe_failure(result))
+        return results
 
 
 def of_all_clusters(jobs: Iterable[Callable[[], Result]]) -> list[Result]:

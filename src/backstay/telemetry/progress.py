@@ -2,7 +2,11 @@
 
 from __future__ import annotations
 
+import logging
+import time
 from typing import Protocol
+
+_log = logging.getLogger(__name__)
 
 
 class Progress(Protocol):
@@ -36,3 +40,35 @@ class SilentProgress:
 
     def finish(self) -> None:
         """Does nothing."""
+
+
+class LoggedProgress:
+    """Passes progress on to `inner`, and logs when each phase begins and how long it took."""
+
+    def __init__(self, inner: Progress) -> None:
+        self._inner = inner
+        self._phase = ""
+        self._started = 0.0
+        self._done_bytes = 0
+
+    def begin(self, phase: str, total_bytes: int | None) -> None:
+        self._end_phase()
+        _log.info("%s", phase)
+        self._phase = phase
+        self._started = time.monotonic()
+        self._done_bytes = 0
+        self._inner.begin(phase, total_bytes)
+
+    def advance(self, done_bytes: int) -> None:
+        self._done_bytes += done_bytes
+        self._inner.advance(done_bytes)
+
+    def finish(self) -> None:
+        self._end_phase()
+        self._inner.finish()
+
+    def _end_phase(self) -> None:
+        if self._phase:
+            size = f", {self._done_bytes} bytes" if self._done_bytes else ""
+            _log.info("%s: ended after %.3f s%s", self._phase, time.monotonic() - self._started, size)
+        self._phase = ""

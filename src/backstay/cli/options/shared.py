@@ -7,7 +7,7 @@ line counts, whether it stands before or after the command.
     @connection_options    -> connection: ConnectionSettings
     @output_options        -> output: Format              (-o/--output, also -w)
     @etcd_output_option()  -> output: EtcdFormat          (-w/--write-out, also -o)
-    @reporting_options     -> reporting: Reporting        (--quiet, --log-format, --progress)
+    @reporting_options     -> reporting: Reporting        (--quiet, -v, --log-format, --progress)
     @dry_run_option        -> dry_run: bool
     @yes_option            -> yes: bool
     @switch_option("--skip-hash-check", help=...)         a boolean like in Go's flag package
@@ -107,7 +107,7 @@ def etcd_output_option(
 
 
 def reporting_options(function: CommandBody) -> CommandBody:
-    """Add --quiet, --log-format and --progress; the function gets `reporting`."""
+    """Add --quiet, -v, --log-format and --progress; the function gets `reporting`."""
 
     return attach(function, reporting_parameters(), Family("reporting", _reporting))
 
@@ -122,10 +122,12 @@ def _reporting() -> Reporting:
             where="BACKSTAY_LOG_FORMAT",
             next_step="set this variable to text or json",
         )
+    # A bar would draw over the lines of the log.
+    default_progress = ProgressMode.NEVER if "verbosity" in flags and sys.stderr.isatty() else ProgressMode.AUTO
     reporting = Reporting(
         quiet=flags.get("quiet", ("false",))[-1] == "true",
         log_format=LogFormat(log_format),
-        progress=ProgressMode(flags.get("progress", (ProgressMode.AUTO.value,))[-1]),
+        progress=ProgressMode(flags.get("progress", (default_progress.value,))[-1]),
         json_phases=flags.get("output", ("",))[-1] == Format.JSON.value,
     )
     unsupported_operations.report_to(reporting.warn)
@@ -263,16 +265,23 @@ def reporting_parameters(*, hidden: bool = False) -> list[click.Parameter]:
     logs, modes = [log_format.value for log_format in LogFormat], [mode.value for mode in ProgressMode]
     return [
         add(["--quiet", "-q"], "quiet", kind=SwitchOption, help="No progress and no notes: results and errors only."),
+        verbosity_parameter(hidden=hidden),
         add(["--log-format"], "log_format", type=click.Choice(logs), help="How messages on stderr are written."),
         add(["--progress"], "progress", type=click.Choice(modes), help="When to draw progress on stderr."),
     ]
+
+
+def verbosity_parameter(*, hidden: bool = False) -> click.Parameter:
+    """The option -v, which `Command.invoke` reads."""
+    help = "Log phases and decisions on stderr; -vv also logs each request."
+    return collecting(["-v", "verbosity"], "verbosity", count=True, section=OUTPUT, hidden=hidden, help=help)
 
 
 def collecting(names: list[str], name: str, *, kind: type[Option] = Option, **attributes: Any) -> Option:
     """An option whose values are collected in the click context under `name`, whether it stands before or after the command."""
 
     def collect(ctx: click.Context, param: click.Parameter, value: Any) -> None:
-        if value is None or value == ():
+        if value is None or value == () or (attributes.get("count") and not value):
             return
         values = value if isinstance(value, tuple) else (value,)
         flags = ctx.meta.setdefault(FLAGS, {})

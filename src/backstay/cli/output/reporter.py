@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import json
+import logging
 import sys
 import threading
 from collections.abc import Iterator, Mapping
@@ -15,9 +16,10 @@ from enum import Enum
 import click
 
 from backstay.cli import invocation
+from backstay.cli.diagnostic_log import printed_log
 from backstay.runtime.clock import Clock, SystemClock
 from backstay.runtime.quick_dataclass import dataclass
-from backstay.telemetry.progress import Progress, SilentProgress
+from backstay.telemetry.progress import LoggedProgress, Progress, SilentProgress
 
 PATIENCE_SECONDS = 1.0
 """The time before a waiting user gets a progress display."""
@@ -57,6 +59,10 @@ class Reporting:
 
     def watch(self) -> Progress:
         """The progress for long work: a bar on a terminal, one line of JSON for each phase with `-o json`, else nothing."""
+        display = self._display()
+        return LoggedProgress(display) if printed_log.isEnabledFor(logging.INFO) else display
+
+    def _display(self) -> Progress:
         if self.quiet or self.progress is ProgressMode.NEVER:
             return SilentProgress()
         if self.json_phases or self.log_format is LogFormat.JSON:
@@ -91,6 +97,7 @@ class Reporting:
                 progress.finish()
 
     def _say(self, level: str, message: str, fields: dict[str, object]) -> None:
+        printed_log.info("%s: %s", level, message)
         if self.quiet:
             return
         if self.log_format is LogFormat.JSON or self.json_phases:

@@ -14,7 +14,6 @@ import re
 import shutil
 import signal
 import stat
-import subprocess
 import threading
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterator, Mapping
@@ -30,7 +29,7 @@ from backstay.errors import BackstayError
 from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions
 from backstay.host import Host, Process, UnitControl, UnitState, static_pods
-from backstay.runtime.child_processes import environment_for
+from backstay.host.commands import run_command
 from backstay.runtime.clock import Clock
 from backstay.text.plural import counted
 from backstay.text.values import hex_id
@@ -520,13 +519,6 @@ def _docker(host: Host, *words: str) -> None:
     directories = os.pathsep.join(str(host.path(path)) for path in ("/usr/local/bin", "/usr/bin", "/snap/bin"))
     if (docker := shutil.which("docker", path=directories)) is None:
         raise errors.HOST_REFUSED.error("cannot run docker", why="it is not installed in the usual places")
-    done = subprocess.run(
-        [docker, *words],
-        env=environment_for("DOCKER_*"),
-        stdin=subprocess.DEVNULL,
-        capture_output=True,
-        text=True,
-        check=False,
-    )
+    done = run_command([docker, *words], variables=("DOCKER_*",), timeout=None)
     if done.returncode != 0:
         raise errors.HOST_REFUSED.error(f"docker has refused the command `{words[0]}`", why=done.stderr.strip())

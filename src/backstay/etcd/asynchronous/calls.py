@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 from collections import deque
 from collections.abc import AsyncIterator
 from dataclasses import dataclass, field
@@ -18,6 +19,9 @@ from backstay.etcd.messages.methods import CallShape, Method, Request, Response
 from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.etcd.transport.calls import PASSED_OVER, together
 from backstay.runtime.clock import Clock, SystemClock
+from backstay.telemetry.log import log_request
+
+_log = logging.getLogger(__name__)
 
 
 @dataclass(slots=True)
@@ -140,6 +144,7 @@ class AsyncCaller:
         `timeout_seconds` limits the whole stream; None for streams that have an idle timeout of their own.
         """
         link, token = await self.connected(endpoint)
+        _log.debug("%s at %s: opening a stream", method.name, link.endpoint)
         call = link.open(method, seconds=timeout_seconds, token=token)
         call.write(method.serialize(request), is_last=method.kind is CallShape.SERVER_STREAM)
         return AsyncStream(link, call, method, token)
@@ -168,7 +173,8 @@ class AsyncCaller:
         link = self._links.setdefault(endpoint, AsyncLink(endpoint))
         async with link.lock:
             if link.connection is None or not link.connection.is_usable:
-                dialed = await dial(endpoint, self.options, self.clock, patient=link.was_connected)
+                with log_request(_log, f"connecting to {endpoint}"):
+                    dialed = await dial(endpoint, self.options, self.clock, patient=link.was_connected)
                 link.connection = AsyncConnection(dialed, self.options)
         if self._is_closed:
             link.connection.close()
@@ -191,6 +197,14 @@ class AsyncCaller:
         return await self._send_with(link, method, request, seconds, await self.token(link))
 
     async def _send_with(
+        self, link: AsyncLink, method: Method[Request, Response], request: Request, seconds: float, token: str
+    ) -> Response:
+        if not _log.isEnabledFor(logging.INFO):
+            return await self._exchange(link, method, request, seconds, token)
+        with log_request(_log, f"{method.name} at {link.endpoint}", quoted=(CallFailed,)):
+            return await self._exchange(link, method, request, seconds, token)
+
+    async def _exchange(
         self, link: AsyncLink, method: Method[Request, Response], request: Request, seconds: float, token: str
     ) -> Response:
         call = link.open(method, seconds=seconds, token=token)

@@ -7,6 +7,7 @@ A rejected token is renewed once. Several threads may share a `Caller`.
 
 from __future__ import annotations
 
+import logging
 import re
 from collections import deque
 from collections.abc import Iterator
@@ -24,6 +25,9 @@ from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.etcd.transport.connection import Connection, RunningCall
 from backstay.etcd.transport.dialer import dial
 from backstay.runtime.clock import Clock, SystemClock
+from backstay.telemetry.log import log_request
+
+_log = logging.getLogger(__name__)
 
 PASSED_OVER = (errors.EndpointUnreachable, errors.EndpointTls)
 """If an endpoint fails with one of these errors, nothing was sent to it, so the call goes to the next endpoint."""
@@ -155,6 +159,7 @@ class Caller:
         `timeout_seconds` limits the whole stream; None for streams that have an idle timeout of their own.
         """
         link, token = self.connected(endpoint)
+        _log.debug("%s at %s: opening a stream", method.name, link.endpoint)
         call = link.open(method, seconds=timeout_seconds, token=token)
         call.write(method.serialize(request), is_last=method.kind is CallShape.SERVER_STREAM)
         return Stream(link, call, method, token)
@@ -183,7 +188,8 @@ class Caller:
         link = self._links.setdefault(endpoint, Link(endpoint))
         with link.lock:
             if link.connection is None or not link.connection.is_usable:
-                dialed = dial(endpoint, self.options, self.clock, patient=link.was_connected)
+                with log_request(_log, f"connecting to {endpoint}"):
+                    dialed = dial(endpoint, self.options, self.clock, patient=link.was_connected)
                 link.connection = Connection(dialed, self.options)
         if self._is_closed:
             link.connection.close()
@@ -204,6 +210,14 @@ class Caller:
         return self._send_with(link, method, request, seconds, self.token(link))
 
     def _send_with(
+        self, link: Link, method: Method[Request, Response], request: Request, seconds: float, token: str
+    ) -> Response:
+        if not _log.isEnabledFor(logging.INFO):  # a program may make thousands of calls a second
+            return self._exchange(link, method, request, seconds, token)
+        with log_request(_log, f"{method.name} at {link.endpoint}", quoted=(CallFailed,)):
+            return self._exchange(link, method, request, seconds, token)
+
+    def _exchange(
         self, link: Link, method: Method[Request, Response], request: Request, seconds: float, token: str
     ) -> Response:
         call = link.open(method, seconds=seconds, token=token)

@@ -25,6 +25,7 @@ from backstay.agent.scheduler import Agent, AgentReport
 from backstay.agent.stalled_archives import stalled_archives
 from backstay.backup.archive.status_files import ArchiveReport, read_reports
 from backstay.backup.live_snapshot import CompanionOptions, ReadCluster, read_cluster
+from backstay.cli import invocation
 from backstay.cli.commands.run.alerts import Alerts, archive_alarm
 from backstay.cli.commands.run.archive_threads import Archives, reached_options
 from backstay.cli.commands.run.reports import (
@@ -195,6 +196,8 @@ def _run(
     configuration = load(file)
     configured = named_cluster(configuration, cluster, file)
     access = access.of(configuration)
+    if not dry_run:
+        invocation.current().log.keep(access.state_directory, "run")
     alerts = Alerts(configuration, configured.name, access, reporting, is_silent=dry_run)
     with alerts.guarding():
         promise = promised_to(configured, scale)

@@ -12,6 +12,7 @@ from pathlib import Path
 import click
 
 from backstay.blobs import open_store, parse_location
+from backstay.blobs.wrappers.request_log import with_request_log
 from backstay.blobs.wrappers.retry import RetryingStore
 from backstay.cli.context import Call, own_command
 from backstay.cli.options.shared import ask_password, connection_options, switch_option
@@ -225,7 +226,7 @@ def _open(text: str, environment: Mapping[str, str], stack: ExitStack) -> Destin
     stack.callback(store.close)
     if where.scheme == "file":
         return Destination(store, Path(where.path))
-    return Destination(RetryingStore(store, SystemClock(), random.Random()))
+    return Destination(RetryingStore(with_request_log(store), SystemClock(), random.Random()))
 
 
 def _kept_for(text: str, reporting: Reporting) -> timedelta:

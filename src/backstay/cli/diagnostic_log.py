@@ -1,0 +1,92 @@
+"""Sends the diagnostic log of one command to stderr (-v, -vv) and to a file. `telemetry/log.py` explains how to write to it."""
+
+from __future__ import annotations
+
+import contextlib
+import logging
+import sys
+import time
+from collections.abc import Mapping
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import backstay
+
+if TYPE_CHECKING:
+    from backstay.telemetry.log_handlers import BoundedFileHandler
+
+_log = logging.getLogger(__name__)
+_package_log = logging.getLogger("backstay")
+
+printed_log = logging.getLogger("backstay.printed")
+"""For notes, warnings and errors that the command prints anyway. Only the file gets them."""
+
+
+class DiagnosticLog:
+    """The handlers of one command."""
+
+    def __init__(self) -> None:
+        self._cleanup = contextlib.ExitStack()
+        self._file: BoundedFileHandler | None = None
+        self._started = time.monotonic()
+        self._command = ""
+        self._environment: Mapping[str, str] = {}
+        self._verbosity = 0
+
+    @property
+    def path(self) -> Path | None:
+        """The file with the newest line; None if the command keeps no log, or could not write it."""
+        if self._file is None or self._file.failure is not None:
+            return None
+        return self._file.path
+
+    def start(self, command: str, environment: Mapping[str, str], *, verbosity: int, as_json: bool) -> None:
+        """Begin the log of `command`. With a `verbosity` of 1 or 2, show it on stderr."""
+        self._command = command
+        self._environment = environment
+        self._verbosity = verbosity
+        if not verbosity:
+            return
+        from backstay.telemetry.log_handlers import RedactingFormatter
+
+        handler = logging.StreamHandler(sys.stderr)
+        handler.setFormatter(RedactingFormatter(as_json=as_json))
+        handler.addFilter(lambda record: record.name != printed_log.name)
+        self._attach(handler, logging.INFO if verbosity == 1 else logging.DEBUG)
+        _log.info("%s (version %s)", command, backstay.__version__)
+
+    def keep(self, state_directory: Path, name: str) -> None:
+        """From now on, also write to `log/NAME.log` in `state_directory`. A command has one file: later calls do nothing."""
+        if self._file is not None:
+            return
+        from backstay.telemetry.log_handlers import BoundedFileHandler
+
+        directory = state_directory.absolute() / "log"
+        with contextlib.suppress(OSError):  # the command must also work without its log
+            state_directory.mkdir(mode=0o700, parents=True, exist_ok=True)
+            directory.mkdir(mode=0o700, exist_ok=True)
+        self._file = BoundedFileHandler(directory / f"{name}.log")
+        if self._verbosity < 2:
+            self._file.addFilter(_is_worth_keeping)
+        self._attach(self._file, logging.DEBUG)
+        printed_log.info("%s (version %s)", self._command, backstay.__version__)
+
+    def close(self, status: int) -> None:
+        """Log the exit status, and remove the handlers."""
+        _log.info("exit status %d after %.3f s", status, time.monotonic() - self._started)
+        self._cleanup.close()
+
+    def _attach(self, handler: logging.Handler, level: int) -> None:
+        from backstay.telemetry.redaction import register_variables
+
+        register_variables(self._environment)
+        handler.setLevel(level)
+        self._cleanup.callback(_package_log.setLevel, _package_log.level)
+        self._cleanup.callback(_package_log.removeHandler, handler)
+        _package_log.setLevel(min(level, _package_log.getEffectiveLevel()))
+        _package_log.addHandler(handler)
+
+
+def _is_worth_keeping(record: logging.LogRecord) -> bool:
+    """The archive asks etcd every second. Such requests would push last night's failure out of the file."""
+    return record.levelno > logging.DEBUG or not record.name.startswith("backstay.etcd.")

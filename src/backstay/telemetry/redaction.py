@@ -1,0 +1,58 @@
+"""Removes secrets from the lines of the diagnostic log.
+
+No caller logs a secret or a value on purpose. But errors quote addresses and the answers of other programs, so every line passes
+`redact`. It removes the secrets that this process has read, and everything that has the form of a secret.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from urllib.parse import quote
+
+MASK = "***"
+
+_SHORTEST_SECRET = 4
+"""A shorter text is part of many words, and the masks in those words would reveal it."""
+_SECRET_NAME = (
+    r"password|passwd|passphrase|secret|token|signature|credential|(?:access|account|signing|api|sas)[_-]?key"
+)
+_SECRET_VARIABLE = rf"(?i){_SECRET_NAME}|connection_string"
+_PATH_VARIABLE = r"(?i)_(?:file|dir|directory|path|uri|credentials)$"
+_IN_URL = r"""[^\s`'"<>()]"""
+_PATTERNS = (
+    (r"(?s)-----BEGIN [A-Z ]*PRIVATE KEY-----.*?(?:-----END [A-Z ]*-----|$)", MASK),
+    (r"AGE-(?:SECRET-KEY|PLUGIN)-[\w-]+", MASK),
+    (r"\beyJ[\w-]+\.[\w-]+\.[\w-]*", MASK),  # a JWT
+    (r"\b(Bearer|Basic) [\w.~+/=-]{8,}", rf"\1 {MASK}"),
+    (r"://\S*@", f"://{MASK}@"),
+    (rf"(://{_IN_URL}*?\?){_IN_URL}+", rf"\1{MASK}"),
+    (rf"(https?://[^\s/,]+/){_IN_URL}+", rf"\1{MASK}"),  # the path of a webhook is its password
+    (rf"""(?i)((?:{_SECRET_NAME})\w*(?:=|["']: *))(?:"[^"]*"|'[^']*'|[^\s`]+)""", rf"\1{MASK}"),
+)
+
+_secrets: set[str] = set()
+
+
+def register_secret(*secrets: str | None) -> None:
+    """Keep these texts out of the log from now on. Call it where a password, a token or a key is read."""
+    for secret in secrets:
+        if secret and len(secret) >= _SHORTEST_SECRET:
+            _secrets.add(secret)
+            _secrets.add(quote(secret, safe="", errors="surrogateescape"))
+
+
+def register_variables(environment: Mapping[str, str]) -> None:
+    """Register the value of each variable whose name says that it is a secret."""
+    for name, value in environment.items():
+        if re.search(_SECRET_VARIABLE, name) and not re.search(_PATH_VARIABLE, name):
+            register_secret(value.strip())
+
+
+def redact(text: str) -> str:
+    """`text` with a mask in place of each secret."""
+    for secret in sorted(_secrets.copy(), key=len, reverse=True):
+        text = text.replace(secret, MASK)
+    for pattern, replacement in _PATTERNS:
+        text = re.sub(pattern, replacement, text)
+    return text
