@@ -89,6 +89,12 @@ RETENTION = Topic(
     "Old backups of {} are deleted as planned again",
     "On {}, the retention rules were applied without a problem.\n",
 )
+BREAKS = Topic(
+    "BackstayHistoryBreak",
+    "The etcd of {} has lost data",
+    "The loss of data in {} is settled",
+    "On {}, no backup is held because of a break any more.\n",
+)
 ARCHIVE = Topic(
     "BackstayArchiveFailed",
     "The archive of {} fails",

@@ -83,7 +83,7 @@ class Care:
     disputed: int = 0
     """How many points are marked or listed as deleted, although the policy keeps them."""
     marked_here: int = 0
-    """How many points this host has marked since the last time."""
+    """How many points were marked since the last time, as the policy allows."""
     recalled: int = 0
     """How many points this host had marked, and has brought back because the policy has changed."""
 
@@ -156,6 +156,11 @@ class CopyState:
     """The last test restore, if it has failed."""
     overdue: int = 0
     """How many points expired days ago, if nobody has deleted any since."""
+    is_encrypted: bool = False
+    key_used: datetime | None = None
+    """When a secret key last decrypted a backup on this host, or passed `recipient test` anywhere."""
+    breaks: tuple[Finding, ...] = ()
+    """The breaks about which nobody has decided."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -10,20 +10,26 @@ from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from backstay.agent.destination import Care, CopyState, MaintenanceResult, Stored, Verified
 from backstay.durable import Disk
-from backstay.errors.findings import Severity, declare
+from backstay.errors.findings import Finding, Severity, declare
+from backstay.history.last_backups import LastBackups
+from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.policy.plain_retention import Retention, Whose
 from backstay.policy.retention.policy import Policy
 from backstay.policy.three_two_one import CopyStorage
+from backstay.rotate.breaks import SavedState, break_findings, hold_before_break
 from backstay.rotate.cleanup import clean
 from backstay.rotate.compress_encrypt import Sealing
 from backstay.rotate.destination import Destination, examine, flaw_of_bytes, origin_at
 from backstay.rotate.file_names import PREFIX, free_time, parse_name, record_name
 from backstay.rotate.origin import Origin
 from backstay.rotate.upload import bring, pack
+from backstay.snapshot.members import members_of
+from backstay.snapshot.opened import open_file
 from backstay.telemetry import SilentProgress
 
 if TYPE_CHECKING:  # only a run that reads a running cluster loads it
@@ -58,6 +64,8 @@ class PlainCopy:
     disk: Disk
     cluster: str
     policy: Policy | None = None
+    state_directory: Path | None = None
+    max_key_loss: float = MAX_KEY_LOSS
 
     @property
     def retention(self) -> Retention:
@@ -90,8 +98,15 @@ class OpenPlainCopy:
     def newest(self, now: datetime) -> datetime | None:
         """The time of the newest backup.
 
-        Backups that may belong to another cluster do not count; otherwise, this cluster might get no backup.
+        Backups that may belong to another cluster do not count; otherwise, this cluster might get no backup. After a break, the
+        newest one may have another history.
         """
+        copy = self._copy
+        if copy.state_directory is not None:
+            own = LastBackups(copy.state_directory, copy.cluster, self._place.store.location, copy.disk).read()
+            if not own or self.breaks():
+                return None
+            self._cluster = replace(self._cluster, cluster=origin_at(self._place, own[-1].name).cluster)
         return next((saved for _, saved, whose in self._whole(now, _LOOKED_AT) if whose is Whose.OWN), None)
 
     def store(self, source: ReadCluster, taken: datetime) -> Stored:
@@ -103,7 +118,19 @@ class OpenPlainCopy:
         self._cluster = parcel.cluster
         bring(self._place, parcel, taken, copy.retention)
         self._arrived = parcel.record.file
-        return Stored(parcel.record.file, parcel.record.size)
+        with open_file(source.path) as store:
+            saved = SavedState(
+                fingerprint=source.computing.fingerprint(store),
+                members=members_of(store),
+                state_directory=copy.state_directory,
+                max_key_loss=copy.max_key_loss,
+            )
+        hold_before_break(self._place, parcel, saved, taken, copy.disk)
+        return Stored(parcel.record.file, parcel.record.size, findings=self.breaks())
+
+    def breaks(self) -> tuple[Finding, ...]:
+        """The breaks about which nobody has decided."""
+        return tuple(break_findings(self._place, self._copy.name, self._cluster))
 
     def care(self, now: datetime, last: datetime | None) -> Care:
         """Read some backups back and compare their SHA-256, and delete old backups."""
@@ -129,7 +156,7 @@ class OpenPlainCopy:
             return CopyState("", None, None, None)
         name, saved = newest
         # Each backup is read back when it is made, so the time in its name is that of a verification.
-        return CopyState(name, saved, Verified(name, INTACT, saved, ENGINE), None)
+        return CopyState(name, saved, Verified(name, INTACT, saved, ENGINE), None, breaks=self.breaks())
 
     def _whole(self, now: datetime, at_most: int | None = None) -> Iterator[tuple[str, datetime, Whose]]:
         """The backups with a record, newest first, and whether they belong to this cluster. Backups from the future come last."""

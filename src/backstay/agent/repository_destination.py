@@ -24,7 +24,7 @@ from backstay.agent.destination import (
     Verified,
 )
 from backstay.agent.objectives import OVERDUE_AFTER, REBUILD_EVERY
-from backstay.agent.repository_state import copy_state_of, newest_time, read_heads
+from backstay.agent.repository_state import Heads, copy_state_of, newest_time, read_heads
 from backstay.agent.scheduled_retention import Done, mark, merge, recall, sweep
 from backstay.backup import create as create_backup
 from backstay.backup.archive.root_backup import expect_archive
@@ -32,12 +32,14 @@ from backstay.backup.create import BackupOptions
 from backstay.backup.host_state import WriterState
 from backstay.crypto.signatures import SigningKey
 from backstay.errors.findings import Finding, Severity
+from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.policy.retention.policy import Policy
 from backstay.policy.three_two_one import CopyStorage
 from backstay.policy.verification import Checked, due, oldest
 from backstay.repository.archive.timeline import Timeline
 from backstay.repository.lineage.catalogue import Catalogue, read_catalogue, readable_facts
 from backstay.repository.lineage.manifest import Manifest
+from backstay.repository.notes.recipient_proofs import last_proven, read_proofs
 from backstay.repository.notes.verification_results import (
     DRILLED,
     LEVELS,
@@ -48,10 +50,10 @@ from backstay.repository.notes.verification_results import (
     rank,
     read_facts,
 )
-from backstay.repository.points.incremental import BaseRule
 from backstay.repository.points.name_conflicts import NAME_SHARED, conflicting_clusters
 from backstay.repository.points.store_keys import newest_store_keys
 from backstay.repository.repository import Documents, Entropy, Repository
+from backstay.repository.retention.break_holds import break_findings
 from backstay.restore.verify import Drill, RepositoryVerification, verify
 from backstay.retention.object_lock import extend, lock
 from backstay.retention.other_copies import Opened, held_elsewhere
@@ -89,7 +91,7 @@ class RepositoryCopy:
 
     `opened` opens the repository, with or without identities. No point stays unverified for longer than `within`. With `lock`,
     objects are locked for as long as `retention` may need them. If there are `others`, a point is deleted only if one of these
-    repositories has it too, or if it is older than `promised`. If the agent `maintains`, it can read each point that it makes.
+    repositories has it too, or if it is older than `promised`.
     """
 
     name: str
@@ -103,10 +105,10 @@ class RepositoryCopy:
     lock: bool = False
     others: tuple[Opened, ...] = ()
     promised: timedelta = timedelta(0)
-    maintains: bool = False
     has_archive: bool = False
     documents: Documents | None = None
     """The manifests and notes that this run has read so far. Each step lists them again, but fetches only the new ones."""
+    max_key_loss: float = MAX_KEY_LOSS
 
     @contextmanager
     def open(self) -> Iterator[OpenRepositoryCopy]:
@@ -126,7 +128,18 @@ class OpenRepositoryCopy:
         self._copy, self._repository, self._state = copy, repository, state
 
     def newest(self, now: datetime) -> datetime | None:
-        return newest_time(read_heads(self._repository, now, self._copy.cluster), now)
+        """Only backups of this host's own history count: those in its lineage, or else those with its signature."""
+        cluster = self._copy.cluster
+        lineage = self._state.lineage(cluster)
+        heads = read_heads(self._repository, now, cluster, lineage).newest
+        if not lineage:
+            own_key = self._state.signing_key().public if self._state.has_signing_key() else ""
+            heads = tuple(head for head in heads if head.writer == own_key)
+        return newest_time(Heads(heads), now)
+
+    def breaks(self) -> tuple[Finding, ...]:
+        """The breaks about which nobody has decided."""
+        return tuple(break_findings(self._repository, self._copy.name, self._copy.cluster))
 
     def store(self, source: ReadCluster, taken: datetime) -> Stored:
         tools = self._copy.tools
@@ -140,7 +153,7 @@ class OpenRepositoryCopy:
                 BackupOptions(
                     self._copy.cluster,
                     source.described,
-                    rule=BaseRule(is_readable=self._copy.maintains),
+                    max_key_loss=self._copy.max_key_loss,
                     companions=source.companions,
                 ),
                 self._state,
@@ -158,7 +171,10 @@ class OpenRepositoryCopy:
         if self._copy.lock:
             locked = lock(self._repository, report.point.manifest, report.point.new_runs, self._copy.retention)
         return Stored(
-            report.point.manifest.id, report.point.new_bytes, note, (*source.findings, *report.findings, *locked)
+            report.point.manifest.id,
+            report.point.new_bytes,
+            note,
+            (*source.findings, *report.findings, *locked, *self.breaks()),
         )
 
     def care(self, now: datetime, last: datetime | None) -> Care:
@@ -225,9 +241,14 @@ class OpenRepositoryCopy:
             copy_state_of(points, facts, now), points=len(points), disputed=disputed, name_conflict=shared,
             archived=end.time, archive_gap=end.problem, overdue=len(self._overdue(catalogue, facts)),
             oldest=min((point.time for point in points), default=None),
-            store_keys=newest_store_keys(self._repository, points),
+            store_keys=newest_store_keys(self._repository, points), breaks=self.breaks(),
+            is_encrypted=self._repository.is_sealed, key_used=self._last_key_use(),
             listed=tuple((point.id, point.time, best[point.id][1].level if point.id in best else "") for point in points),
         )  # fmt: skip
+
+    def _last_key_use(self) -> datetime | None:
+        tested = last_proven(read_proofs(self._repository)).values()
+        return max(filter(None, (self._state.last_key_use(), *tested)), default=None)
 
     def maintain(self, now: datetime, *, rebuild: bool, within: timedelta) -> MaintenanceResult:
         """Rebuild the newest point, verify others with the identity, merge runs, and delete old points."""
@@ -411,7 +432,10 @@ class OpenRepositoryCopy:
         now: datetime,
         last: datetime | None,
     ) -> Care:
-        since, own = last or now - REBUILD_EVERY, marks_of(catalogue, self._state.own_marks())
+        since = last or now - REBUILD_EVERY
+        # Any host may mark what the policy no longer keeps. Other marks are disputed.
+        marks = (commit for lineage in catalogue.lineages for commit in lineage.states.marks.values())
+        marked = sum(commit.time >= since and commit.cluster == self._copy.cluster for commit in marks)
         points, disputed = self._points(catalogue), self._disputed(catalogue, kept)
         found = [POINTS_DISPUTED.at(self._copy.name, _some(disputed))] if disputed else []
         if shared := conflicting_clusters(self._repository, points):
@@ -425,7 +449,7 @@ class OpenRepositoryCopy:
             waiting_since=oldest(_checked(points, facts, level)),
             points=len(points),
             disputed=len(disputed),
-            marked_here=sum(commit.time >= since and commit.cluster == self._copy.cluster for commit in own.values()),
+            marked_here=max(0, marked - len(disputed)),
         )
 
 

@@ -91,13 +91,15 @@ class Heads:
         return frozenset(manifest.lineage for manifest in self.newest)
 
 
-def read_heads(repository: Repository, now: datetime, cluster: str = "") -> Heads:
+def read_heads(repository: Repository, now: datetime, cluster: str = "", lineage: str = "") -> Heads:
     """Read the newest head of `cluster` (empty for all) that is not after `now`, and those after `now`.
 
-    All lineages are read backwards together. So the commits that have followed the end of an old lineage for months are not read.
+    All lineages are read backwards together, unless one `lineage` is named. So the commits that have followed the end of an old
+    lineage for months are not read.
     Damaged manifests are skipped. Raises `REPOSITORY_NEWER`, and the store's own errors.
     """
-    ends = (_back_to_head(repository, lineage, own) for lineage, own in listed_manifests(repository).items())
+    listed = listed_manifests(repository, f"{lineage}/" if lineage else "")
+    ends = (_back_to_head(repository, name, own) for name, own in listed.items())
     found = []
     for manifest in heapq.merge(*ends, key=lambda manifest: manifest.time, reverse=True):
         if manifest.kind == BACKUP and cluster in ("", manifest.cluster):

@@ -133,7 +133,10 @@ class AgentPlan:
 
 
 class Agent(Generic[Source]):
-    """Makes the backups of one cluster. `open_source` reads the cluster once; its block ends when all copies are done."""
+    """Makes the backups of one cluster. `open_source` reads the cluster once; its block ends when all copies are done.
+
+    `has_other_history` tells whether the running etcd has left the history of the last backups, which then do not count.
+    """
 
     def __init__(
         self,
@@ -143,7 +146,9 @@ class Agent(Generic[Source]):
         *,
         clock: Clock,
         workers: Workers,
+        has_other_history: Callable[[], bool] = lambda: False,
     ) -> None:
+        self._has_other_history = has_other_history
         self._promised = promised
         self._copies = {copy.name: copy for copy in copies}
         self._open_source = open_source
@@ -153,7 +158,12 @@ class Agent(Generic[Source]):
         """Find the copies that are due now. Changes nothing. If `memory` has no run for a place, the place is asked."""
         now = self._clock.now()
         memory, unreachable = self._ask_unknown_copies(memory, now)
-        return self._decide(memory, now, unreachable)
+        plan = self._decide(memory, now, unreachable)
+        working = [name for name in self._copies if not memory.of(name).failures]  # the others have their own pace
+        if working and self._has_other_history():
+            serve = {**plan.serve, **dict.fromkeys(working, Why.HISTORY)}
+            return replace(plan, serve=serve, patience=self._promised.copy_timeout)
+        return plan
 
     def run(self, memory: RunMemory, *, at_once: bool = False) -> AgentReport:
         """Make every backup that is due. With `at_once`, every place gets a backup now and verifies its new ones."""
@@ -164,7 +174,7 @@ class Agent(Generic[Source]):
             unverified = {name: replace(plan.memory.of(name), cared=None) for name in self._copies}
             serve = dict.fromkeys(self._copies, Why.REQUESTED)
             plan = replace(plan, serve=serve, memory=replace(plan.memory, copies={**plan.memory.copies, **unverified}))
-        elif plan.serve:
+        elif plan.serve and Why.HISTORY not in plan.serve.values():
             plan, outcomes = self._ask_due_copies(plan)
         memory, source_failure = plan.memory, None
         ready = [name for name in plan.serve if name not in outcomes]

@@ -217,6 +217,11 @@ class ClusterStatus:
         return _newest(self.copies)
 
     @property
+    def breaks(self) -> tuple[Finding, ...]:
+        """The breaks about which nobody has decided. They are shown before everything else."""
+        return tuple(finding for copy in self.copies if copy.state is not None for finding in copy.state.breaks)
+
+    @property
     def archived(self) -> datetime | None:
         """The archive of some copy restores every change up to this time; None without an archive."""
         return max((copy.state.archived for copy in self.copies if copy.state and copy.state.archived), default=None)
@@ -260,7 +265,7 @@ def judge(
     next_start: datetime | None = None,
 ) -> ClusterStatus:
     """Compare the state of `copies` with the promise."""
-    found: list[Finding] = []
+    found = [finding for copy in copies if copy.state is not None for finding in copy.state.breaks]
     newest = _newest(copies)
     for copy in copies:
         found += _of_copy(copy, promised, newest, now)

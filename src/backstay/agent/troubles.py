@@ -11,6 +11,7 @@ from backstay.agent.maintainer import MaintenanceReport
 from backstay.agent.scheduled_retention import RETENTION_WAITS
 from backstay.agent.scheduler import AgentReport, CopyOutcome
 from backstay.errors.findings import Finding, Severity
+from backstay.repository.retention.break_holds import HISTORY_BREAK
 
 Problems = Iterator[tuple[str, str]]
 _OF_RETENTION = frozenset(kind.code for kind in (RETENTION_WAITS, POINTS_DISPUTED, POINTS_VANISHED))
@@ -28,6 +29,15 @@ def of_backups(report: AgentReport) -> Trouble | None:
 
     tried = {outcome.name for outcome in report.outcomes}
     return Trouble.of(problems(), (name for name in report.copies if name not in tried)) if report.due else None
+
+
+def of_breaks(report: AgentReport) -> Trouble | None:
+    """The breaks about which nobody has decided."""
+
+    def problems(outcome: CopyOutcome) -> Problems:
+        yield from _found(outcome.name, (found for found in outcome.findings if found.code == HISTORY_BREAK.code))
+
+    return _of_copies(report, problems, lambda outcome: outcome.stored is not None)
 
 
 def of_checks(report: AgentReport) -> Trouble | None:

@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from backstay.errors import BackstayError
+from backstay.history.fingerprint import Fingerprint, fingerprint_of
 from backstay.repository.points.source import Classification, Classifier
 from backstay.runtime import native
 from backstay.runtime.closeable import Closing
@@ -45,6 +46,7 @@ class Computing(Closing):
         self._classification: Classification | None = None
         self._thread: ThreadPoolExecutor | None = None
         self._building: Future[CanonicalFile] | None = None
+        self._fingerprint: Fingerprint | None = None
         self._is_left = False
 
     def close(self) -> None:
@@ -70,6 +72,14 @@ class Computing(Closing):
                 self._computed = compute(store, self._classification, self._built())
                 self._classification = None
             return self._computed
+
+    def fingerprint(self, store: OpenedStore) -> Fingerprint:
+        """The fingerprint of `store`, which must be the source that `begin` got. Raises `FormatError` for damage."""
+        with self._lock:
+            if self._fingerprint is None:
+                known = self._computed.classification if self._computed is not None else self._classification
+                self._fingerprint = fingerprint_of(store, known.index if known is not None else None)
+            return self._fingerprint
 
     def _build(self, path: Path) -> CanonicalFile:
         with open_file(path) as store:

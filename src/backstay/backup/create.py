@@ -1,8 +1,9 @@
-"""Makes one backup of a store, in four steps.
+"""Makes one backup of a store, in five steps.
 
     inspect   check structure, records and HashKV; refuse an unsound store
     compute   find the records to keep and their digests; build and hash the canonical file, without writing it (`computing`)
     commit    write the runs and the manifest (`repository.writing`)
+    hold      keep the backup before this one, if this one does not continue it (`continuity`)
     remember  store the memory of this point, which makes the next backup incremental
 
 Called by `backstay backup` with a store on disk: a snapshot that was just saved, an older file, or a data directory.
@@ -22,6 +23,13 @@ from backstay import errors
 from backstay.backup.archive.root_backup import archive_directory, put_root
 from backstay.backup.archive.spool_reader import PATIENCE_SECONDS, SpooledHistory
 from backstay.backup.changed_records import Computing
+from backstay.backup.continuity import (
+    Continuity,
+    find_continuity,
+    first_lineage,
+    hold_before_break,
+    release_settled_breaks,
+)
 from backstay.backup.host_state import WriterState
 from backstay.crypto.object_encryption import ObjectClass
 from backstay.crypto.signatures import SigningKey
@@ -32,6 +40,9 @@ from backstay.formats import hashkv, schema
 from backstay.formats.bbolt import Buffer, Leaf
 from backstay.formats.encryption_metadata import decode_sealing_note
 from backstay.formats.hashkv import CURRENT_RULE, HashKV
+from backstay.history.breaks import Break
+from backstay.history.last_backups import LastBackup
+from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.repository import compression, object_names
 from backstay.repository.compression import BASE_LEVEL, pack
 from backstay.repository.lineage.manifest import FileFacts, HashFacts, Manifest
@@ -42,9 +53,11 @@ from backstay.repository.points.store_keys import with_store_keys
 from backstay.repository.points.writer import back_up
 from backstay.repository.records import record_of
 from backstay.repository.repository import Entropy, Repository
+from backstay.repository.retention.break_holds import HISTORY_BREAK
 from backstay.runtime.clock import Clock
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.snapshot.inspect import Inspection, Trailer, inspect
+from backstay.snapshot.members import members_of
 from backstay.snapshot.opened import OpenedStore
 from backstay.snapshot.verify import Level, judge
 from backstay.sources.key_text import key_text
@@ -79,17 +92,21 @@ class BackupOptions:
     cluster: str
     source: Mapping[str, str]
     tags: tuple[str, ...] = ()
-    rule: BaseRule = field(default_factory=BaseRule)
+    rule: BaseRule = field(default_factory=lambda: BaseRule(is_readable=True))
     companions: CompanionSet | None = None
+    max_key_loss: float = MAX_KEY_LOSS
+    began: datetime | None = None
+    """When the reading of a running etcd began, if that is not the time of the point."""
 
 
 @dataclass(frozen=True, slots=True)
 class BackupReport:
-    """The new point, the duration, and the findings."""
+    """The new point, the duration, and the findings. `broken` is the break between the last backup and this one."""
 
     point: CommittedPoint
     seconds: float
     findings: tuple[Finding, ...]
+    broken: Break | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -173,12 +190,25 @@ def run(
             )
         progress.begin("computing the file", None)
         classification, built = computing.of(store)
+        fingerprint = computing.fingerprint(store)
     hash_kv = HashFacts(proven.hash, proven.revision, proven.compact_revision)
     now = taken if taken is not None else clock.now()
     archive = archive_directory(state.directory, options.cluster)
     memory = state.memory(options.cluster)
     if memory is None or options.rule.reason(memory, now):
         require_room_for_base(store.database.buffer, built.size, spill, repository.store.location)
+    cluster_id = options.source.get("cluster", "")
+    continuity = find_continuity(
+        fingerprint,
+        state.last_backups(options.cluster).read(),
+        memory,
+        cluster_id=cluster_id,
+        max_key_loss=options.max_key_loss,
+        reading=(options.began or now, clock.now()),
+    )
+    lineage = ""
+    if memory is None:
+        lineage = continuity.lineage or first_lineage(repository, fingerprint, options.cluster, cluster_id, entropy)
     committed = back_up(
         repository,
         store,
@@ -192,17 +222,62 @@ def run(
             None
             if options.companions is None
             else CompanionsDraft(options.companions, state.companions(options.cluster)),
-            differs=differs,
+            lineage=lineage,
+            differs=differs or continuity.differs,
+            next_lineage=continuity.lineage,
             archived=SpooledHistory(archive, repository, clock, PATIENCE_SECONDS if waits_for_archive else 0.0),
         ),
         memory,
         Writer(key, state.epoch(repository, now, entropy), now, entropy, spill, progress, options.rule),
     )
     memory = None  # free the old memory before the new one is stored: with millions of records, each is large
-    forgotten = _remember(state, committed, options, entropy)
+    new = LastBackup(
+        id=committed.manifest.id,
+        name=committed.manifest.id,
+        cluster=options.cluster,
+        location=repository.store.location,
+        time=clock.now(),
+        members=members_of(store),
+        state=fingerprint,
+    )
+    forgotten = _record_continuity(repository, state, continuity, committed, new, options, entropy)
+    forgotten = _remember(state, committed, options, entropy) or forgotten
     _tell_archive(state, committed, store)
     findings = (*found, *_missing_slots(repository, committed.manifest), *forgotten)
-    return BackupReport(committed, clock.monotonic() - began, findings)
+    return BackupReport(committed, clock.monotonic() - began, findings, continuity.broken)
+
+
+def _record_continuity(
+    repository: Repository,
+    state: WriterState,
+    continuity: Continuity,
+    committed: CommittedPoint,
+    new: LastBackup,
+    options: BackupOptions,
+    entropy: Entropy,
+) -> tuple[Finding, ...]:
+    """Update the holds for breaks, and remember the fingerprint. A failure is only a finding, because the backup exists."""
+    release_settled_breaks(
+        repository, continuity, new.state, state, max_key_loss=options.max_key_loss, now=new.time, entropy=entropy
+    )
+    try:
+        if continuity.broken is not None:
+            hold_before_break(repository, continuity, committed, state.signing_key(), now=new.time, entropy=entropy)
+    except errors.BackstayError as problem:
+        evidence = (
+            f"after this backup, {continuity.broken}; it could not be held, and the next backup tries again: {problem}"
+        )
+        return (HISTORY_BREAK.at(continuity.previous, evidence),)
+    # The last backup of each lineage stays known, so that `recover` needs no key to compare with it.
+    continued = continuity.continued
+    if continued is not None and not continued.id.startswith(committed.manifest.lineage):
+        continued = None
+    try:
+        if not continuity.is_overtaken:
+            state.last_backups(options.cluster).add(new, continued)
+    except errors.BackstayError as problem:
+        return (BACKUP_NOT_REMEMBERED.at(new.id, str(problem)),)
+    return ()
 
 
 def _store_keys(store: OpenedStore) -> tuple[str, ...]:

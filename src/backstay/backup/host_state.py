@@ -3,12 +3,13 @@
     STATE/<repository>/root                                     the root keys that this host has seen, one per line
     STATE/<repository>/signing.key                              the key that signs this host's manifests
     STATE/<repository>/signing.key.next                         a new key, which replaces signing.key when the repository trusts it
-    STATE/<repository>/epoch-<epoch>                            today's epoch key: trust number, key in hex
+    STATE/<repository>/epoch-<epoch>                            the key of today, or of the last backup: trust number, key in hex
     STATE/<repository>/point-<cluster>-<lineage>-<sequence>     the memory of the last point (repository.points.memory)
     STATE/<repository>/earlier-<cluster>-<revision>             the time of an older point with a higher revision than the last
     STATE/<repository>/companions-<cluster>-<random>            the last companions (`StoredCompanions`): digest, base, run, size
     STATE/<repository>/seen-<lineage>-<sequence>                SHA-256 of the newest known manifest of a lineage
     STATE/<repository>/trust-<number>                           SHA-256 of the newest trust document that a backup used
+    STATE/<repository>/key-used                                 when an identity last decrypted a backup on this host
     STATE/maintainer/<repository>/signing.key                   the key of a maintainer, if this host has one
     STATE/<repository>/merge-<row>                              a merged run that this host has proven (see `point_states`)
     STATE/<repository>/mark-<second>-<sha256>                   a commit with which this host has marked backups for deletion
@@ -24,13 +25,14 @@ import fcntl
 import os
 import re
 from collections.abc import Collection, Iterable, Iterator
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from backstay import errors
 from backstay.crypto.object_encryption import EpochId, EpochKey, ObjectClass
 from backstay.crypto.signatures import SigningKey, read_signing_key
-from backstay.durable import Disk, LocalDisk, durable_file, write_durable
+from backstay.durable import Disk, LocalDisk, durable_file, rewrite, write_durable
 from backstay.repository import object_names
 from backstay.repository.lineage.commit import require_seen
 from backstay.repository.lineage.manifest import Manifest, RunReference
@@ -38,12 +40,17 @@ from backstay.repository.points.companions import StoredCompanions
 from backstay.repository.points.writer_state import (
     RememberedPoint,
     WriterMemory,
+    decode_based_at,
     decode_memory,
     decode_revision,
     encode_memory,
 )
 from backstay.repository.repository import Entropy, Repository, new_epoch
 
+if TYPE_CHECKING:  # commands that only read a repository do not load it
+    from backstay.history.last_backups import LastBackups
+
+_POINT = re.compile(rf"point-.+-{object_names.LINEAGE}-[0-9]{{16}}")
 _SEEN = re.compile(rf"seen-({object_names.LINEAGE})-([0-9]{{16}})")
 _TRUST = re.compile(r"trust-([0-9]{16})")
 _EPOCH = re.compile(r"epoch-([0-9]{8})-([0-9a-f]{16})")
@@ -147,16 +154,13 @@ class WriterState:
         return read_signing_key(data.decode("utf-8", "replace"), str(path))
 
     def epoch(self, repository: Repository, now: datetime, entropy: Entropy) -> EpochKey | None:
-        """The key of today, stored until the first call on a later day. A change of the repository's trust starts a new key."""
+        """The key of today. A change of the repository's trust starts a new key."""
         if not repository.is_sealed:
             return None
-        today, number = int(f"{now.astimezone(UTC):%Y%m%d}"), repository.trust.number
-        found: EpochKey | None = None
-        for path, trust, key in self._epochs():
-            if key is not None and key.id.day == today and trust == number and found is None:
-                found = key
-            else:  # remove the outdated key, so that the host can no longer decrypt its earlier backups
-                self._remove(path)
+        today, number = _day_of(now), repository.trust.number
+        self._remove_old_epochs(now)
+        current = (key for _, trust, key in self._epochs() if key and key.id.day == today and trust == number)
+        found = next(current, None)
         if found is None:
             found = new_epoch(now, entropy)
             content = f"{number} {found.secret.hex()}\n".encode()
@@ -164,16 +168,40 @@ class WriterState:
             write_durable(self._disk, self._directory / f"epoch-{found.id}", content)
         return found
 
+    def _remove_old_epochs(self, now: datetime) -> None:
+        """Keep only the keys of today, of the last backup, and of the archive after it. So an intruder reads no older backup."""
+        outdated = [(path, key) for path, _, key in self._epochs() if key is None or key.id.day != _day_of(now)]
+        needed: set[int] = set()
+        for point in self._files(_POINT) if outdated else ():
+            with contextlib.suppress(OSError, errors.BackstayError), point.open("rb") as file:
+                based_at = decode_based_at(file, str(point))
+                needed |= {_day_of(based_at), _day_of(based_at + timedelta(days=1))}
+        for path, key in outdated:
+            if key is None or key.id.day not in needed:
+                self._remove(path)
+
     def end_epoch(self) -> None:
         """Remove the key of today, so that the next backup or batch gets a new one."""
         for path in self._files(_EPOCH):
             self._remove(path)
 
     def lend_epochs(self, repository: Repository) -> None:
-        """Let `repository` decrypt the descriptions of the backups that this host has made today."""
+        """Let `repository` decrypt the last backup of this host, and the others of that day."""
         for _, _, key in self._epochs():
             if key is not None:
                 repository.add_key(key)
+
+    def note_key_use(self, now: datetime) -> None:
+        """Remember that an identity has decrypted a backup, if this host has a state of the repository."""
+        with contextlib.suppress(OSError, errors.BackstayError):
+            if self._directory.is_dir():
+                rewrite(self._disk, self._directory / "key-used", now.isoformat().encode(), mode=0o600)
+
+    def last_key_use(self) -> datetime | None:
+        """The time of the last `note_key_use`."""
+        with contextlib.suppress(ValueError):
+            return datetime.fromisoformat((self._read(self._directory / "key-used") or b"").decode())
+        return None
 
     def _epochs(self) -> Iterator[tuple[Path, int, EpochKey | None]]:
         """Each file with a key: its path, the number of the trust document, and the key; None if the file is damaged."""
@@ -198,6 +226,16 @@ class WriterState:
             return None
         except OSError as problem:
             raise self._unusable(paths[-1], problem) from problem
+
+    def lineage(self, cluster: str) -> str:
+        """The lineage of this host's last backup of a cluster; empty if it remembers none."""
+        return "".join(path.name.split("-")[-2] for path in self._points(cluster)[-1:])
+
+    def last_backups(self, cluster: str) -> LastBackups:
+        """The fingerprints of this host's last backups of a cluster."""
+        from backstay.history.last_backups import LastBackups
+
+        return LastBackups(self._directory.parent, cluster, self._directory.name, self._disk)
 
     def remembered(self, cluster: str) -> Iterator[RememberedPoint]:
         """The last point and older ones with a higher revision, without their records. Unreadable files are skipped."""
@@ -230,6 +268,7 @@ class WriterState:
             self._note(note, f"{furthest.time.isoformat()}\n")
         for old in before:
             self._remove(old)
+        self._remove_old_epochs(memory.based_at)
 
     def companions(self, cluster: str) -> StoredCompanions | None:
         """The companions that this host stored last. If this is None, the next backup stores them again."""
@@ -380,6 +419,10 @@ class WriterState:
             where=str(path),
             why=problem.strerror or str(problem),
         )
+
+
+def _day_of(time: datetime) -> int:
+    return int(f"{time.astimezone(UTC):%Y%m%d}")
 
 
 def lock_file(path: Path, *, waits: bool = False) -> int | None:

@@ -137,13 +137,20 @@ class Command(click.Command):
 
     def invoke(self, ctx: click.Context) -> Any:
         _start_log(ctx)
+        return self._run(ctx)
+
+    def _run(self, ctx: click.Context) -> Any:
         try:
             ctx.meta[option_groups.TYPED] = ctx.params
             ctx.params = option_groups.made(self.callback, ctx.params)
             return super().invoke(ctx)
         except errors.BackstayError as problem:
             from backstay.cli.hints import explain_source
+            from backstay.cli.key_question import with_typed_key
 
+            if options := with_typed_key(problem, ctx.meta[option_groups.TYPED]):
+                ctx.params = options
+                return self._run(ctx)
             explain_source(problem, ctx.command_path)
             if problem.next_step == errors.USAGE.next_step:  # the error has no more specific next step
                 problem.next_step = f"see `{ctx.command_path} --help`"

@@ -7,6 +7,7 @@ from datetime import timedelta
 from enum import Enum
 from pathlib import Path
 
+from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.policy.retention.periods import Period
 from backstay.policy.retention.policy import Policy
 from backstay.policy.tiers import Tier, retention_of
@@ -71,6 +72,7 @@ class Cluster:
     companions: tuple[str, ...] = ()
     companion_recipients: tuple[str, ...] = ()
     maintain: bool = False
+    max_key_loss: float = MAX_KEY_LOSS
 
     @property
     def places(self) -> Mapping[str, str]:

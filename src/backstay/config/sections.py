@@ -48,7 +48,7 @@ _REPOSITORY: Keys = {
 }  # fmt: skip
 _CLUSTER_KEYS = (
     "endpoints", "tier", "repositories", "cacert", "cert", "key", "user", "site", "companions", "companion_recipients",
-    "maintain",
+    "maintain", "max_key_loss",
 )  # fmt: skip
 _KEYS = {"": _SECTIONS, "tiers": tuple(_TIER), "repositories": tuple(_REPOSITORY), "clusters": _CLUSTER_KEYS}
 """The known keys of each section."""
@@ -183,6 +183,7 @@ class DocumentReader:
             "companions": values.companions,
             "companion_recipients": values.companion_recipients,
             "maintain": values.flag,
+            "max_key_loss": values.share,
         }
         fields = self.keys(path, table, keys, required=("endpoints", "tier", "repositories"))
         for given, other in (("cert", "key"), ("key", "cert")):

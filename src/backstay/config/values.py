@@ -115,6 +115,15 @@ def count(value: object) -> int:
     return value
 
 
+def share(value: object) -> float:
+    """A percentage, as a number up to 1."""
+    expected = 'a percentage from "1%" to "100%"'
+    written = re.fullmatch(r"(100|[1-9][0-9]?) ?%", value.strip()) if isinstance(value, str) else None
+    if written is None:
+        raise Wrong("it is not a percentage", expected, 'write it in quotes and with a percent sign, as in "50%"')
+    return int(written[1]) / 100
+
+
 def schedule(value: object) -> CronSchedule:
     """The times at which backups start, in UTC until the tier adds its zone."""
     expected = 'the five fields of cron, such as "0 2 * * *", or a time such as "02:00"'

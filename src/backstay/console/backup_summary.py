@@ -70,6 +70,8 @@ def _about_backups(backups: Sequence[Backup], status: ClusterStatus | None, now:
     codes = _codes(status)
     if COPY_TAMPERED.code in codes:
         return Verdict("The backups are damaged, or somebody changed them", 6)
+    if status is not None and status.breaks:
+        return Verdict("etcd has lost data: the last backup before that is held", 5)
     if not backups:
         is_dark = COPY_UNREACHABLE.code in codes and NOTHING_SAVED.code not in codes
         return Verdict("The backups cannot be read" if is_dark else "There is no backup", 5)

@@ -62,6 +62,8 @@ REMOVED = b"removed"
 
 SEALING = b"backstay_sealing"
 """backstay's own key in `meta`. Its value identifies the encryption keys of an encrypted store (`formats.encryption_metadata`)."""
+RECOVERIES = b"backstayRecoveries"
+"""The recoveries that the data has gone through: see `recovery_record`."""
 SALVAGED = b"backstaySalvaged"
 """backstay's own key in `meta`: the revision at which the file was rebuilt from a damaged one. Every release of etcd keeps it."""
 

@@ -4,6 +4,7 @@
 
 * It is a backup of the cluster that is cleaned up. Several clusters may share a directory, and one of them may be lost.
 * backstay made it, or `remove_unrecorded` includes files of other programs.
+* It is not held, as the last backup before a break is.
 * It is older than `keep`, and no rule of `policy` keeps it.
 * A newer good backup stays. A backup with a date in the future does not count.
 * It is not one of the `keep_last` newest good backups.
@@ -41,6 +42,7 @@ class Reason(Enum):
 
     ANOTHER_CLUSTER = "a backup of another cluster"
     CLUSTER_UNKNOWN = "not known to be of this cluster"
+    HELD = "held by the .hold file beside it"
     FUTURE = "from the future"
     YOUNG = "younger than --keep"
     RULE = "a rule of the tier keeps it"
@@ -79,6 +81,7 @@ class BackupFile:
     revision: int | None = None
     ours: bool = True
     whose: Whose = Whose.OWN
+    is_held: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -133,6 +136,8 @@ def decide(files: Iterable[BackupFile], now: datetime, retention: Retention) -> 
 def _reason(file: BackupFile, staying: _Staying, now: datetime, retention: Retention) -> Reason:
     if file.whose is Whose.ANOTHER:
         return Reason.ANOTHER_CLUSTER
+    if file.is_held:
+        return Reason.HELD
     if file.saved > now:
         return Reason.FUTURE
     if now - file.saved <= retention.keep:

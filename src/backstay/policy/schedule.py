@@ -62,6 +62,7 @@ class Why(Enum):
     RPO = "it has to end within the RPO"
     RETRY = "the last run failed"
     CLOCK = "all saved backups are from the future"
+    HISTORY = "etcd does not continue the last backup"
     REQUESTED = "it was requested"
 
 

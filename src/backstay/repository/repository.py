@@ -59,6 +59,10 @@ class Repository:
         services: KeyServices,
     ) -> None:
         self.store = store
+        self.pin_store = store
+        """Where pins go. A command that only reads backups may still write these."""
+        self.has_used_identity = False
+        """Whether an identity has decrypted the key of a backup."""
         self.description = description
         self.trust = trust
         self.services = services
@@ -106,6 +110,7 @@ class Repository:
                     next_step=self._about_passphrase(),
                 )
             self._keys[epoch] = key
+            self.has_used_identity = True
         return self._keys[epoch]
 
     def _about_passphrase(self) -> str:

@@ -80,6 +80,8 @@ class Wiring:
                 LocalDisk(),
                 cluster.name,
                 promise.retention if entry.keep is None and cluster.tier.thinning is not None else None,
+                state_directory=self.access.state_directory,
+                max_key_loss=cluster.max_key_loss,
             )
 
         def opener(location: str) -> Callable[[], AbstractContextManager[Repository]]:
@@ -102,9 +104,9 @@ class Wiring:
             entry.lock,
             tuple(opener(repository_entry.location) for repository_entry in others) if entry.requires_copy else (),
             promise.keep,
-            promise.maintains,
             promise.has_archive,
             self.documents.setdefault(entry.location, {}),
+            max_key_loss=cluster.max_key_loss,
         )
 
     @contextmanager

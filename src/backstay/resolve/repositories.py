@@ -199,20 +199,23 @@ def opened_repository(
     retry_policy: RetryPolicy | None = None,
     *,
     read_only: bool = False,
+    may_pin: bool = False,
     cache: Path | None = None,
 ) -> Iterator[Repository]:
-    """The repository at `location`, opened with the given identities.
+    """The repository at `location`, opened with the given identities, or else with this host's own and the configured ones.
 
     Raises `REPOSITORY_ROLLED_BACK` if this host remembers a newer state of the repository, or another repository in its place.
 
-    `read_only` is for commands that only read, and for dry runs. `cache` is a directory for blocks of a remote repository, which
-    stay encrypted. Commands that verify or write must not use a cache.
+    `read_only` is for commands that only read, and for dry runs; `may_pin` lets them still reserve a backup. `cache` is a directory
+    for blocks of a remote repository, which stay encrypted. Commands that verify or write must not use a cache.
     """
     from backstay.blobs import parse_location
+    from backstay.blobs.wrappers.read_only import ReadOnlyStore
     from backstay.repository.repository import open_repository
     from backstay.repository.retention.pins import explaining_sweeps
 
-    with opened_store(location, access, retry_policy, read_only=read_only) as store:
+    with opened_store(location, access, retry_policy) as writable:
+        store = ReadOnlyStore(writable) if read_only else writable
         services = access.services
         for name in readable_by_others(access.identity_files):
             reporter.warn(
@@ -237,6 +240,10 @@ def opened_repository(
         more = asked_identities(access, repository)
         if more:
             repository = open_repository(store, (*identities, *more), services=services)
+        if may_pin:
+            repository.pin_store = writable
+        if not access.is_given:  # with a key of the user, success must prove that this key opens the backup
+            state_of(access, repository).lend_epochs(repository)
         if cache is not None and repository.is_sealed and parse_location(location).scheme != "file":
             from backstay.blobs.wrappers.cache import CachingStore
             from backstay.repository import object_names
@@ -249,6 +256,8 @@ def opened_repository(
             with explaining_sweeps(repository):
                 yield repository
             repository.checked.save(checked)
+            if repository.has_used_identity and (may_pin or not read_only):
+                seen.note_key_use(SystemClock().now())
         except errors.SigningKeyInvalid as problem:
             from backstay.resolve.hints import explain_signing_key
 

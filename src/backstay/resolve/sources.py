@@ -14,7 +14,7 @@ directory without `backstay.json` has the same name as a repository in the confi
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -55,6 +55,8 @@ class Sources:
     of backups. Otherwise, both cause an error."""
     complete: Callable[[ConnectionSettings], ConnectionSettings] = password_required
     """Asks the user for a missing password, if there is a terminal."""
+    may_pin: bool = False
+    """Whether a backup is reserved against a sweep while it is read. That writes a small file to the repository."""
 
     @contextmanager
     def open(self, source: str, reporter: Reporter, *, at: str | None = None) -> Iterator[Source]:
@@ -124,16 +126,22 @@ class Sources:
             ):
                 yield opened
             return
+        from backstay.resolve.breaks import warn_of_breaks
         from backstay.sources.repository import open_point
 
         location, point, access = found
         at = chosen_point(point, at)
         with (
             opened_repository(
-                location, access, reporter, read_only=True, cache=self.cache_directory(access)
+                location, access, reporter, read_only=True, may_pin=self.may_pin, cache=self.cache_directory(access)
             ) as repository,
-            open_point(repository, at=at or "latest", cluster=self.cluster, in_part=self.in_part) as looked_into,
+            ExitStack() as pins,
+            open_point(
+                repository, at=at or "latest", cluster=self.cluster, in_part=self.in_part, pins=pins
+            ) as looked_into,
         ):
+            if at in ("", "latest"):
+                warn_of_breaks(repository, access, self.cluster, reporter)
             yield looked_into
 
 

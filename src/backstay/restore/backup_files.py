@@ -144,7 +144,7 @@ def _is_snapshot(path: Path) -> bool:
         return False
     # A packed file, or a file without a valid beginning, counts as a snapshot if its name looks like one.
     is_called_one = ".db" in name or ("etcd" in name and "snap" in name) or "on-demand" in name
-    return is_called_one and not name.endswith((*_ARCHIVES, ".json", ".sha256", ".md5", ".yaml", ".log"))
+    return is_called_one and not name.endswith((*_ARCHIVES, ".json", ".hold", ".sha256", ".md5", ".yaml", ".log"))
 
 
 def _head_of(path: Path) -> bytes:

@@ -14,7 +14,7 @@ from backstay import errors
 from backstay.blobs import BlobStore
 from backstay.blobs.interface import Blob, Content, read_all
 from backstay.policy.plain_retention import BackupFile
-from backstay.rotate.file_names import PREFIX, parse_name, record_name
+from backstay.rotate.file_names import HOLD_SUFFIX, PREFIX, parse_name, record_name
 from backstay.rotate.metadata_file import LONGEST_BYTES, BackupRecord, decode_record, is_about, origin_of
 from backstay.rotate.origin import ANY, Origin
 from backstay.snapshot import opened
@@ -67,7 +67,10 @@ def examine(destination: Destination, cluster: Origin = ANY) -> Holdings:
         else:
             backups.append(_held(destination, blob, has_record=record_name(name) in blobs))
     own = cluster.completed([backup.origin for backup in backups])
-    judged = (replace(backup, file=replace(backup.file, whose=own.whose(backup.origin))) for backup in backups)
+    judged = []
+    for backup in backups:
+        file = replace(backup.file, whose=own.whose(backup.origin), is_held=backup.file.name + HOLD_SUFFIX in blobs)
+        judged.append(replace(backup, file=file))
     return Holdings(tuple(judged), tuple(orphans))
 
 

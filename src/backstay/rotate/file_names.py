@@ -13,6 +13,7 @@ from backstay.runtime.quick_dataclass import dataclass
 
 PREFIX = "etcd-backup-"
 RECORD_SUFFIX = ".json"
+HOLD_SUFFIX = ".hold"
 COMPRESSED = ".zst"
 AGE, GPG = ".age", ".gpg"
 

@@ -10,7 +10,11 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.durable import Disk, scratch_directory
+from backstay.errors.findings import Finding
+from backstay.history.fingerprint import fingerprint_of
+from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.policy.plain_retention import Retention
+from backstay.rotate.breaks import SavedState, break_findings, hold_before_break
 from backstay.rotate.cleanup import Cleanup, clean
 from backstay.rotate.compress_encrypt import Sealing
 from backstay.rotate.destination import Destination
@@ -18,6 +22,8 @@ from backstay.rotate.file_names import PREFIX, free_time
 from backstay.rotate.metadata_file import BackupRecord
 from backstay.rotate.upload import Parcel, bring, pack
 from backstay.runtime.clock import Clock
+from backstay.snapshot.members import members_of
+from backstay.snapshot.opened import open_file
 from backstay.snapshot.save import SaveReport, SnapshotSource, saved_without_name
 from backstay.telemetry import Progress
 
@@ -30,6 +36,8 @@ class RotateOptions:
     sealing: Sealing
     min_size: int = 0
     verify_copies: bool = False
+    state_directory: Path | None = None
+    """Where this host remembers its last backup, to compare the next one with it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,6 +51,7 @@ class Arrival:
     failure: errors.BackstayError | None = None
     cleanup: Cleanup | None = None
     cleanup_failure: errors.BackstayError | None = None
+    breaks: tuple[Finding, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -93,23 +102,34 @@ def rotate(
                 "--min-size",
             )
         parcel = pack(report, directory / "sealed", saved_at, options.sealing, disk=disk, progress=progress)
+        with open_file(report.path) as store:
+            saved = SavedState(
+                fingerprint=fingerprint_of(store),
+                members=members_of(store),
+                state_directory=options.state_directory,
+                max_key_loss=MAX_KEY_LOSS,
+            )
         arrivals = tuple(
             Arrival(storage.store.location, failure=unreachable[number])
             if number in unreachable
-            else _brought(storage, parcel, options, clock)
+            else _store(storage, parcel, saved, options, clock, disk)
             for number, storage in enumerate(destinations)
         )
     return Rotation(parcel.record, report, arrivals)
 
 
-def _brought(destination: Destination, parcel: Parcel, options: RotateOptions, clock: Clock) -> Arrival:
+def _store(
+    destination: Destination, parcel: Parcel, saved: SavedState, options: RotateOptions, clock: Clock, disk: Disk
+) -> Arrival:
     location = destination.store.location
     try:
         bring(destination, parcel, clock.now(), options.retention, verify_copy=options.verify_copies)
     except errors.BackstayError as problem:
         return Arrival(location, failure=problem)
     try:
+        hold_before_break(destination, parcel, saved, clock.now(), disk)
+        breaks = tuple(break_findings(destination, location, parcel.cluster))
         cleanup = clean(destination, clock.now(), options.retention, parcel.cluster, arrived=parcel.record.file)
     except errors.BackstayError as problem:
         return Arrival(location, cleanup_failure=problem)
-    return Arrival(location, cleanup=cleanup, cleanup_failure=cleanup.failure)
+    return Arrival(location, cleanup=cleanup, cleanup_failure=cleanup.failure, breaks=breaks)

@@ -199,6 +199,7 @@ _KNOWN: dict[bytes, tuple[bytes, ...]] = {
         schema.CONF_STATE,
         schema.CONSISTENT_INDEX,
         schema.FINISHED_COMPACT,
+        schema.RECOVERIES,
         schema.SALVAGED,
         schema.SCHEDULED_COMPACT,
         schema.SEALING,

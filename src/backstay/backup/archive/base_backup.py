@@ -12,6 +12,7 @@ from backstay.backup.host_state import WriterState
 from backstay.backup.live_snapshot import saved_cluster
 from backstay.durable import LocalDisk, scratch_directory
 from backstay.etcd.connection_options import ConnectionOptions
+from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.repository.points.incremental import BaseRule
 from backstay.repository.repository import Entropy, Repository
 from backstay.runtime.clock import Clock
@@ -31,6 +32,7 @@ def make_base(
     differs: str = "",
     waits_for_archive: bool = False,
     is_full: bool = False,
+    max_key_loss: float = MAX_KEY_LOSS,
 ) -> BackupReport:
     """Back up the cluster, in a new lineage if its history `differs` from that of the last backup.
 
@@ -41,7 +43,7 @@ def make_base(
     """
     create_backup.trusted_key(repository, state)  # check the key first, because reading the cluster may take minutes
     taken, silent = clock.now(), SilentProgress()
-    rule = BaseRule(max_age=timedelta(0)) if is_full else BaseRule()
+    rule = BaseRule(max_age=timedelta(0)) if is_full else BaseRule(is_readable=True)
     with (
         scratch_directory(scratch) as scratch_dir,
         Computing() as computing,
@@ -52,7 +54,7 @@ def make_base(
         open_file(saved.path) as store,
     ):
         return create_backup.run(
-            repository, store, BackupOptions(cluster, described, rule=rule), state,
+            repository, store, BackupOptions(cluster, described, rule=rule, max_key_loss=max_key_loss), state,
             clock=clock, entropy=entropy, spill=scratch_dir, progress=silent, proven=saved.hash_kv, taken=taken,
             computing=computing, waits_for_archive=waits_for_archive, differs=differs,
         )  # fmt: skip

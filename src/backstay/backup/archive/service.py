@@ -28,6 +28,7 @@ from backstay.backup.create import trusted_key
 from backstay.backup.host_state import WriterState, lock_file
 from backstay.durable import translated
 from backstay.etcd.connection_options import ConnectionOptions
+from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.repository.repository import Entropy, Repository
 from backstay.runtime.clock import Clock
 from backstay.runtime.quick_dataclass import dataclass
@@ -47,6 +48,7 @@ class ArchiveJob:
     options: ConnectionOptions
     scratch: Path
     pace: Pace | None = None
+    max_key_loss: float = MAX_KEY_LOSS
 
 
 def keep_archive(
@@ -105,6 +107,7 @@ class _Backups:
         made = make_base(
             self.repository, self.state, self.job.cluster, self.job.options, clock=self.clock, entropy=self.entropy,
             scratch=self.job.scratch, differs=differs, waits_for_archive=waits_for_archive, is_full=is_full,
+            max_key_loss=self.job.max_key_loss,
         )  # fmt: skip
         return made.point.manifest.id
 

@@ -6,6 +6,7 @@ import os
 import signal
 import sys
 import threading
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
@@ -101,6 +102,8 @@ def command(
     _stop_by_signals(stopped)
     reports = _Reports(call, cluster)
     job = ArchiveJob(cluster, call.opened, call.state, options, call.access.scratch(scratch), Pace().faster(scale))
+    if configured is not None:
+        job = replace(job, max_key_loss=configured.max_key_loss)
     keep_archive(
         job, stopped.is_set, clock=call.clock, entropy=os.urandom, report=reports.status, backed_up=reports.backup,
         began=reports.first_backup,

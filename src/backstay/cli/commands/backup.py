@@ -30,11 +30,14 @@ from backstay.errors import ExitStatus
 from backstay.errors.findings import Finding
 from backstay.errors.suggest import OWN, suggest
 from backstay.formats.hashkv import HashKV
+from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.repository.lineage.manifest import require_cluster
 from backstay.repository.notes.tags import require_tag
 from backstay.repository.points.companions import CompanionSet, companion_recipients
 from backstay.repository.repository import Repository
+from backstay.repository.retention.break_holds import HISTORY_BREAK
 from backstay.repository.retention.holds import LONGEST_REASON, put_hold
+from backstay.resolve.breaks import warn_of_breaks
 from backstay.resolve.buckets import local_snapshot
 from backstay.resolve.clusters import host_root, reach
 from backstay.resolve.connection_options import ConnectionSettings
@@ -52,7 +55,7 @@ if TYPE_CHECKING:
 
 
 USUAL_CLUSTER = "etcd"
-_WARNING_CODES = (create_backup.SLOT_MISSING.code, create_backup.BACKUP_NOT_REMEMBERED.code)
+_WARNING_CODES = (create_backup.SLOT_MISSING.code, create_backup.BACKUP_NOT_REMEMBERED.code, HISTORY_BREAK.code)
 
 
 @repository_command(
@@ -127,7 +130,7 @@ def command(
 
     The source is verified first, and refused if it is damaged. This host remembers its last backup in --state-dir; if that record
     is lost, the next backup stores everything again. No identity (secret key) is needed. The exit status is 3 if the backup was
-    made with a warning, for example because Vault or AWS KMS did not answer.
+    made with a warning, for example because etcd has lost data since the last backup, or because Vault did not answer.
 
     --with-companions also stores the files that a restore of the control plane needs: certificates, static manifests, the
     EncryptionConfiguration, kubeconfigs and tokens. --companion-recipient encrypts these files for another public key. Then a
@@ -160,11 +163,19 @@ def command(
         if not call.dry_run:
             create_backup.trusted_key(opened, state)  # fail now, and not after minutes of reading
         unpacking = call.access.unpacking(progress, scratch_dir, adopt_log=adopt_log)
+        began = clock.now()
         with opened_source(
             source, connection, scratch_dir, progress, call.reporting, None if call.dry_run else computing, unpacking,
             call.access,
         ) as (store, described, proven):  # fmt: skip
-            options = BackupOptions(cluster or USUAL_CLUSTER, described, tag, companions=companion_set)
+            options = BackupOptions(
+                cluster or USUAL_CLUSTER,
+                described,
+                tag,
+                companions=companion_set,
+                max_key_loss=configured.max_key_loss if configured is not None else MAX_KEY_LOSS,
+                began=began,
+            )
             if call.dry_run:
                 planned = create_backup.plan(store, options, state, clock=clock, progress=progress)
                 progress.finish()
@@ -183,11 +194,14 @@ def command(
                 policy = call.access.named.entry.retention(configured.tier)
                 locked = lock(opened, report.point.manifest, report.point.new_runs, policy)
             is_held = bool(why) and _held(opened, report, why, state.signing_key(), clock, call.reporting)
+            if report.broken is not None:
+                call.reporting.warn(f"since the last backup, {report.broken}", code=HISTORY_BREAK.code)
+                warn_of_breaks(opened, call.access, options.cluster, call.reporting)
     missing = [*locked, *(reported for reported in report.findings if reported.code in _WARNING_CODES)]
     for warning in missing:
         call.reporting.warn(warning.sentence, code=warning.code)
     call.show({**as_data(report), "held": is_held}, lambda: as_text(report) + (f"\n\nHeld: {why}" if is_held else ""))
-    return ExitStatus.WARNINGS if missing or left_out or is_held != bool(why) else ExitStatus.OK
+    return ExitStatus.WARNINGS if missing or report.broken or left_out or is_held != bool(why) else ExitStatus.OK
 
 
 def _held(

@@ -27,6 +27,7 @@ from backstay.repository.lineage.manifest import Manifest, PointFacts
 from backstay.repository.notes.tags import read_tags, tags_by_point
 from backstay.repository.notes.verification_results import newest_by_point, read_facts
 from backstay.repository.repository import Repository
+from backstay.resolve.breaks import warn_of_breaks
 from backstay.restore.verify_archive import ARCHIVE_DAMAGED
 from backstay.retention.policy_check import leaving_points, notice
 from backstay.text.values import size_text
@@ -52,6 +53,7 @@ def list_backups(call: RepositoryCall, *, cluster: str, expired: bool, archive: 
     """
     with call.opened() as opened:
         catalogue = read_catalogue(opened)
+        warn_of_breaks(opened, call.access, cluster, call.reporting)
         chosen = leaving_points(opened, catalogue) if expired else catalogue.points
         points = [manifest for manifest in chosen if cluster in ("", manifest.cluster)]
         if archive:

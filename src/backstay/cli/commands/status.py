@@ -19,6 +19,7 @@ from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.repository_status import repository_statuses
 from backstay.cli.output.tables import columns, pairs
 from backstay.errors import ExitStatus
+from backstay.errors.suggest import OWN, suggest
 from backstay.text.values import span_text
 
 _ORDER = (
@@ -180,6 +181,7 @@ def _copy_plain(copy: CopyStatus) -> dict[str, Plain]:
         "points": state.points,
         "points_disputed": state.disputed,
         "archived": None if state.archived is None else time_plain(state.archived),
+        "key_used": None if state.key_used is None else time_plain(state.key_used),
         "encrypted_with": list(state.store_keys),
     }
 
@@ -201,6 +203,8 @@ def as_text(cluster: ClusterStatus) -> str:
     ]
     if cluster.archived is not None:
         rows.append(("Archive", f"every change up to {time_plain(cluster.archived)}"))
+    if encrypted := [copy for copy in cluster.copies if copy.state and copy.state.is_encrypted]:
+        rows.append(("Secret key", _key_use(encrypted)))
     store_keys = sorted({name for copy in cluster.copies if copy.state for name in copy.state.store_keys})
     if store_keys:
         rows.append(("Encryption", f"`backstay serve` encrypts the values; a restore needs {' and '.join(store_keys)}"))
@@ -210,8 +214,16 @@ def as_text(cluster: ClusterStatus) -> str:
         if not cluster.missing:  # otherwise, a finding below names what is missing
             rows.append(("Missing", "nothing; the 3-2-1 rule is met"))
     table = columns(("COPY", "FORM", "SITE", "NEWEST", "VERIFIED"), [_copy_row(copy) for copy in cluster.copies])
-    found = findings_table(cluster.findings)
-    return "\n\n".join(filter(None, (pairs(rows), table, found)))
+    found = findings_table([finding for finding in cluster.findings if finding not in cluster.breaks])
+    return "\n\n".join(filter(None, (findings_table(cluster.breaks), pairs(rows), table, found)))
+
+
+def _key_use(copies: Sequence[CopyStatus]) -> str:
+    """Drills use the host's own key, so they do not show that anybody still has the secret key."""
+    used = max((copy.state.key_used for copy in copies if copy.state and copy.state.key_used), default=None)
+    if used is None:
+        return f"not tested yet: `{suggest(OWN, 'backstay recipient test {} --identity FILE', copies[0].name)}`"
+    return f"last opened a backup on {used:%Y-%m-%d}"
 
 
 def verified_text(verified: Verified) -> str:

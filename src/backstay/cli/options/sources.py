@@ -44,5 +44,17 @@ def _sources(
     cache: str,
     adopt_log: bool,
     source_wal_dir: Path | None,
+    dry_run: bool = False,
+    plan_only: bool = False,
 ) -> Sources:
-    return Sources(connection, access, at, cluster, cache, adopt_log, source_wal_dir, complete=ask_password)
+    return Sources(
+        connection,
+        access,
+        at,
+        cluster,
+        cache,
+        adopt_log,
+        source_wal_dir,
+        complete=ask_password,
+        may_pin=not (dry_run or plan_only),
+    )

@@ -2,6 +2,7 @@
 
 The clock of a writer can be wrong. So the signed time of a point is corrected: it is not before the time of the previous point,
 and at most five minutes after the storage's own time. A point from the future is kept, and does not make other points old.
+A few points that are dated ahead of many later ones do not move those.
 """
 
 from __future__ import annotations
@@ -37,16 +38,36 @@ class Point:
 
 
 def corrected_times(points: Iterable[Point]) -> Mapping[str, datetime]:
-    """The corrected time of each point, by its id. Within a lineage, no point is older than the point before it."""
+    """The corrected time of each point, by its id. Within a lineage, only a misdated point is younger than a later one."""
     times: dict[str, datetime] = {}
-    latest: dict[str, datetime] = {}
-    for point in sorted(points, key=lambda backup: (backup.lineage, backup.sequence)):
-        time = point.signed
-        if point.stored is not None:
-            time = min(time, point.stored + STORAGE_TOLERANCE)
-        time = max(time, latest.get(point.lineage, time))
-        times[point.id] = latest[point.lineage] = time
+    ordered = sorted(points, key=lambda backup: (backup.lineage, backup.sequence))
+    for lineage in grouped(ordered, lambda point: point.lineage).values():
+        dated = [_dated(point) for point in lineage]
+        misdated = _misdated(dated)
+        latest = min(dated)
+        for number, point in enumerate(lineage):
+            times[point.id] = max(dated[number], latest)
+            if number not in misdated:
+                latest = times[point.id]
     return times
+
+
+def _dated(point: Point) -> datetime:
+    return point.signed if point.stored is None else min(point.signed, point.stored + STORAGE_TOLERANCE)
+
+
+def _misdated(times: Sequence[datetime]) -> set[int]:
+    """The positions of times from a clock that was ahead: more later times contradict them than they are themselves."""
+    misdated: set[int] = set()
+    for step in range(1, len(times)):
+        first = step
+        while first and times[first - 1] > times[step]:
+            first -= 1
+        ahead = range(first, step)
+        following = times[step : step + len(ahead) + 1]
+        if ahead and len(following) > len(ahead) and max(following) < min(times[first:step]):
+            misdated.update(ahead)
+    return misdated
 
 
 def grouped(points: Iterable[Point], of: Callable[[Point], str]) -> Mapping[str, Sequence[Point]]:

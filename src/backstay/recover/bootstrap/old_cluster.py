@@ -18,15 +18,15 @@ from backstay.errors import BackstayError
 from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions, Credentials, Endpoint
 from backstay.etcd.health import check_health
-from backstay.formats import membership, schema
+from backstay.formats import membership
 from backstay.formats.membership import Member
 from backstay.host.control_plane import is_locked
 from backstay.host.discovery import Installation
 from backstay.recover.bootstrap.survivors import Survivor, end_of_log, wal_directory_of
 from backstay.recover.host.facts import HostFacts
 from backstay.runtime.clock import Clock
-from backstay.snapshot.contents import Contents
-from backstay.snapshot.opened import OpenedStore, open_file
+from backstay.snapshot.members import members_of
+from backstay.snapshot.opened import open_file
 from backstay.snapshot.restore import Fence
 from backstay.snapshot.restore.members import DEFAULT_NAME, DEFAULT_PEER_URLS, DEFAULT_TOKEN
 from backstay.text.values import ClusterId, MemberId, hex_id
@@ -239,14 +239,6 @@ def stored_in(database: Path) -> PresentStore:
             return PresentStore(members_of(store), store.revision)
     except BackstayError:
         return PresentStore()
-
-
-def members_of(store: OpenedStore) -> tuple[Member, ...]:
-    """The members that `store` lists. Raises `FormatError`."""
-    contents = Contents()
-    for key, value in store.bucket_items(schema.MEMBERS):
-        contents.take(schema.MEMBERS, key, value)
-    return tuple(contents.members)
 
 
 def known_ids(data_directory: Path) -> dict[str, MemberId]:

@@ -19,8 +19,9 @@ from backstay.formats.membership import Member
 from backstay.host.control_plane import API_SERVER
 from backstay.host.discovery import EtcdHost, HostFiles, Installation
 from backstay.host.discovery.static_pod import read_api_server
-from backstay.recover.bootstrap.old_cluster import known_members, members_of, own_member, stored
+from backstay.recover.bootstrap.old_cluster import known_members, own_member, stored
 from backstay.recover.sources.candidate import MemberFiles
+from backstay.snapshot.members import members_of
 from backstay.snapshot.opened import OpenedStore
 from backstay.sources.stored import StoredSource
 

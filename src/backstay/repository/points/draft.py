@@ -41,10 +41,17 @@ class BackupDraft:
     """The lineage to continue if the writer remembers no backup. If empty, it is the newest lineage of the cluster."""
     differs: str = ""
     """Why the source does not continue the last point, if the caller knows this. Then the new point begins a new lineage."""
+    next_lineage: str = ""
+    """The lineage of a point that `differs`. Other hosts may have begun it already. If empty, it is a new one."""
     archived: Callable[[WriterMemory, int], Archived | None] = _no_archive
     """Returns the archive's records between the last point and a revision; None if the archive lacks some of them."""
     confirm: Callable[[], None] = _nothing
     """Called right before the commit, and again if another writer was faster; raises if the point must not be made."""
+
+    @property
+    def cluster_id(self) -> str:
+        """etcd's id of the cluster, in hex; empty if the source is a file."""
+        return self.source.get("cluster", "")
 
 
 @dataclass(frozen=True, slots=True)

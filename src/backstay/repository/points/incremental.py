@@ -13,10 +13,11 @@ from backstay import errors
 from backstay.crypto.object_encryption import HEADER_SIZE, EpochKey, decode_header
 from backstay.repository.lineage.catalogue import BROKEN, read_catalogue
 from backstay.repository.lineage.commit import read_following, require_seen
+from backstay.repository.lineage.lineage_ids import is_of_other_cluster
 from backstay.repository.lineage.maintenance_changes import Sweep
 from backstay.repository.lineage.manifest import RunReference
 from backstay.repository.points.writer_state import WriterMemory
-from backstay.repository.repository import Entropy, Repository
+from backstay.repository.repository import Repository
 from backstay.runtime.quick_dataclass import dataclass
 
 
@@ -74,8 +75,10 @@ def earlier_key(repository: Repository, memory: WriterMemory, epoch: EpochKey | 
     return "" if header.epoch == epoch.id else "it is the first one with today's key"
 
 
-def newest_lineage(repository: Repository, cluster: str, entropy: Entropy) -> str:
-    """The newest lineage of this cluster, or a new lineage if the cluster has none or if the chain of the newest is damaged.
+def newest_lineage(repository: Repository, cluster: str, cluster_id: str) -> str:
+    """The newest lineage of this cluster; empty if it has none, or if the chain of the newest is damaged.
+
+    `cluster_id` is etcd's, if it is known: two clusters may have been given the same name.
 
     Raises `REPOSITORY_ROLLED_BACK` and `REPOSITORY_NEWER`. Other damage of old backups does not prevent a new backup.
     """
@@ -84,8 +87,9 @@ def newest_lineage(repository: Repository, cluster: str, entropy: Entropy) -> st
         if not isinstance(problem, BROKEN):
             raise problem
     own = [point.lineage for point in catalogue.points if point.cluster == cluster]
+    own = [lineage for lineage in own if not is_of_other_cluster(lineage, cluster_id)]
     broken = {lineage.id for lineage in catalogue.lineages if lineage.damage is not None}
-    return own[-1] if own and own[-1] not in broken else entropy(8).hex()
+    return own[-1] if own and own[-1] not in broken else ""
 
 
 def _remembered(memory: WriterMemory) -> tuple[RunReference, ...]:

@@ -13,6 +13,7 @@ from backstay import errors
 from backstay.crypto.object_encryption import SALT_SIZE
 from backstay.repository.lineage.catalogue import head_number
 from backstay.repository.lineage.commit import OvertakenError, commit, read_following, require_runs
+from backstay.repository.lineage.lineage_ids import lineage_id
 from backstay.repository.lineage.maintenance_changes import Sweep
 from backstay.repository.lineage.manifest import (
     BACKUP,
@@ -55,7 +56,7 @@ def back_up(
     for number in range(_ATTEMPTS + 1):
         if number == _ATTEMPTS:
             # The lineage has a permanent gap, so it cannot be continued. Begin a new lineage, so that the backup succeeds.
-            memory, draft = None, replace(draft, lineage=writer.entropy(8).hex())
+            memory, draft = None, replace(draft, lineage=_new_lineage(draft, writer))
         try:
             return _back_up(repository, source, classification, draft, memory, writer)
         except OvertakenError as problem:
@@ -79,7 +80,7 @@ def _back_up(
     reason, parent, swept = "this host has no record of an earlier backup", None, ""
     lineage = draft.lineage if memory is None else memory.lineage
     if not lineage:
-        lineage = newest_lineage(repository, draft.cluster, writer.entropy)
+        lineage = newest_lineage(repository, draft.cluster, draft.cluster_id) or _new_lineage(draft, writer)
     if memory is not None:
         swept = swept_since(repository, memory)
         reason = writer.rule.reason(memory, writer.now) or swept or lost_run(repository, memory)
@@ -91,8 +92,15 @@ def _back_up(
             return _make(repository, source, classification, draft, LineageTip(lineage, since), memory, writer, reason)
         except HistoryDiffersError as problem:
             reason = f"the history differs: {problem}"
-            parent, lineage, since = Parent(memory.lineage, memory.sequence), writer.entropy(8).hex(), 0
+            lineage = draft.next_lineage or _new_lineage(draft, writer)
+            since = head_number(repository, lineage) if draft.next_lineage else 0
+            parent = None if since else Parent(memory.lineage, memory.sequence)
     return _make(repository, source, classification, draft, LineageTip(lineage, since, parent), None, writer, reason)
+
+
+def _new_lineage(draft: BackupDraft, writer: Writer) -> str:
+    seed = writer.entropy(8)
+    return lineage_id(seed, draft.cluster_id) if draft.cluster_id else seed.hex()
 
 
 def _make(

@@ -149,6 +149,16 @@ def decode_revision(data: BinaryIO, where: str) -> int:
         raise _unreadable(where, problem) from problem
 
 
+def decode_based_at(data: BinaryIO, where: str) -> datetime:
+    """The time of the last full backup, from the first line of the file of a `WriterMemory`. Raises `STATE_UNUSABLE`."""
+    try:
+        with open_packed(data) as content:
+            line = content.readline(_LONGEST_LINE).removesuffix(b"\n")
+        return Fields(parse_object(line, where), where).time("based_at")
+    except (ValueError, EOFError, PackedError, errors.BackstayError) as problem:
+        raise _unreadable(where, problem) from problem
+
+
 class HistoryDiffersError(Exception):
     """The source does not continue the remembered point."""
 

@@ -11,7 +11,7 @@ is random, so nobody can block a release by taking its name.
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
 
@@ -72,10 +72,14 @@ def put_hold(
     *,
     now: datetime,
     entropy: Entropy,
+    name: str = "",
 ) -> Hold:
-    """Store a hold on `points`. Raises `SIGNING_KEY_INVALID` for a key that the repository does not trust."""
+    """Store a hold on `points`, with the id `name` or a random one.
+
+    Raises `SIGNING_KEY_INVALID` for a key that the repository does not trust.
+    """
     by = _require_trusted(repository, key)
-    hold = Hold(entropy(8).hex(), now, reason, until, tuple(point.id for point in points), by)
+    hold = Hold(name or entropy(8).hex(), now, reason, until, tuple(point.id for point in points), by)
     document = head_of("hold", repository.id) | {
         "id": hold.id,
         "time": time_text(now),
@@ -97,14 +101,17 @@ def release_hold(
     return replace(hold, release=hold.release or HoldRelease(now, reason, by, now))
 
 
-def read_holds(repository: Repository) -> tuple[Hold, ...]:
-    """All holds, oldest first. Raises `OBJECT_DAMAGED`, `SIGNATURE_WRONG` or `REPOSITORY_NEWER` for an invalid hold."""
+def read_holds(repository: Repository, is_wanted: Callable[[str], bool] = bool) -> tuple[Hold, ...]:
+    """The holds whose id `is_wanted`, oldest first.
+
+    Raises `OBJECT_DAMAGED`, `SIGNATURE_WRONG` or `REPOSITORY_NEWER` for an invalid hold.
+    """
     listed = {blob.name.removeprefix(PREFIX): blob.modified for blob in repository.store.list(PREFIX)}
     named: dict[str, list[str]] = {}
     for name in listed:
         named.setdefault(_released(name), []).append(name)
     found = []
-    for name in sorted(filter(_ID.fullmatch, listed)):
+    for name in sorted(name for name in listed if _ID.fullmatch(name) and is_wanted(name)):
         hold = _decode_hold(repository, name)
         releases = (
             _release(repository, name, release_name, listed[release_name]) for release_name in named.get(name, ())

@@ -1,4 +1,4 @@
-"""Pins: a running restore or drill marks its point as in use, so that no sweep deletes it meanwhile.
+"""Pins: a command that reads a point marks it as in use, so that no sweep deletes it meanwhile.
 
     pins/5d1c9f3a77e2b014-42-0c5be1f2a9d34e71        point 5d1c9f3a77e2b014-42 is in use
 
@@ -11,7 +11,9 @@ finds the sweep.
 from __future__ import annotations
 
 import contextlib
+import os
 import re
+import threading
 from collections.abc import Iterator
 from datetime import datetime, timedelta
 
@@ -23,7 +25,7 @@ from backstay.repository.lineage.commit import OvertakenError, read_following
 from backstay.repository.lineage.maintenance_changes import Recall, Sweep
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.repository import Entropy, Repository
-from backstay.runtime.clock import Clock
+from backstay.runtime.clock import Clock, SystemClock
 
 PREFIX = "pins/"
 TTL = timedelta(minutes=15)
@@ -82,7 +84,7 @@ def pinned(
 
     `since` is the sequence of the newest manifest that the caller had read when it chose the point. Only later manifests are read.
     """
-    pin = Pin(repository.store, manifest.id, clock, entropy)
+    pin = Pin(repository.pin_store, manifest.id, clock, entropy)
     try:
         if pin.is_put:
             _require_there(repository, manifest, max(since, manifest.sequence))
@@ -92,10 +94,29 @@ def pinned(
 
 
 @contextlib.contextmanager
+def reserved(repository: Repository, manifest: Manifest, since: int = 0) -> Iterator[None]:
+    """Like `pinned`, with a thread that renews the pin. For a reader that reports no progress, or waits for a person."""
+    is_over = threading.Event()
+    with pinned(repository, manifest, clock=SystemClock(), entropy=os.urandom, since=since) as pin:
+
+        def renew() -> None:
+            while not is_over.wait(RENEWED_AFTER.total_seconds() / 2):
+                pin.renew()
+
+        thread = threading.Thread(target=renew, name="backstay-pin", daemon=True)
+        thread.start()
+        try:
+            yield
+        finally:
+            is_over.set()
+            thread.join()
+
+
+@contextlib.contextmanager
 def explaining_sweeps(repository: Repository) -> Iterator[None]:
     """Raise `SWEPT_MEANWHILE` instead of `OBJECT_MISSING` if a sweep deletes what the block reads.
 
-    `OBJECT_MISSING` would suggest damage. A command that only reads does not create a pin, because it must not write.
+    `OBJECT_MISSING` would suggest damage. A dry run has no pin, and neither has a reader who may not write.
     """
     try:
         yield

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import tempfile
 from collections.abc import Callable
+from contextlib import ExitStack
 from pathlib import Path
 
 from backstay.repository.archive.moments import open_chosen
@@ -13,6 +14,7 @@ from backstay.repository.points.candidates import read_candidates
 from backstay.repository.points.key_reader import PointView
 from backstay.repository.points.selection import LATEST, choose
 from backstay.repository.repository import Repository
+from backstay.repository.retention.pins import reserved
 from backstay.sources.repository.source import RepositorySource
 
 
@@ -23,15 +25,20 @@ def open_point(
     cluster: str = "",
     close: Callable[[], None] | None = None,
     in_part: bool = False,
+    pins: ExitStack | None = None,
 ) -> RepositorySource:
     """The point for `at` in an open repository. Raises the errors of `choose` and of reading.
 
     With `in_part`, the complete id of a listed point opens it despite damage elsewhere in the list, as in a restore.
+    With `pins`, no sweep deletes the point until that stack is closed.
     """
     catalogue = read_candidates(repository, at, cluster)
     if not (in_part and catalogue.is_named(at)):
         catalogue.require_sound()
-    return open_state(repository, choose(repository, catalogue.of_cluster(cluster), at), close)
+    chosen = choose(repository, catalogue.of_cluster(cluster), at)
+    if pins is not None:
+        pins.enter_context(reserved(repository, chosen.point, since=catalogue.last_of(chosen.point.lineage)))
+    return open_state(repository, chosen, close)
 
 
 def open_state(repository: Repository, chosen: State, close: Callable[[], None] | None = None) -> RepositorySource:

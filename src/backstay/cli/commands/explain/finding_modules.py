@@ -58,4 +58,5 @@ FINDING_MODULES: tuple[str, ...] = (
     "backstay.kube.audit.broken_references",
     "backstay.kube.audit.api_versions",
     "backstay.repository.points.name_conflicts",
+    "backstay.repository.retention.break_holds",
 )

@@ -29,6 +29,7 @@ from backstay.repository.points.reader import PointReader
 from backstay.repository.points.selection import LATEST, choose, choose_newest
 from backstay.repository.points.store_keys import store_keys
 from backstay.repository.repository import Repository
+from backstay.resolve.breaks import warn_of_breaks
 from backstay.resolve.decryption_keys import decryption_of
 from backstay.restore.pin import kept_from_deletion
 from backstay.restore.restore import DataDirOptions, PointPlan, RestoredPoint, plan_restore, restore
@@ -194,6 +195,8 @@ def _choose(call: RepositoryCall, repository: Repository, at: str | None, cluste
         catalogue.require_sound()
     points = catalogue.of_cluster(cluster)
     say_shared_names(repository, points, call.reporting)
+    if at in (None, LATEST):
+        warn_of_breaks(repository, call.access, cluster, call.reporting)
     if at is None:
         state, problem = choose_newest(repository, points)
         return _Choice(state, points[-1], catalogue.last_of(state.point.lineage), problem)

@@ -18,6 +18,7 @@ from backstay.agent.alert_receivers import VARIABLE, Receiver, Service, meant_re
 from backstay.agent.alerts import (
     ARCHIVE,
     BACKUPS,
+    BREAKS,
     CHECKS,
     FILE_PREFIX,
     MAINTENANCE,
@@ -42,6 +43,7 @@ from backstay.text.values import span_text
 # Each topic has its own file, because the agent, the maintainer and the archive of a host are different processes.
 _FILES = {
     BACKUPS: "agent",
+    BREAKS: "breaks",
     CHECKS: "checks",
     RETENTION: "retention",
     MAINTENANCE: "maintainer",
@@ -110,6 +112,7 @@ class Alerts:
 
     def tell_backups(self, report: AgentReport, missed_since: datetime | None) -> None:
         """Tell whether the backups were made. `missed_since` is the time of the backup before, if that is older than the RPO."""
+        self.tell(BREAKS, troubles.of_breaks(report))
         is_told = self.tell(BACKUPS, troubles.of_backups(report))
         if missed_since is not None and report.has_saved and not is_told:
             # Nobody was told, so no run has failed: none was started.

@@ -108,7 +108,9 @@ class Archives(Closing):
         while not self._is_over.is_set():
             try:
                 pace = Pace().faster(self._scale)
-                job = ArchiveJob(cluster, copy.opened, copy.state_of, options(), copy.tools.spill, pace)
+                job = ArchiveJob(
+                    cluster, copy.opened, copy.state_of, options(), copy.tools.spill, pace, copy.max_key_loss
+                )
                 keep_archive(
                     job, self._is_over.is_set, clock=self._clock, entropy=os.urandom, report=reports.status,
                     backed_up=reports.backup, began=reports.first_backup,

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import os
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -48,8 +49,9 @@ from backstay.cli.output.result import show
 from backstay.config.model import Cluster
 from backstay.config.objectives import promise_of
 from backstay.config.parser import load
-from backstay.durable import LocalDisk
+from backstay.durable import LocalDisk, remove_leftovers
 from backstay.errors import ExitStatus
+from backstay.etcd.connection_options import ConnectionOptions
 from backstay.policy.three_two_one import CopyStorage
 from backstay.resolve.clusters import host_root
 from backstay.resolve.connection_options import ConnectionSettings
@@ -57,6 +59,7 @@ from backstay.resolve.destinations import ConfiguredCopy, Wiring, promised_to, u
 from backstay.resolve.etcd_program import etcd_for_drills
 from backstay.resolve.repositories import Access
 from backstay.resolve.repository_names import named_cluster
+from backstay.resolve.running_history import has_other_history
 from backstay.restore.drill_backup import drill_point
 from backstay.restore.verify import Drill
 from backstay.runtime.clock import SystemClock
@@ -219,13 +222,15 @@ def _run(
         journal = RunJournal(access.state_directory, configured.name, LocalDisk(), configured.places)
         role = MAINTAINER if is_maintainer else AGENT
         restored: list[RestoredPoint] = []
-        opener = _opener(configured, connection, access, scratch, reporting)
+        reached = functools.cache(functools.partial(reached_options, configured, connection, access))
+        opener = _opener(configured, reached, access, scratch, reporting)
         agent = Agent(
             promise,
             copies,
             _restoring(opener, tools, restored) if tests else opener,
             clock=tools.clock,
             workers=ThreadedWorkers(),
+            has_other_history=lambda: has_other_history(access.state_directory, configured.name, reached),
         )
         try:
             if dry_run:
@@ -239,6 +244,8 @@ def _run(
                     show(plan_plain(plan), output, lambda: plan_text(plan))
                 return ExitStatus.OK
             with journal.alone(is_maintainer=is_maintainer, waits=tests):
+                with contextlib.suppress(OSError):  # a drill that was killed has left its backup unencrypted
+                    remove_leftovers(tools.spill)
                 before = journal.load()
                 if is_maintainer:
                     report: AgentReport | MaintenanceReport = maintain(promise, copies, before, clock=tools.clock)
@@ -259,9 +266,9 @@ def _run(
         finally:
             tools.progress.finish()
         if archives is not None and not is_maintainer and configured.tier.archive is not None:
-            reached = functools.partial(reached_options, configured, connection, access)
+            reach_anew = functools.partial(reached_options, configured, connection, access)
             tell = archive_alarm(configuration, configured.name, access, reporting)
-            archives.keep(configured.name, copies, reached, access.state_directory, tell)
+            archives.keep(configured.name, copies, reach_anew, access.state_directory, tell)
         if promise.has_archive and not is_maintainer:
             state, name = access.state_directory, configured.name
             alerts.tell_stalled_archive(lambda: stalled_archives(state, name, _repositories(copies), tools.clock.now()))
@@ -303,12 +310,16 @@ def _tell_role(access: Access, reporting: Reporting) -> None:
 
 
 def _opener(
-    cluster: Cluster, connection: ConnectionSettings, access: Access, scratch: Path | None, reporting: Reporting
+    cluster: Cluster,
+    reached: Callable[[], ConnectionOptions],
+    access: Access,
+    scratch: Path | None,
+    reporting: Reporting,
 ) -> Callable[[], AbstractContextManager[ReadCluster]]:
     def opened() -> AbstractContextManager[ReadCluster]:
         root = host_root(access.environment)
         return read_cluster(
-            reached_options(cluster, connection, access),
+            reached(),
             access.scratch(scratch),
             disk=LocalDisk(),
             clock=SystemClock(),

@@ -6,6 +6,7 @@ import random
 import re
 from collections.abc import Mapping
 from contextlib import ExitStack
+from dataclasses import replace
 from datetime import timedelta
 from pathlib import Path
 
@@ -25,9 +26,11 @@ from backstay.errors.suggest import fragment
 from backstay.formats.sizes import read_size
 from backstay.policy.plain_retention import DEFAULT_KEEP_LAST, Reason, Retention
 from backstay.policy.retention.periods import Period
+from backstay.resolve.breaks import warn_of
 from backstay.resolve.clusters import host_root, reach
 from backstay.resolve.connection_options import ConnectionSettings, duration_seconds
 from backstay.resolve.identities import with_recipient_files
+from backstay.resolve.repositories import Access
 from backstay.rotate.cleanup import Cleanup, clean
 from backstay.rotate.compress_encrypt import Sealing
 from backstay.rotate.destination import Destination
@@ -131,6 +134,7 @@ def command(
             for destination in destinations
             if destination.directory is not None and destination.directory.is_dir()
         ]
+        options = replace(options, state_directory=Access.from_arguments((), environment).state_directory)
         parent = local[0] if local else scratch_place(environment)
         with running_source(reached.options, clock=clock, with_others=True) as chosen:
             call.reporting.note(chosen.why, endpoint=str(chosen.endpoint))
@@ -148,7 +152,9 @@ def command(
         call.reporting.warn(
             f"the new backup is complete, but old backups could not be deleted: {problem}", code=problem.kind.code
         )
-    return ExitStatus.WARNINGS if failed else ExitStatus.OK
+    breaks = [finding for arrival in rotation.arrivals for finding in arrival.breaks]
+    warn_of(breaks, call.reporting)
+    return ExitStatus.WARNINGS if failed or breaks else ExitStatus.OK
 
 
 def as_data(rotation: Rotation) -> dict[str, Plain]:

@@ -1,0 +1,178 @@
+"""Compares a new backup with the last ones of this host: chooses its lineage, and holds the backup before a break.
+
+The hold is stored before the host remembers the new backup. So if the process is killed in between, the next backup finds the same
+break again.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import logging
+from collections.abc import Sequence
+from dataclasses import dataclass
+from datetime import datetime
+
+from backstay import errors
+from backstay.backup.host_state import WriterState
+from backstay.crypto.signatures import SigningKey
+from backstay.history.breaks import Break, BreakKind, find_break, has_lost_keys, is_accepted
+from backstay.history.fingerprint import Fingerprint
+from backstay.history.last_backups import LastBackup
+from backstay.history.relation import Relation, compare, may_continue
+from backstay.repository.lineage.catalogue import DAMAGE, read_catalogue
+from backstay.repository.lineage.lineage_ids import lineage_id
+from backstay.repository.lineage.manifest import Manifest
+from backstay.repository.points.draft import CommittedPoint
+from backstay.repository.points.incremental import newest_lineage
+from backstay.repository.points.writer_state import WriterMemory
+from backstay.repository.repository import Entropy, Repository
+from backstay.repository.retention.break_holds import open_breaks, put_break_hold
+from backstay.repository.retention.holds import release_hold
+
+_log = logging.getLogger(__name__)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Continuity:
+    """How a new backup follows the `previous` one of this host, which is named by its id."""
+
+    previous: str = ""
+    broken: Break | None = None
+    differs: str = ""
+    """Why the new backup leaves the lineage of the previous one; empty if nothing shows that it must."""
+    lineage: str = ""
+    """The lineage into which it goes then, or if the host remembers no backup; empty if the writer may choose."""
+    continued: LastBackup | None = None
+    """The remembered backup whose place the new one takes."""
+    is_overtaken: bool = False
+    """Whether another process of this host has saved a newer state while this one was being read."""
+
+
+def find_continuity(
+    state: Fingerprint,
+    remembered: Sequence[LastBackup],
+    memory: WriterMemory | None,
+    *,
+    cluster_id: str,
+    max_key_loss: float,
+    reading: tuple[datetime, datetime],
+) -> Continuity:
+    """Compare `state` with the last backups of this host. `reading` is the time in which `state` was read and checked."""
+    last = remembered[-1] if remembered else None
+    if last is not None:
+        previous = last.id
+        before = last.fingerprint()
+    elif memory is not None:  # from a release that stored no fingerprints
+        previous = f"{memory.lineage}-{memory.sequence}"
+        before = Fingerprint(revision=memory.revision, compact_revision=memory.compact_revision, records=memory.index)
+    else:
+        return Continuity()
+    if last is not None and reading[0] < last.time <= reading[1] and compare(state, before) is Relation.BEHIND:
+        return Continuity(previous=previous, is_overtaken=True)
+    broken = find_break(state, before, previous, max_key_loss)
+    _log.info("revision %d after the backup %s: %s", state.revision, previous, broken or "no break")
+    is_recovered = bool(state.recoveries_since(before))
+    has_left = broken.kind is not BreakKind.KEYS_LOST if broken else before.is_empty and not may_continue(state, before)
+    if has_left or (before.is_empty and not state.is_empty):
+        # A host whose disk was emptied may have joined its cluster again.
+        for older in reversed(remembered[:-1]):
+            if _lineage_of(older.id) != _lineage_of(previous) and _is_back(state, older.fingerprint(), max_key_loss):
+                differs = f"etcd continues the earlier backup {older.id}"
+                return Continuity(
+                    previous=previous, broken=broken, differs=differs, lineage=_lineage_of(older.id), continued=older
+                )
+    if is_recovered and not any(state.recoveries[-1] in older.state.recoveries for older in remembered):
+        lineage = _lineage_after_recovery(state, cluster_id)
+        return Continuity(previous=previous, broken=broken, differs="the cluster was recovered", lineage=lineage)
+    if has_left or is_recovered:
+        return Continuity(previous=previous, broken=broken, differs=_why_left(state, before))
+    return Continuity(previous=previous, broken=broken, continued=None if broken else last)
+
+
+def first_lineage(repository: Repository, state: Fingerprint, cluster: str, cluster_id: str, entropy: Entropy) -> str:
+    """The lineage for a host that remembers no backup. Raises as `newest_lineage` does."""
+    newest = newest_lineage(repository, cluster, cluster_id)
+    if state.recoveries and (not newest or newest in state.recoveries[-1].lineages):
+        return _lineage_after_recovery(state, cluster_id)
+    return newest or lineage_id(entropy(8), cluster_id)
+
+
+def hold_before_break(
+    repository: Repository,
+    continuity: Continuity,
+    new: CommittedPoint,
+    key: SigningKey,
+    *,
+    now: datetime,
+    entropy: Entropy,
+) -> None:
+    """Hold the backups that have the data from before the break. Raises the errors of the storage."""
+    assert continuity.broken is not None
+    catalogue = read_catalogue(repository)
+    lineage = _lineage_of(continuity.previous)
+    earlier = [point for point in catalogue.points if point.lineage == lineage and point.id != new.manifest.id]
+    own = [point for point in (*earlier, *catalogue.expired) if point.id == continuity.previous]
+    # Other hosts may have made later backups, of which this host cannot tell whether they come before the break.
+    later = [point for point in earlier if point.sequence > _sequence_of(continuity.previous)]
+    points: list[Manifest] = [*own, *later] or earlier[-1:]
+    with contextlib.suppress(*DAMAGE):
+        held = {point for hold in open_breaks(repository) for point in hold.points}
+        if all(point.id in held for point in points):
+            return  # another host, or an interrupted run, has found this break
+    if points and new.is_complete:
+        points.append(new.manifest)  # it has taken over the archive
+    if points:
+        put_break_hold(repository, points, continuity.broken.kind.value, key, now=now, entropy=entropy)
+
+
+def release_settled_breaks(
+    repository: Repository,
+    continuity: Continuity,
+    state: Fingerprint,
+    host: WriterState,
+    *,
+    max_key_loss: float,
+    now: datetime,
+    entropy: Entropy,
+) -> None:
+    """Release the holds about which a recovery has decided, and those whose data etcd has again.
+
+    A hold that cannot be released stays, and `status` goes on reporting it.
+    """
+    returned_to = continuity.continued.id if continuity.continued is not None and continuity.differs else ""
+    if not state.recoveries and not returned_to:
+        return
+    with contextlib.suppress(errors.BackstayError):
+        for hold in open_breaks(repository):
+            if hold.points == (returned_to,):
+                reason = "etcd has the data of this backup again"
+            elif all(is_accepted(state, point, max_key_loss) for point in hold.points):
+                reason = "the cluster was recovered"
+            else:
+                continue
+            release_hold(repository, hold, reason, host.maintaining_key(), now=now, entropy=entropy)
+
+
+def _is_back(state: Fingerprint, older: Fingerprint, max_key_loss: float) -> bool:
+    if older.is_empty or state.recoveries_since(older):
+        return False
+    return compare(state, older).contains and not has_lost_keys(state, older, max_key_loss)
+
+
+def _why_left(state: Fingerprint, before: Fingerprint) -> str:
+    if state.revision < before.revision:
+        return f"the revision of the cluster went back from {before.revision} to {state.revision}"
+    return "the data of the cluster does not continue the last backup"
+
+
+def _lineage_after_recovery(state: Fingerprint, cluster_id: str) -> str:
+    """All hosts of a recovered cluster compute the same id, so that they go on sharing one lineage."""
+    return lineage_id(state.recoveries[-1].member.encode(), cluster_id)
+
+
+def _lineage_of(backup: str) -> str:
+    return backup.partition("-")[0]
+
+
+def _sequence_of(backup: str) -> int:
+    return int(backup.partition("-")[2])

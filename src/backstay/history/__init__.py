@@ -1,0 +1,8 @@
+"""Decides how two states of an etcd are related. No other package has a rule of its own for that.
+
+fingerprint    what a comparison needs of one state: numbers and hashes, but no key and no value
+relation       `compare`: same, ahead, behind, diverged, unrelated or unknown
+breaks         whether a state fails to continue a backup, or has lost most of its keys
+mass_deletion  finds the last revision before most keys were deleted
+last_backups   the fingerprints of this host's last backups, in its state directory
+"""

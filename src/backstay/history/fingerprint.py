@@ -1,0 +1,189 @@
+"""The fingerprint of one state of an etcd: its revisions, and a few numbers for each record and each key.
+
+It has hashes instead of keys and values, so a host can keep it, and compare a state with a backup that it cannot decrypt.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import re
+from array import array
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, field
+from enum import IntEnum
+
+from backstay.formats import schema
+from backstay.formats.kubernetes_storage import KUBERNETES_PREFIXES
+from backstay.formats.recovery_record import RecoveryRecord, decode_recoveries
+from backstay.repository.points.source import RecordIndex, classify
+from backstay.runtime import native
+from backstay.snapshot import native_walk
+from backstay.snapshot.opened import OpenedStore
+from backstay.sources.source import NEWEST, EntryFields
+from backstay.sources.stored import StoredSource
+
+_OF_CONTROL_PLANE = re.compile(
+    rb"compact_rev_key|(?:%b)(?:%b)"
+    % (
+        b"|".join(map(re.escape, KUBERNETES_PREFIXES)),
+        rb"""
+        (?P<event>events/.*)
+        | health
+        | (apiregistration\.k8s\.io|certificatesigningrequests|clusterrolebindings|clusterroles|clustertrustbundles|csinodes
+           |flowschemas|ipaddresses|leases|masterleases|minions|peerserverleases|priorityclasses
+           |prioritylevelconfigurations|ranges|servicecidrs)/.*
+        | namespaces/(default|kube-(system|public|node-lease))
+        | (pods|rolebindings|roles|serviceaccounts)/kube-(system|public)/.*
+        | serviceaccounts/[^/]+/default
+        | configmaps/[^/]+/(kube-root-ca\.crt|extension-apiserver-authentication|kube-apiserver-legacy-[a-z-]+)
+        | (endpointslices|services/endpoints|services/specs)/default/kubernetes
+        """,
+    ),
+    re.VERBOSE | re.DOTALL,
+)
+"""The keys that a control plane and its kubelets write by themselves, even into an empty etcd."""
+
+
+class KeyKind(IntEnum):
+    """Who has written a key, and whether it expires. The numbers are stored."""
+
+    USER = 0
+    BUILT_IN = 1
+    USER_EXPIRING = 2
+    BUILT_IN_EXPIRING = 3
+
+
+LASTING = (KeyKind.USER, KeyKind.BUILT_IN)
+"""Events and keys with a lease disappear by themselves, so their absence is not a loss."""
+
+
+def kind_of(key: bytes, lease: int) -> KeyKind:
+    """The kind of a key; `lease` is 0 if it has none."""
+    built_in = _OF_CONTROL_PLANE.fullmatch(key)
+    if built_in is None:
+        return KeyKind.USER_EXPIRING if lease else KeyKind.USER
+    return KeyKind.BUILT_IN_EXPIRING if lease or built_in["event"] else KeyKind.BUILT_IN
+
+
+def key_hash(key: bytes) -> int:
+    """The hash by which `RecordIndex` and `KeyTable` name a key."""
+    return int.from_bytes(hashlib.sha256(key).digest()[:8], "big")
+
+
+BUMP_KEY = key_hash(b"")
+"""A restore raises the revision by writing a record without a key."""
+
+
+def _numbers() -> array[int]:
+    return array("Q")
+
+
+@dataclass(slots=True)
+class KeyTable:
+    """The keys that exist, in the order of their names. Arrays take a fraction of the memory of objects."""
+
+    hashes: array[int] = field(default_factory=_numbers)
+    create_revisions: array[int] = field(default_factory=_numbers)
+    mod_revisions: array[int] = field(default_factory=_numbers)
+    versions: array[int] = field(default_factory=_numbers)
+    kinds: bytearray = field(default_factory=bytearray)
+
+    @classmethod
+    def of(cls, entries: Iterable[EntryFields]) -> KeyTable:
+        """The table of `entries`, which are sorted by key."""
+        table = cls()
+        for key, create_revision, mod_revision, version, lease, _ in entries:
+            table.hashes.append(key_hash(key))
+            table.create_revisions.append(max(0, create_revision))
+            table.mod_revisions.append(max(0, mod_revision))
+            table.versions.append(max(0, version))
+            table.kinds.append(kind_of(key, lease))
+        return table
+
+    def count(self, *kinds: KeyKind) -> int:
+        """How many keys have one of these kinds."""
+        return sum(map(self.kinds.count, kinds))
+
+    def hashes_of(self, *kinds: KeyKind) -> Iterator[int]:
+        """The hashes of the keys that have one of these kinds."""
+        return (key for key, kind in zip(self.hashes, self.kinds, strict=True) if kind in kinds)
+
+    def lasting_since(self, revision: int) -> int:
+        """How many lasting keys existed at `revision` already."""
+        rows = zip(self.create_revisions, self.kinds, strict=True)
+        return sum(created <= revision and kind in LASTING for created, kind in rows)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True, eq=False)
+class Fingerprint:
+    """One state. A part that is None is unknown: it proves nothing, and contradicts nothing."""
+
+    revision: int
+    compact_revision: int = -1
+    raft_index: int | None = None
+    records: RecordIndex | None = None
+    keys: KeyTable | None = None
+    recoveries: tuple[RecoveryRecord, ...] = ()
+    """The recoveries by which this data came about, the oldest first."""
+    encryption: str = ""
+    """Changes when `backstay serve` encrypts all values anew, which rewrites records without a new revision."""
+
+    @property
+    def key_count(self) -> int | None:
+        """How many keys exist."""
+        if self.keys is not None:
+            return len(self.keys.hashes)
+        if self.records is None:
+            return None
+        last_marks = dict(zip(self.records.keys, self.records.marks, strict=True))
+        return sum(not mark & 1 for key, mark in last_marks.items() if key != BUMP_KEY)
+
+    @property
+    def is_empty(self) -> bool:
+        """Whether the state is known to have only what a control plane writes by itself."""
+        return self.keys is not None and not self.keys.count(KeyKind.USER, KeyKind.USER_EXPIRING)
+
+    @property
+    def raised_to(self) -> int:
+        """The revision to which the last restore has raised this store; 0 if none did."""
+        if self.records is None or BUMP_KEY not in self.records.keys:
+            return 0
+        return self.records.mains[-1 - self.records.keys[::-1].index(BUMP_KEY)]
+
+    def recoveries_since(self, earlier: Fingerprint) -> list[RecoveryRecord]:
+        """The recoveries that this state has gone through, and `earlier` has not."""
+        known = {recovery.member for recovery in earlier.recoveries}
+        return [recovery for recovery in self.recoveries if recovery.member not in known]
+
+
+def fingerprint_of(store: OpenedStore, records: RecordIndex | None = None) -> Fingerprint:
+    """Read the whole store. A caller that has classified it passes its `records`. Raises `FormatError`."""
+    if records is None:
+        fast = native_walk.classified(store) if native.absent is None else None
+        records = (fast or classify(store)).index
+    sealing = store.item(schema.META, schema.SEALING)
+    return Fingerprint(
+        revision=store.revision,
+        compact_revision=store.compact_revision,
+        raft_index=raft_index_of(store) or None,
+        records=records,
+        keys=KeyTable.of(StoredSource(store).key_fields(NEWEST)),
+        recoveries=recoveries_of(store),
+        encryption=hashlib.sha256(sealing).hexdigest()[:16] if sealing else "",
+    )
+
+
+def raft_index_of(store: OpenedStore) -> int:
+    """The index of the last raft entry that `store` has applied; 0 if it names none."""
+    value = store.item(schema.META, schema.CONSISTENT_INDEX)
+    return schema.decode_u64(value, "consistent_index") if value is not None else 0
+
+
+def recoveries_of(store: OpenedStore) -> tuple[RecoveryRecord, ...]:
+    """The recoveries that `store` has gone through, the oldest first."""
+    return decode_recoveries(store.item(schema.META, schema.RECOVERIES))
+
+
+def file_digest(name: str, size: int, revision: int | None) -> str:
+    """Identifies a snapshot file or a data directory in a `RecoveryRecord`. `name` is the last part of its path."""
+    return hashlib.sha256(ascii((name, size, revision)).encode()).hexdigest()[:16]

@@ -1,0 +1,211 @@
+"""What this host remembers of its last backups: their fingerprints, and the members of their cluster (docs/formats/history.md).
+
+    STATE/history/<cluster>/<destination>/<number>
+
+The file with the highest number belongs to the newest backup. The others belong to backups that no later one continues. Reading
+them needs no key and no storage, and they survive the loss of etcd's disk.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import hashlib
+import json
+import logging
+import sys
+import zlib
+from array import array
+from collections.abc import Iterator
+from dataclasses import asdict, dataclass, replace
+from datetime import datetime
+from pathlib import Path
+from typing import Any, BinaryIO
+
+from backstay import errors
+from backstay.durable import Disk, durable_file, make_directories, translated
+from backstay.formats.membership import Member
+from backstay.formats.recovery_record import record_from_json
+from backstay.history.fingerprint import Fingerprint, KeyTable
+from backstay.repository.points.source import RecordIndex
+from backstay.text.values import MemberId
+
+_FORMAT = 1
+_MOST_KEPT = 8
+_LONGEST_HEADER = 16 << 20
+_UNREADABLE = (OSError, EOFError, ValueError, KeyError, TypeError, AttributeError, OverflowError, MemoryError)
+_log = logging.getLogger(__name__)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class LastBackup:
+    """A backup that this host has made. `id` is as `RecoveryRecord.covers` takes it, and `name` as people know it."""
+
+    id: str
+    name: str
+    cluster: str
+    location: str
+    time: datetime
+    """When the backup was complete."""
+    members: tuple[Member, ...]
+    state: Fingerprint
+    """If this was read from the file `path`, it has only the revisions: see `fingerprint`."""
+    path: Path | None = None
+
+    def fingerprint(self) -> Fingerprint:
+        """`state` with its records and keys. They stay unknown if the file is damaged."""
+        if self.path is None:
+            return self.state
+        try:
+            with self.path.open("rb") as file:
+                return _read_tables(file, self.state)
+        except _UNREADABLE as problem:
+            _log.info("only the revisions in %s can be used: %s", self.path, problem)
+            return self.state
+
+
+class LastBackups:
+    """The backups of one cluster in one destination. `destination` is the id of a repository, or the location of plain files."""
+
+    def __init__(self, state_directory: Path, cluster: str, destination: str, disk: Disk) -> None:
+        digest = hashlib.sha256(ascii(destination).encode()).hexdigest()[:16]
+        self._directory = state_directory / "history" / cluster / digest
+        self._disk = disk
+
+    def read(self) -> list[LastBackup]:
+        """The backups, oldest first."""
+        return _read_directory(self._directory)
+
+    def add(self, backup: LastBackup, continued: LastBackup | None) -> None:
+        """Remember `backup`, and forget the backup that it has `continued`. Raises the errors of writing."""
+        with translated(self._directory):
+            make_directories(self._disk, self._directory, 0o700)
+            older = _numbered(self._directory)
+            number = int(older[-1].name) + 1 if older else 1
+            # If the name is taken, another process of this host has just remembered its own backup.
+            with (
+                contextlib.suppress(errors.TargetExists),
+                durable_file(self._disk, self._directory / f"{number:016d}") as file,
+            ):
+                for piece in _encode(backup):
+                    file.write([piece])
+            keep = [path for path in older if continued is None or path != continued.path][1 - _MOST_KEPT :]
+            for path in older:
+                if path not in keep:
+                    path.unlink(missing_ok=True)
+
+
+def all_last_backups(state_directory: Path) -> list[list[LastBackup]]:
+    """The backups of each cluster in each destination, oldest first. No list is empty."""
+    with contextlib.suppress(OSError):
+        return list(filter(None, map(_read_directory, sorted(state_directory.glob("history/*/*")))))
+    return []
+
+
+def _numbered(directory: Path) -> list[Path]:
+    return sorted(directory.glob("[0-9]" * 16))
+
+
+def _read_directory(directory: Path) -> list[LastBackup]:
+    backups = []
+    with contextlib.suppress(OSError):
+        for path in _numbered(directory):
+            with contextlib.suppress(*_UNREADABLE), path.open("rb") as file:
+                backups.append(_backup_of(_read_header(file), path))
+    return backups
+
+
+def _columns(records: RecordIndex, keys: KeyTable) -> list[tuple[str, array[int]]]:
+    of_records = (records.mains, records.marks, records.digests, records.keys)
+    of_keys = (keys.hashes, keys.create_revisions, keys.mod_revisions, keys.versions)
+    return [*(("records", column) for column in of_records), *(("keys", column) for column in of_keys)]
+
+
+def _table_bytes(records: RecordIndex, keys: KeyTable) -> Iterator[bytes]:
+    for _, column in _columns(records, keys):
+        copy = column[:]
+        if sys.byteorder == "big":
+            copy.byteswap()
+        yield copy.tobytes()
+    yield bytes(keys.kinds)
+
+
+def _checksum(records: RecordIndex, keys: KeyTable) -> int:
+    checksum = 0
+    for piece in _table_bytes(records, keys):
+        checksum = zlib.crc32(piece, checksum)
+    return checksum
+
+
+def _encode(backup: LastBackup) -> Iterator[bytes]:
+    state = backup.state
+    assert state.records is not None and state.keys is not None
+    header = {
+        "format": _FORMAT,
+        "id": backup.id,
+        "name": backup.name,
+        "cluster": backup.cluster,
+        "location": backup.location,
+        "time": backup.time.isoformat(),
+        "members": [asdict(member) for member in backup.members],
+        "revision": state.revision,
+        "compact_revision": state.compact_revision,
+        "raft_index": state.raft_index,
+        "recoveries": [asdict(recovery) for recovery in state.recoveries],
+        "encryption": state.encryption,
+        "records": len(state.records.mains),
+        "keys": len(state.keys.hashes),
+        "crc32": _checksum(state.records, state.keys),
+    }
+    yield json.dumps(header, sort_keys=True).encode() + b"\n"
+    yield from _table_bytes(state.records, state.keys)
+
+
+def _read_header(file: BinaryIO) -> dict[str, Any]:
+    header: dict[str, Any] = json.loads(file.readline(_LONGEST_HEADER))
+    if header["format"] != _FORMAT:
+        raise ValueError("another release of backstay wrote the file")
+    return header
+
+
+def _backup_of(header: dict[str, Any], path: Path) -> LastBackup:
+    state = Fingerprint(
+        revision=int(header["revision"]),
+        compact_revision=int(header["compact_revision"]),
+        raft_index=header["raft_index"],
+        recoveries=tuple(map(record_from_json, header["recoveries"])),
+        encryption=header["encryption"],
+    )
+    return LastBackup(
+        id=header["id"],
+        name=header["name"],
+        cluster=header["cluster"],
+        location=header["location"],
+        time=datetime.fromisoformat(header["time"]),
+        members=tuple(map(_member_of, header["members"])),
+        state=state,
+        path=path,
+    )
+
+
+def _member_of(fields: dict[str, Any]) -> Member:
+    return Member(
+        id=MemberId(fields["id"]),
+        peer_urls=tuple(fields["peer_urls"]),
+        name=fields["name"],
+        client_urls=tuple(fields["client_urls"]),
+        is_learner=fields["is_learner"],
+    )
+
+
+def _read_tables(file: BinaryIO, state: Fingerprint) -> Fingerprint:
+    header = _read_header(file)
+    records = RecordIndex()
+    keys = KeyTable()
+    for length, column in _columns(records, keys):
+        column.fromfile(file, header[length])
+        if sys.byteorder == "big":
+            column.byteswap()
+    keys.kinds += file.read()
+    if _checksum(records, keys) != header["crc32"]:
+        raise ValueError("the checksum is wrong")
+    return replace(state, records=records, keys=keys)

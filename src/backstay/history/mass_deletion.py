@@ -1,0 +1,54 @@
+"""Finds the last revision before a mass deletion in the history of a store."""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections import Counter
+
+from backstay.history.fingerprint import LASTING, Fingerprint, KeyKind, kind_of
+from backstay.snapshot.opened import OpenedStore
+from backstay.sources.stored import StoredSource
+from backstay.text.values import Revision
+
+
+def revision_before_deletion(store: OpenedStore, state: Fingerprint, since: int, max_key_loss: float) -> int | None:
+    """The last revision from `since` on that had the most of the keys which are deleted now; None if these are too few.
+
+    `state` is the fingerprint of `store`. The deletion may have taken many revisions. Raises `FormatError`.
+    """
+    assert state.records is not None and state.keys is not None
+    start = Revision(max(since, state.compact_revision, 1))
+    deletions = sum(mark & 1 for mark in state.records.marks[bisect_right(state.records.mains, start) :])
+    # A few keys that came and went while the store was young are not a mass deletion.
+    allowed = max_key_loss * state.keys.count(*LASTING) if state.keys.count(KeyKind.USER) else 0
+    if deletions <= allowed:
+        return None
+    changes: Counter[int] = Counter()
+    for created, deleted in _lives_of_deleted_keys(store, start):
+        changes[created] += 1
+        changes[deleted] -= 1
+    existing = most = best = 0
+    for revision in sorted(changes):
+        if existing >= most:
+            most = existing
+            best = revision - 1
+        existing += changes[revision]
+    return best if most > allowed else None
+
+
+def _lives_of_deleted_keys(store: OpenedStore, start: Revision) -> list[tuple[int, int]]:
+    """The revisions at which each lasting key that no longer exists was last created, and deleted."""
+    existing = {
+        key: created
+        for key, created, _, _, lease, _ in StoredSource(store).key_fields(start)
+        if kind_of(key, lease) in LASTING
+    }
+    deleted: dict[bytes, tuple[int, int]] = {}
+    for revision, item in store.records(Revision(start + 1)):
+        created = existing.pop(item.key, None)
+        deleted.pop(item.key, None)
+        if revision.tombstone and created is not None:
+            deleted[item.key] = (created, revision.main)
+        elif not revision.tombstone and kind_of(item.key, item.lease) in LASTING:
+            existing[item.key] = item.create_revision
+    return list(deleted.values())

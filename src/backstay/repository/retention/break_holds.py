@@ -1,0 +1,82 @@
+"""The holds that keep the last backups before a break (`history.breaks`), and the finding that reports them.
+
+They are ordinary holds, which earlier releases respect too. Their id marks them: its second half is a hash of its first half.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Iterable, Sequence
+from datetime import datetime
+
+from backstay import errors
+from backstay.crypto.signatures import SigningKey
+from backstay.errors.findings import Finding, Severity, declare
+from backstay.errors.suggest import OWN, suggest
+from backstay.repository.lineage.catalogue import DAMAGE, read_manifest
+from backstay.repository.lineage.manifest import Manifest
+from backstay.repository.repository import Entropy, Repository
+from backstay.repository.retention.holds import Hold, put_hold, read_holds
+
+HISTORY_BREAK = declare(
+    "history-break",
+    Severity.WARNING,
+    "A backup does not continue the backup before it, or has lost most of its keys: etcd was emptied or restored, or somebody "
+    "has deleted the keys. The last backup before this break is kept until you decide.",
+    "to get the data back, run `sudo backstay doctor` on etcd's host. If the change was intended, remove the hold that "
+    "`backstay hold list REPO` shows",
+)
+
+
+def put_break_hold(
+    repository: Repository, points: Sequence[Manifest], why: str, key: SigningKey, *, now: datetime, entropy: Entropy
+) -> Hold:
+    """Hold `points`, of which the first is the last backup before the break. Raises as `put_hold` does."""
+    head = entropy(4).hex()
+    reason = f"after this backup, {why}"
+    return put_hold(repository, points, reason, None, key, now=now, entropy=entropy, name=head + _mark(head))
+
+
+def read_break_holds(repository: Repository) -> list[Hold]:
+    """All holds for breaks, oldest first, also those that were released. Raises as `read_holds` does."""
+    return list(read_holds(repository, is_wanted=lambda name: name[8:] == _mark(name[:8])))
+
+
+def open_breaks(repository: Repository, cluster: str = "") -> list[Hold]:
+    """The holds for the breaks of `cluster`, or of all clusters, about which nobody has decided. Raises as `read_holds` does."""
+    holds = (hold for hold in read_break_holds(repository) if hold.release is None)
+    return [hold for hold in holds if not cluster or _cluster_of(repository, hold) in ("", cluster)]
+
+
+def break_findings(repository: Repository, name: str, cluster: str = "") -> list[Finding]:
+    """A finding for each of the `open_breaks`. `name` is the repository as the user types it. Raises the storage's errors."""
+    try:
+        return list(_findings(open_breaks(repository, cluster), name))
+    except DAMAGE as problem:
+        check = suggest(OWN, "backstay check {}", name)
+        return [HISTORY_BREAK.at(name, f"the hold for a break cannot be read: {problem}", remedy=f"run `{check}`")]
+
+
+def _findings(holds: Iterable[Hold], name: str) -> Iterable[Finding]:
+    for hold in holds:
+        remove = suggest(OWN, "backstay hold remove {} {} --reason TEXT", name, hold.id)
+        yield HISTORY_BREAK.at(
+            name,
+            f"the backup {', '.join(hold.points[:1])} is held since {hold.time:%Y-%m-%d %H:%M} UTC: {hold.reason}",
+            remedy=f"to get the data back, run `sudo backstay doctor` on etcd's host; if the change was intended, run `{remove}`",
+        )
+
+
+def _cluster_of(repository: Repository, hold: Hold) -> str:
+    """The name of the cluster whose backup is held; empty if that is unknown."""
+    for point in hold.points:
+        lineage, _, sequence = point.partition("-")
+        try:
+            return read_manifest(repository, lineage, int(sequence), None).cluster
+        except (*DAMAGE, errors.RepositoryRolledBack):
+            continue
+    return ""
+
+
+def _mark(head: str) -> str:
+    return hashlib.sha256(f"break{head}".encode()).hexdigest()[:8]

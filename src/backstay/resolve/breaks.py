@@ -1,0 +1,23 @@
+"""Tells the user of a repository about its breaks, because the newest backup may then not be the right one."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from backstay.errors.findings import Finding
+from backstay.repository.repository import Repository
+from backstay.repository.retention.break_holds import break_findings
+from backstay.resolve.repositories import Access
+from backstay.telemetry import Reporter
+
+
+def warn_of(breaks: Iterable[Finding], reporter: Reporter) -> None:
+    """Print each break with its next step."""
+    for finding in breaks:
+        reporter.warn(f"{finding.sentence}; {finding.remedy}", code=finding.code)
+
+
+def warn_of_breaks(repository: Repository, access: Access, cluster: str, reporter: Reporter) -> None:
+    """Print the breaks of `cluster`, or of all clusters, about which nobody has decided. Raises the errors of the storage."""
+    name = access.named.entry.name if access.named is not None else repository.store.location
+    warn_of(break_findings(repository, name, cluster), reporter)
