@@ -154,6 +154,8 @@ class CopyState:
     """The id, the time and the highest level of each point, oldest first, if they were read anyway."""
     failed_drill: Verified | None = None
     """The last test restore, if it has failed."""
+    damaged: tuple[str, ...] = ()
+    """The ids of the points in which a reader has met damage."""
     overdue: int = 0
     """How many points expired days ago, if nobody has deleted any since."""
     is_encrypted: bool = False

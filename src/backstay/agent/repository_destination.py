@@ -50,6 +50,7 @@ from backstay.repository.notes.verification_results import (
     rank,
     read_facts,
 )
+from backstay.repository.points.damage import damaged_points
 from backstay.repository.points.name_conflicts import NAME_SHARED, conflicting_clusters
 from backstay.repository.points.store_keys import newest_store_keys
 from backstay.repository.repository import Documents, Entropy, Repository
@@ -240,6 +241,7 @@ class OpenRepositoryCopy:
         return replace(
             copy_state_of(points, facts, now), points=len(points), disputed=disputed, name_conflict=shared,
             archived=end.time, archive_gap=end.problem, overdue=len(self._overdue(catalogue, facts)),
+            damaged=tuple(point.id for point in damaged_points(self._repository, points)),
             oldest=min((point.time for point in points), default=None),
             store_keys=newest_store_keys(self._repository, points), breaks=self.breaks(),
             is_encrypted=self._repository.is_sealed, key_used=self._last_key_use(),

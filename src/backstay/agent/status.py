@@ -97,7 +97,8 @@ COPY_TAMPERED = declare(
     Severity.ERROR,
     "The backups in one storage were damaged, or changed by somebody else: a signature or a hash is wrong, or "
     "backups that existed before are missing.",
-    "do not restore from this storage; find out who can write to this storage",
+    "do not restore from this storage; find out who can write to this storage, or whether a lifecycle rule deletes its files; "
+    "then run `backstay repair REPO`",
 )
 COPIES_MISSING = declare(
     "copies-missing",
@@ -121,7 +122,7 @@ VERIFICATION_FAILED = declare(
     "A backup failed a check and has not passed that check since. It may not be possible to restore this backup. A failed test "
     "restore has another code, `drill-failed`.",
     "run `backstay verify REPO --all --level rebuilt --identity FILE` to see the reason (FILE has the private key of the "
-    "backups); restore only backups that pass this verification",
+    "backups); restore only backups that pass this verification. If files are damaged, run `backstay repair REPO`",
 )
 
 ATTEMPT_FAILED = declare(
@@ -343,6 +344,9 @@ def _of_copy(copy: CopyStatus, promised: Promised | None, newest: datetime | Non
                 f"highest verification level that the backup {state.failed.point} passed: {state.failed.level}",
             )
         )
+    elif state.damaged:
+        evidence = f"backups with a damaged file: {len(state.damaged)}; the newest of them is {state.damaged[-1]}"
+        found.append(VERIFICATION_FAILED.at(copy.name, evidence))
     if state.failed_drill is not None:
         drill = state.failed_drill
         found.append(

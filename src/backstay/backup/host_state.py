@@ -10,6 +10,7 @@
     STATE/<repository>/seen-<lineage>-<sequence>                SHA-256 of the newest known manifest of a lineage
     STATE/<repository>/trust-<number>                           SHA-256 of the newest trust document that a backup used
     STATE/<repository>/key-used                                 when an identity last decrypted a backup on this host
+    STATE/<repository>/documents/                               copies of backstay.json and trust/, for `backstay repair`
     STATE/maintainer/<repository>/signing.key                   the key of a maintainer, if this host has one
     STATE/<repository>/merge-<row>                              a merged run that this host has proven (see `point_states`)
     STATE/<repository>/mark-<second>-<sha256>                   a commit with which this host has marked backups for deletion
@@ -30,6 +31,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from backstay import errors
+from backstay.blobs.interface import BlobStore
+from backstay.blobs.local import LocalStore
 from backstay.crypto.object_encryption import EpochId, EpochKey, ObjectClass
 from backstay.crypto.signatures import SigningKey, read_signing_key
 from backstay.durable import Disk, LocalDisk, durable_file, rewrite, write_durable
@@ -56,6 +59,7 @@ _TRUST = re.compile(r"trust-([0-9]{16})")
 _EPOCH = re.compile(r"epoch-([0-9]{8})-([0-9a-f]{16})")
 _MERGE = re.compile(rf"merge-({object_names.SHA256})")
 _MARK = re.compile(rf"mark-[0-9]{{12}}-({object_names.SHA256})")
+_DOCUMENTS = "documents"
 _MOST_MARKS = 100
 _DIRECTORY_MODE = 0o700
 
@@ -154,13 +158,14 @@ class WriterState:
         return read_signing_key(data.decode("utf-8", "replace"), str(path))
 
     def epoch(self, repository: Repository, now: datetime, entropy: Entropy) -> EpochKey | None:
-        """The key of today. A change of the repository's trust starts a new key."""
+        """The key of today. A change of the repository's trust, or a damaged slot, starts a new key."""
         if not repository.is_sealed:
             return None
         today, number = _day_of(now), repository.trust.number
         self._remove_old_epochs(now)
         current = (key for _, trust, key in self._epochs() if key and key.id.day == today and trust == number)
-        found = next(current, None)
+        damaged = set(map(object_names.slot_epoch, repository.damage_reports.read()))
+        found = next((key for key in current if key.id not in damaged), None)
         if found is None:
             found = new_epoch(now, entropy)
             content = f"{number} {found.secret.hex()}\n".encode()
@@ -318,6 +323,12 @@ class WriterState:
 
     def require_seen(self, repository: Repository) -> None:
         """Raise `REPOSITORY_ROLLED_BACK` unless the root key, the trust and each newest manifest known to this host still exist."""
+        self.require_same_trust(repository)
+        for lineage, sequence, sha256 in self.seen_manifests():
+            require_seen(repository, lineage, sequence, sha256)
+
+    def require_same_trust(self, repository: Repository) -> None:
+        """As `require_seen`, for the root key and the trust alone."""
         roots = self.roots()
         if roots and not set(roots) & set(repository.description.root):
             raise errors.REPOSITORY_ROLLED_BACK.error(
@@ -326,11 +337,14 @@ class WriterState:
                 why="its root key, which identifies a repository, differs from the one that this host has stored",
             )
         self._require_trust(repository)
+
+    def seen_manifests(self) -> Iterator[tuple[str, int, str]]:
+        """Lineage, sequence and SHA-256 of the newest manifest of each lineage that this host has seen."""
         for path in self._files(_SEEN):
             found = _SEEN.fullmatch(path.name)
             data = self._read(path)
             if found is not None and data is not None:
-                require_seen(repository, found[1], int(found[2]), data.decode("ascii", "replace").strip())
+                yield found[1], int(found[2]), data.decode("ascii", "replace").strip()
 
     def _require_trust(self, repository: Repository) -> None:
         """Raise if the newest trust document was removed.
@@ -353,9 +367,25 @@ class WriterState:
         self._make()
         path = self._directory / f"trust-{repository.trust.number:016d}"
         self._note(path, f"{repository.trust.sha256}\n")
+        self.keep_root_documents(repository)
         for old in self._files(_TRUST):
             if old.name < path.name:
                 self._remove(old)
+
+    def root_documents(self) -> BlobStore | None:
+        """This host's copies of the description and the trust documents; None if it has none."""
+        directory = self._directory / _DOCUMENTS
+        return LocalStore(directory) if directory.is_dir() else None
+
+    def keep_root_documents(self, repository: Repository) -> None:
+        """Copy the description and the trust documents to this host. Only the root key could sign them again."""
+        if not self._directory.is_dir():
+            return
+        with contextlib.suppress(OSError, errors.BackstayError):  # a full disk must not prevent a backup
+            for name, data in repository.root_documents.items():
+                path = self._directory / _DOCUMENTS / name
+                path.parent.mkdir(exist_ok=True, mode=_DIRECTORY_MODE)
+                self._note(path, data.decode())
 
     def see(self, manifest: Manifest) -> None:
         """Remember the newest manifest of a lineage."""

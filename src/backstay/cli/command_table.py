@@ -82,6 +82,7 @@ TABLE: tuple[CommandRow, ...] = (
         ("copy", "Copy a repository to another place, or update the copy", "copy"),
         ("verify", "Verify the backups in a repository", "verify:verify_backups"),
         ("check", "Check without a key that a repository is complete", "check:check"),
+        ("repair", "Repair a damaged repository", "repair"),
         ("kit", "List what a restore of a cluster would lack", "kit"),
         ("admit", "Allow this host to write to a repository", "admit:admit"),
         ("revoke", "Stop trusting a host, from a given backup on", "revoke:revoke"),

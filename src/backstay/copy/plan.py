@@ -22,6 +22,7 @@ from backstay.repository.archive.index import batches_in
 from backstay.repository.lineage.catalogue import Catalogue
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.lineage.point_states import as_stored
+from backstay.repository.notes.write_offs import written_off
 from backstay.repository.repository import Repository, sha256_text
 from backstay.retention.policy_check import every_point
 
@@ -68,9 +69,15 @@ def make_plan(repository: Repository, catalogue: Catalogue, target: BlobStore) -
     sizes = {name: blob.size for name, blob in here.items()}
     needed = {run.name for point in every_point(catalogue, sizes) for run in point.runs}
     batches = _batches(repository, catalogue, here, there)
-    order = list(_order(here, catalogue, needed | _runs_awaiting_sweep(catalogue, sizes) | batches))
+    losses = written_off(repository)
+    lost = {
+        name
+        for name in filter(object_names.is_run, losses.files)
+        if name not in here or repository.damage_reports.is_damaged(name, object_names.run_sha256(name))
+    }
+    order = list(_order(here, catalogue, (needed | _runs_awaiting_sweep(catalogue, sizes) | batches) - lost))
     resized = [name for name in order if name in there and there[name].size != here[name].size]
-    changed = [name for name in resized if name not in batches]
+    changed = [name for name in resized if name not in batches and name not in losses.slots]
     if changed:
         raise _diverged(
             target,
@@ -83,10 +90,10 @@ def make_plan(repository: Repository, catalogue: Catalogue, target: BlobStore) -
         target.location,
         missing,
         len(order) - len(missing),
-        tuple(sorted(needed - here.keys())),
+        tuple(sorted(needed - lost - here.keys())),
         len(new),
         frozenset(batches),
-        tuple(name for name in resized if there[name].size < here[name].size),
+        tuple(name for name in resized if name in batches and there[name].size < here[name].size),
     )
 
 

@@ -19,6 +19,7 @@ from backstay.crypto.object_encryption import damaged
 from backstay.repository import object_names
 from backstay.repository.lineage.catalogue import Catalogue, read_catalogue
 from backstay.repository.lineage.commit import put_once, put_run
+from backstay.repository.notes.write_offs import written_off
 from backstay.repository.repository import Repository, open_repository
 from backstay.repository.run.reader import missing
 from backstay.telemetry import Progress
@@ -48,7 +49,8 @@ def copy_repository(
     """
     catalogue = read_catalogue(repository).require_sound()
     plan = make_plan(repository, catalogue, target)
-    slots, documents = slot_hashes(catalogue), _documents(catalogue)
+    slots = {**slot_hashes(catalogue), **written_off(repository).slots}
+    documents = _documents(catalogue)
     begin()
     progress.begin("copying", plan.missing_bytes)
     copied, skipped = list[Blob](), list[str]()

@@ -23,7 +23,23 @@ KEYS = "keys/"
 RUNS = "runs/"
 MANIFESTS = "manifests/"
 CONFIRMATIONS = "confirmations/"
-PREFIXES = (TRUST, KEYS, RUNS, MANIFESTS, "gc/", "holds/", "pins/", "facts/", "proofs/", "tags/", CONFIRMATIONS)
+WRITE_OFFS = "write-offs/"
+DAMAGE_REPORTS = "damage/"
+QUARANTINE = "quarantine/"
+PREFIXES = (
+    TRUST,
+    KEYS,
+    RUNS,
+    MANIFESTS,
+    "gc/",
+    "holds/",
+    "pins/",
+    "facts/",
+    "proofs/",
+    "tags/",
+    CONFIRMATIONS,
+    WRITE_OFFS,
+)
 
 LINEAGE = "[0-9a-f]{16}"
 SHA256 = "[0-9a-f]{64}"

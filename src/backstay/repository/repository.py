@@ -20,8 +20,10 @@ from backstay.crypto.key_slots import LARGEST_SLOT, SlotIdentity, open_epoch, wr
 from backstay.crypto.object_encryption import PLAIN_EPOCH, EpochId, EpochKey
 from backstay.crypto.signatures import LARGEST_DOCUMENT, SigningKey
 from backstay.repository import object_names
+from backstay.repository.damage_reports import DamageReports
 from backstay.repository.description import Description, Encryption, decode_description, encode_description
 from backstay.repository.lineage.signature_cache import CheckedManifests
+from backstay.repository.losses import Losses
 from backstay.repository.run.reader import missing
 from backstay.repository.trust.documents import Trust, TrustedRecipient, TrustedWriter, decode_trust, encode_trust
 from backstay.runtime.quick_dataclass import dataclass
@@ -34,6 +36,10 @@ Documents: TypeAlias = dict[str, Any]
 Document = TypeVar("Document")
 
 FEWEST_RECIPIENTS = 2
+_RESTORE_OR_REPAIR = (
+    "stop whatever deletes files there, and run `backstay repair REPO` on a host that makes the backups. To restore first, "
+    "run `backstay restore REPO --identity KIT --to restored.db`, with the recovery kit as KIT"
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,6 +75,13 @@ class Repository:
         self.checked = CheckedManifests()
         self.documents: Documents | None = None
         """If it is set, `read_documents` reads each document only once. Set it only for one short piece of work."""
+        self.damage_reports = DamageReports(store)
+        self.losses: Losses | None = None
+        """What was written off; None until `written_off` has read it."""
+        self.unchecked: tuple[str, ...] = ()
+        """What could not be checked, if the repository was opened with its recovery kit although files are missing."""
+        self.root_documents: dict[str, bytes] = {}
+        """The description and the trust documents as they were read and checked, by name."""
         self._identities = tuple(identities)
         self._keys: dict[EpochId, EpochKey] = {}
         self._sought = 0
@@ -141,7 +154,7 @@ class Repository:
         """Read the trust documents again if the document `number` is newer than all documents that were read so far."""
         if number > max(self.trust.number, self._sought):
             self._sought = number
-            self.trust = _newest_trust(self.store, self.description)
+            self.trust = _read_trust(self.store, self.description, self.root_documents)
 
     def fetch(self, name: str) -> bytes:
         """The content of a small object. Raises `OBJECT_MISSING`, or `OBJECT_DAMAGED` if the object is larger than any document."""
@@ -239,6 +252,13 @@ def open_repository(
     try:
         data = read_all(store, object_names.DESCRIPTION, limit_bytes=LARGEST_DOCUMENT)
     except errors.BlobNotFound as problem:
+        if any(object_names.parse_manifest_name(blob.name) for blob in store.list(object_names.MANIFESTS)):
+            raise errors.OBJECT_MISSING.error(
+                f"this location has backups, but `{object_names.DESCRIPTION}` was deleted",
+                where=store.location,
+                why="it is the oldest file of a repository, so a lifecycle rule or a cleanup job deletes it first",
+                next_step=_RESTORE_OR_REPAIR,
+            ) from problem
         raise errors.REPOSITORY_MISSING.error(
             "there is no repository at this location", where=store.location
         ) from problem
@@ -249,10 +269,15 @@ def open_repository(
             where=store.location,
             why="each repository has its own root key, and the root key found there differs from the one that this host has stored",
         )
-    return Repository(store, description, _newest_trust(store, description), identities, services or KeyServices({}))
+    documents = {object_names.DESCRIPTION: data}
+    trust = _read_trust(store, description, documents)
+    repository = Repository(store, description, trust, identities, services or KeyServices({}))
+    repository.root_documents = documents
+    return repository
 
 
-def _newest_trust(store: BlobStore, description: Description) -> Trust:
+def _read_trust(store: BlobStore, description: Description, documents: dict[str, bytes]) -> Trust:
+    """The newest trust document. The bytes of each valid one are added to `documents`."""
     numbers = sorted(filter(None, (object_names.trust_number(blob.name) for blob in store.list(object_names.TRUST))))
     if not numbers or numbers != list(range(1, len(numbers) + 1)):
         raise errors.CHAIN_BROKEN.error(
@@ -260,13 +285,14 @@ def _newest_trust(store: BlobStore, description: Description) -> Trust:
             where=store.location,
             why="the files there must be numbered 1, 2, 3 and so on; numbers found: "
             f"{', '.join(map(str, numbers[:20])) or 'none'}",
-            next_step="copy the missing file from another copy of the repository, or use the other copy",
+            next_step=_RESTORE_OR_REPAIR,
         )
     trust = None
     for number in numbers:
         data = read_all(store, object_names.trust(number), limit_bytes=LARGEST_DOCUMENT)
         previous = trust.sha256 if trust is not None else ""
         trust = decode_trust(data, number, description.repository, description.root, previous)
+        documents[object_names.trust(number)] = data
     assert trust is not None
     return trust
 

@@ -201,6 +201,7 @@ def opened_repository(
     read_only: bool = False,
     may_pin: bool = False,
     cache: Path | None = None,
+    accepts_remains: bool = False,
 ) -> Iterator[Repository]:
     """The repository at `location`, opened with the given identities, or else with this host's own and the configured ones.
 
@@ -208,9 +209,12 @@ def opened_repository(
 
     `read_only` is for commands that only read, and for dry runs; `may_pin` lets them still reserve a backup. `cache` is a directory
     for blocks of a remote repository, which stay encrypted. Commands that verify or write must not use a cache.
+
+    With `accepts_remains`, the recovery kit as an identity opens a repository whose older files are gone (`repair.recovery_kit`).
     """
     from backstay.blobs import parse_location
     from backstay.blobs.wrappers.read_only import ReadOnlyStore
+    from backstay.repository.damage_reports import DamageReports
     from backstay.repository.repository import open_repository
     from backstay.repository.retention.pins import explaining_sweeps
 
@@ -222,6 +226,11 @@ def opened_repository(
                 f"the file mode lets every user of this host read the secret key in `{name}`; "
                 "to prevent that, give the file the mode 0600"
             )
+        if accepts_remains and (remains := _remains(store, access)) is not None:
+            for doubt in remains.unchecked:
+                reporter.warn(doubt)
+            yield remains
+            return
         identities = access.given or access.identities()
         try:
             repository = open_repository(store, identities, services=services)
@@ -250,6 +259,7 @@ def opened_repository(
 
             # These objects never change, and each read checks their seal or signature.
             repository.store = CachingStore(store, cache, (object_names.RUNS, object_names.MANIFESTS))
+        repository.damage_reports = DamageReports(writable if may_pin else store, seen.directory)
         checked = seen.directory / _CHECKED
         repository.checked.load(checked)
         try:
@@ -267,6 +277,38 @@ def opened_repository(
         except errors.KeyUnavailable as problem:
             explain_key(problem, access, has_read=bool(identities), has_asked=bool(more))
             raise
+
+
+def _remains(store: BlobStore, access: Access) -> Repository | None:
+    """What is left of a repository; None if it is whole, or if no recovery kit was given."""
+    from backstay.crypto.signatures import read_signing_keys
+
+    roots: list[str] = []
+    given = [] if access.given else given_identities(access.identity_files, access.environment)
+    for name, text in given:
+        with suppress(errors.SigningKeyInvalid):
+            roots += [key.public for key in read_signing_keys(text, name)]
+    if not roots:
+        return None
+    from backstay.crypto.pasted_keys import age_identities_in
+    from backstay.repair.documents import repository_id
+    from backstay.repair.recovery_kit import open_remains
+    from backstay.repository.lineage.catalogue import BROKEN, read_catalogue
+    from backstay.repository.repository import open_repository
+
+    try:
+        damage = read_catalogue(open_repository(store, ())).damage
+        if not any(isinstance(problem, BROKEN) for problem in damage):
+            return None
+    except (errors.ObjectMissing, *BROKEN):
+        pass
+    except errors.BackstayError:
+        return None  # the usual way explains it
+    if (found_id := repository_id(store)) is None:
+        return None
+    # The kit of a repository without encryption has only the root key.
+    identities = access.identities() if any(list(age_identities_in(text)) for _, text in given) else ()
+    return open_remains(store, found_id, roots, identities, state_at(access, found_id, store.location))
 
 
 def explain_key(problem: errors.BackstayError, access: Access, *, has_read: bool, has_asked: bool) -> None:
@@ -337,15 +379,18 @@ def copy_state(access: Access, repository: Repository, location: str = "") -> Wr
 
     `repository` is the copy, or the original if the copy at `location` is just being created.
     """
+    return _copy_state(access, repository.id, location or repository.store.location)
+
+
+def _copy_state(access: Access, repository_id: str, where: str) -> WriterState:
     import hashlib
 
     from backstay.backup.host_state import WriterState
     from backstay.durable import LocalDisk
 
-    where = location or repository.store.location
     where = where if "://" in where else os.path.realpath(where)
     name = hashlib.sha256(where.encode()).hexdigest()[:16]
-    return WriterState(access.state_directory / repository.id / "copies", name, LocalDisk())
+    return WriterState(access.state_directory / repository_id / "copies", name, LocalDisk())
 
 
 def seen_state(access: Access, repository: Repository) -> WriterState:
@@ -354,8 +399,16 @@ def seen_state(access: Access, repository: Repository) -> WriterState:
     If this host created `repository` as a copy of another repository, the result is the state of the copy. Otherwise it is the
     state that `state_of` returns.
     """
-    copy = copy_state(access, repository)
-    return copy if copy.directory.exists() else state_of(access, repository)
+    return state_at(access, repository.id, repository.store.location)
+
+
+def state_at(access: Access, repository_id: str, location: str) -> WriterState:
+    """As `seen_state`, for a repository that cannot be opened yet."""
+    from backstay.backup.host_state import WriterState
+    from backstay.durable import LocalDisk
+
+    copy = _copy_state(access, repository_id, location)
+    return copy if copy.directory.exists() else WriterState(access.state_directory, repository_id, LocalDisk())
 
 
 def usual_state_directory(environment: Mapping[str, str], configuration: Configuration | None) -> Path:

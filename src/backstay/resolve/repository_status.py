@@ -11,6 +11,7 @@ from backstay.policy.three_two_one import CopyStorage
 from backstay.repository.archive.timeline import Timeline
 from backstay.repository.lineage.catalogue import Catalogue, read_catalogue
 from backstay.repository.notes.verification_results import read_facts
+from backstay.repository.points.damage import damaged_points
 from backstay.repository.points.name_conflicts import name_conflicts
 from backstay.repository.points.store_keys import newest_store_keys
 from backstay.repository.retention.break_holds import break_findings
@@ -41,12 +42,14 @@ def read_status(location: str, cluster: str, access: Access, reporter: Reporter)
         ends = {name: Timeline(repository, own).archive_end() for name, own in points.items()}
         store_keys = {name: newest_store_keys(repository, own) for name, own in points.items()}
         breaks = {name: tuple(break_findings(repository, location, name)) for name in names}
+        damaged = damaged_points(repository, catalogue.points)
     place = CopyStorage("", "", object_store=False, plain=False)
     found = []
     for name, own in points.items():
         state = replace(
             copy_state_of(own, facts, now), points=len(own), name_conflict=shared.get(name, ""),
             archived=ends[name].time, archive_gap=ends[name].problem, store_keys=store_keys[name], breaks=breaks[name],
+            damaged=tuple(point.id for point in damaged if point.cluster == name),
         )  # fmt: skip
         found.append(judge(name, None, [CopyStatus(location, "repository", location, place, state)], now))
     return RepositoryStatus(found, catalogue, told)

@@ -133,7 +133,13 @@ class Sources:
         at = chosen_point(point, at)
         with (
             opened_repository(
-                location, access, reporter, read_only=True, may_pin=self.may_pin, cache=self.cache_directory(access)
+                location,
+                access,
+                reporter,
+                read_only=True,
+                may_pin=self.may_pin,
+                cache=self.cache_directory(access),
+                accepts_remains=True,
             ) as repository,
             ExitStack() as pins,
             open_point(

@@ -9,6 +9,7 @@ from backstay.repository.archive.batches import require_content
 from backstay.repository.archive.timeline import Timeline
 from backstay.repository.lineage.catalogue import DAMAGE
 from backstay.repository.lineage.manifest import Manifest
+from backstay.repository.notes.write_offs import written_off
 from backstay.repository.repository import Repository
 
 ARCHIVE_DAMAGED = declare(
@@ -37,7 +38,8 @@ def archive_findings(repository: Repository, points: Sequence[Manifest]) -> Sequ
         try:
             require_content(batch)
         except DAMAGE as problem:
-            problems.append(problem)
+            if batch.reader.name not in written_off(repository).files:
+                problems.append(problem)
     found = [ARCHIVE_DAMAGED.at(problem.where or "archive", str(problem)) for problem in problems]
     if timeline.missing_key is not None:
         found.append(ARCHIVE_UNREAD.at(timeline.missing_key.where or "archive", str(timeline.missing_key)))

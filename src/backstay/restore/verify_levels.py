@@ -13,9 +13,7 @@ raised, because they do not concern the backup.
 
 from __future__ import annotations
 
-import hashlib
 from collections.abc import Callable, Mapping
-from contextlib import closing
 from functools import partial
 from pathlib import Path
 
@@ -23,10 +21,13 @@ from backstay import errors
 from backstay.errors import findings
 from backstay.errors.findings import Finding, Severity
 from backstay.repository import object_names
+from backstay.repository.damage_reports import stored_sha256
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.lineage.manifest import Manifest, RunReference, SlotReference
 from backstay.repository.lineage.point_states import as_stored
+from backstay.repository.lineage.references import Reference
 from backstay.repository.notes.verification_results import DRILLED
+from backstay.repository.points.damage import expected_sha256, is_accepted_loss
 from backstay.repository.points.native_records import proven_revisions
 from backstay.repository.points.reader import PointReader
 from backstay.repository.repository import Entropy, Repository
@@ -36,7 +37,7 @@ from backstay.runtime.quick_dataclass import dataclass
 from backstay.snapshot.verify import Level
 from backstay.telemetry import Progress
 
-_OTHER = "restore another backup, or use another copy of the repository"
+_OTHER = "restore another backup, or use another copy of the repository; then run `backstay repair REPO`"
 
 RUN_MISSING = findings.declare(
     "run-missing",
@@ -124,7 +125,8 @@ class PointVerifier:
         self._repository = repository
         self._spill, self._entropy, self._progress = spill, entropy, progress
         self.listed = self._stored()
-        self._intact: dict[str, Finding | None] = {}
+        self._hashes: dict[str, str | None] = {}
+        self._reported: set[str] = set()
         self._authentic: dict[str, Finding | None] = {}
 
     def verify(self, point: Manifest, wanted: Level) -> PointVerification | None:
@@ -134,11 +136,15 @@ class PointVerifier:
             now = self._stored()
             if self.listed.keys() <= now.keys():
                 break
-            self.listed, self._intact, self._authentic = now, {}, {}
+            self.listed, self._hashes, self._authentic = now, {}, {}
             left = _as_swept(self._repository, point)
             if left is None:
                 return None
             outcome = self._verify(as_stored(left, self.listed), wanted)
+        damaged = {found.subject for found in outcome.findings if found.code in (RUN_MISSING.code, RUN_CHANGED.code)}
+        for name in sorted(damaged - self._reported):
+            self._repository.damage_reports.add(name)
+        self._reported |= damaged
         return outcome
 
     def _stored(self) -> Mapping[str, int]:
@@ -173,6 +179,8 @@ class PointVerifier:
             )
             for part in parts
             if (size := self.listed.get(part.name)) != part.size
+            and not is_accepted_loss(self._repository, part)
+            and (size is None or expected_sha256(self._repository, part) == part.sha256)
         ]
 
     def _slots(self, manifest: Manifest) -> list[SlotReference]:
@@ -182,31 +190,28 @@ class PointVerifier:
 
     def _check_intact(self, manifest: Manifest) -> list[Finding]:
         self._progress.begin(f"hashing {manifest.id}", manifest.stored_bytes)
-        parts = [(run.name, object_names.run_sha256(run.name)) for run in manifest.runs]
-        parts += [(slot.name, slot.sha256) for slot in self._slots(manifest)]
-        for name, sha256 in parts:
-            if name not in self._intact:
-                self._intact[name] = self._hash(name, sha256)
-        return [found for name, _ in parts if (found := self._intact[name]) is not None]
+        files: list[Reference] = [*manifest.runs, *self._slots(manifest)]
+        return [finding for file in files if (finding := self._check_hash(file)) is not None]
 
-    def _hash(self, name: str, sha256: str) -> Finding | None:
-        digest = hashlib.sha256()
-        try:
-            with closing(self._repository.store.get(name)) as chunks:
-                for chunk in chunks:
-                    digest.update(chunk)
-                    self._progress.advance(len(chunk))
-        except errors.BlobNotFound:
-            return RUN_MISSING.at(name, "does not exist")
-        if digest.hexdigest() != sha256:
-            return RUN_CHANGED.at(name, f"its SHA-256 is {digest.hexdigest()}")
-        return None
+    def _check_hash(self, file: Reference) -> Finding | None:
+        if file.name not in self._hashes:
+            self._hashes[file.name] = stored_sha256(self._repository.store, file.name, self._progress.advance)
+        sha256 = self._hashes[file.name]
+        if sha256 == file.sha256:
+            return None
+        if sha256 == expected_sha256(self._repository, file) or is_accepted_loss(self._repository, file):
+            return None
+        if sha256 is None:
+            return RUN_MISSING.at(file.name, "does not exist")
+        return RUN_CHANGED.at(file.name, f"its SHA-256 is {sha256}")
 
     def _check_authentic(self, manifest: Manifest) -> list[Finding]:
         # The signature of the manifest and its place in the chain were checked when the catalogue was read.
+        runs = [run for run in manifest.runs if self._hashes[run.name] == run.sha256]  # the others were written off
+
         def check() -> None:
             point = PointReader(self._repository, manifest, self.listed)
-            for run in manifest.runs:
+            for run in runs:
                 if run.name not in self._authentic:
                     self._progress.begin(f"opening {manifest.id}", None)
                     self._authentic[run.name] = self._judged(partial(_check_run, point, run), run.name)
@@ -214,7 +219,7 @@ class PointVerifier:
         failure = self._judged(check, manifest.where)
         if failure is not None:
             return [failure]
-        return [found for run in manifest.runs if (found := self._authentic[run.name]) is not None]
+        return [found for run in runs if (found := self._authentic[run.name]) is not None]
 
     def _judged(self, check: Callable[[], None], subject: str) -> Finding | None:
         try:

@@ -25,6 +25,7 @@ from backstay.repository.lineage.maintenance_changes import Sweep
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.lineage.point_states import still_readable
 from backstay.repository.notes.verification_results import Fact, newest_by_point, rank
+from backstay.repository.points.damage import lost_points
 from backstay.repository.repository import Repository
 from backstay.repository.retention.holds import read_holds
 from backstay.retention.plan import point_of
@@ -98,7 +99,9 @@ def disputed_points(
         return ()
     stored = {blob.name: blob for blob in repository.store.list(object_names.MANIFESTS)}
     judged = judge(catalogue, (*catalogue.points, *going), stored, facts, policy, now, cluster=cluster)
-    return tuple(manifest for manifest in going if manifest.id in judged.wanted)
+    kept = [manifest for manifest in going if manifest.id in judged.wanted]
+    lost = lost_points(repository, kept)
+    return tuple(manifest for manifest in kept if manifest.id not in lost)
 
 
 def marks_of(catalogue: Catalogue, commits: Collection[str]) -> Mapping[str, Manifest]:
@@ -151,8 +154,8 @@ def notice(repository: Repository, catalogue: Catalogue, own_marks: Collection[s
         return ""
     going = leaving_points(repository, catalogue)
     total = len(catalogue.points) + len(going)
-    own = marks_of(catalogue, own_marks)
-    going = tuple(manifest for manifest in going if manifest.id not in own)
+    explained = {*marks_of(catalogue, own_marks), *lost_points(repository, going)}
+    going = tuple(manifest for manifest in going if manifest.id not in explained)
     marks = {lineage.id: lineage.states.marks for lineage in catalogue.lineages}
     unmarked = [manifest for manifest in going if isinstance(marks[manifest.lineage][manifest.sequence].change, Sweep)]
     if len(going) <= LARGEST_SHARE * total and not unmarked:

@@ -231,7 +231,9 @@ def _floor(
     is revoked. A floor justifies a commit if it frees many manifests, or all manifests that are not needed.
     """
     first = min(by_number)
-    begins = max(number for number in by_number if number - 1 not in by_number)
+    # A gap that was written off begins no new part of the chain: a floor there would give up the manifests before it.
+    starts = [number for number in by_number if number - 1 not in by_number and number not in lineage.bridged]
+    begins = max(starts)
     current = None
     for manifest in reversed(lineage.manifests):
         if isinstance(manifest.change, Sweep):
@@ -244,11 +246,12 @@ def _floor(
     if wanted < begins:
         # A needed manifest is older than a gap in the chain, so no new floor is possible. Only manifests before the previous gap
         # can be deleted.
-        whole = max(number for number in by_number if number <= wanted and number - 1 not in by_number)
+        whole = max(number for number in starts if number <= wanted)
         return current or _at(begins, by_number), False, whole if current is not None else first
     at = begins
-    while at < wanted and at + 1 in by_number and around.age(by_number[at]) >= MANIFEST_AGE:
-        at += 1
+    following = dict(itertools.pairwise(sorted(by_number)))
+    while at < wanted and at in following and around.age(by_number[at]) >= MANIFEST_AGE:
+        at = following[at]
     if current is not None and current.sequence >= at:
         return current, False, at
     start = first if current is None else current.sequence

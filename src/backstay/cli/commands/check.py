@@ -27,10 +27,11 @@ def check(call: RepositoryCall, *, read_data: bool) -> int:
     No key is needed.
 
     The exit status is 4 for a missing file or a wrong size, and 6 for a wrong signature or order of backups.
+    Damage is recorded, so that no new backup builds on it; `backstay repair` repairs it.
 
     To prove that the backups decrypt and restore, use `backstay verify`.
     """
-    with call.progress() as progress, call.opened() as opened:
+    with call.progress() as progress, call.opened(writes=True) as opened:
         catalogue = read_catalogue(opened)
         say_shared_names(opened, catalogue.points, call.reporting)
         verified = verify(

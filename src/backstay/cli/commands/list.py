@@ -51,7 +51,7 @@ def list_backups(call: RepositoryCall, *, cluster: str, expired: bool, archive: 
     Without an identity you see times and sizes, but no revisions and no number of keys. If the signed list of backups is broken,
     the command lists the backups that it can still trust, and then fails with exit status 6.
     """
-    with call.opened() as opened:
+    with call.opened(accepts_remains=True) as opened:
         catalogue = read_catalogue(opened)
         warn_of_breaks(opened, call.access, cluster, call.reporting)
         chosen = leaving_points(opened, catalogue) if expired else catalogue.points
@@ -87,7 +87,7 @@ def list_backups(call: RepositoryCall, *, cluster: str, expired: bool, archive: 
         )
     for problem in catalogue.damage:
         raise problem
-    return ExitStatus.OK
+    return ExitStatus.TAMPERED if opened.unchecked else ExitStatus.OK
 
 
 def _backups_table(known: list[tuple[Manifest, PointFacts | None, Verified, tuple[str, ...]]], nothing: str) -> str:

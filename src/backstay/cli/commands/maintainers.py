@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -13,6 +14,7 @@ from backstay.cli.options.shared import switch_option
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.tables import columns
 from backstay.repository.lineage.catalogue import read_catalogue
+from backstay.repository.notes.write_offs import countersign
 from backstay.repository.repository import Repository
 from backstay.repository.trust.documents import TrustedWriter
 from backstay.repository.trust.update import put_trust, require_root, with_maintainers
@@ -70,6 +72,8 @@ def maintainers(call: RepositoryCall, *, writers: tuple[str, ...], root_key: Pat
                 why="backstay 0.1.0 may be unable to use a repository after `backstay maintainers` has changed it",
             )
         if not call.dry_run:
+            require_root(opened, root)
+            countersign(opened, root, now=call.now(), entropy=os.urandom)
             put_trust(opened, root, now=call.now(), writers=after)
             remember_trust(call.access, opened)
     left = [writer for writer in after if writer.revoked is None]

@@ -57,19 +57,25 @@ class RepositoryCall(Call):
         self.location = repository
         self.access = access
 
-    def opened(self, *, writes: bool = False) -> AbstractContextManager[Repository]:
+    def opened(self, *, writes: bool = False, accepts_remains: bool = False) -> AbstractContextManager[Repository]:
         """Open the repository. It is read-only in a dry run, and for a command without --dry-run.
 
         Set `writes` for a command without --dry-run that stores its result in the repository.
         """
-        return opened_repository(self.location, self.access, self.reporting, read_only=not (self.is_change or writes))
+        return opened_repository(
+            self.location,
+            self.access,
+            self.reporting,
+            read_only=not (self.is_change or writes),
+            accepts_remains=accepts_remains,
+        )
 
     def state(self, repository: Repository) -> WriterState:
         """The state that this host keeps of the repository, and the signing keys of this host."""
         return state_of(self.access, repository)
 
 
-def repository_command(*, examples: str, changes: bool = False) -> Callable[[CommandBody], Command]:
+def repository_command(*, examples: str, changes: bool = False, asks: bool = False) -> Callable[[CommandBody], Command]:
     """Make a function a command about a repository; see `own_command`. Its first parameter is `call: RepositoryCall`.
 
     The command gets REPO as its first argument, unless the function already has an argument `repository`. If a command only reads
@@ -81,7 +87,7 @@ def repository_command(*, examples: str, changes: bool = False) -> Callable[[Com
         arguments = [parameter.name for parameter in given if isinstance(parameter, click.Argument)]
         if "repository" not in arguments:
             function = attach(function, [_repository_argument(is_optional=not changes and not arguments)])
-        function = with_call(function, RepositoryCall, changes=changes, asks=False)
+        function = with_call(function, RepositoryCall, changes=changes, asks=asks)
         return command_of(Command, examples=examples)(repository_options(function))
 
     return decorate

@@ -22,6 +22,7 @@ from backstay.repository.archive.windows import Window
 from backstay.repository.lineage.catalogue import facts_of
 from backstay.repository.lineage.manifest import Manifest, PointFacts
 from backstay.repository.lineage.point_states import as_stored
+from backstay.repository.losses import Losses
 from backstay.repository.repository import Repository
 from backstay.repository.trust.confirmations import ConfirmedBatches
 
@@ -66,6 +67,12 @@ class ArchiveReader:
         """Why parts of the archive cannot be used, as far as it was read."""
         of_batches = (window.problem for windows in self._windows.values() for window in windows if window.problem)
         return list({str(problem): problem for problem in (*self._unreadable.values(), *of_batches)}.values())
+
+    def problems_within(self, losses: Losses) -> list[errors.BackstayError]:
+        """Those of the `problems` that `losses` explain."""
+        of_notes = [problem for name, problem in self._unreadable.items() if name in losses.files]
+        windows = (window for point in losses.archives for window in self._windows.get(point, ()))
+        return [*of_notes, *(window.problem for window in windows if window.problem is not None)]
 
     def is_locked(self, point: Manifest) -> bool:
         """Whether a key is missing to read the batches after `point`."""

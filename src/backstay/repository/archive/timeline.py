@@ -24,6 +24,7 @@ from backstay.errors.suggest import fragment
 from backstay.repository.archive.reader import ArchiveReader, has_taken_over
 from backstay.repository.archive.windows import Window
 from backstay.repository.lineage.manifest import Manifest, PointFacts
+from backstay.repository.notes.write_offs import written_off
 from backstay.repository.points.reader import PointReader
 from backstay.repository.points.store_keys import has_store_keys
 from backstay.repository.repository import Repository
@@ -118,7 +119,9 @@ class Timeline:
     def damage(self) -> Sequence[errors.BackstayError]:
         """The `problems` that somebody should look into. A revocation is deliberate, so it matters only until the next backup."""
         newest = [window.problem for point in self.points[-1:] for window in self.after(point)]
-        return [problem for problem in self.problems if not _is_revoked(problem) or problem in newest]
+        problems = [problem for problem in self.problems if not _is_revoked(problem) or problem in newest]
+        accepted = self._archive.problems_within(written_off(self.repository)) if problems else []
+        return [problem for problem in problems if problem not in accepted]
 
     @property
     def missing_key(self) -> errors.BackstayError | None:

@@ -26,6 +26,8 @@ from backstay.repository import object_names
 from backstay.repository.lineage.maintenance_changes import Floor, Sweep
 from backstay.repository.lineage.manifest import BACKUP, Manifest, Parent, PointFacts, decode_manifest, open_facts
 from backstay.repository.lineage.point_states import PointStates, point_states_of
+from backstay.repository.losses import NO_LOSSES, Losses
+from backstay.repository.notes.write_offs import written_off
 from backstay.repository.repository import Repository, sha256_text
 
 _MOST_NAMED = 10
@@ -37,7 +39,7 @@ class Lineage:
     """One history: its manifests of all kinds, in order, and the error that broke the chain after the last of them.
 
     `ignored` manifests do not count: their writers were revoked, or may not make maintenance commits. `gaps` are missing numbers
-    between complete parts of the chain.
+    between complete parts of the chain. `bridged` are the manifests whose predecessors were written off: they continue the chain.
     """
 
     id: str
@@ -45,6 +47,7 @@ class Lineage:
     damage: errors.BackstayError | None = None
     ignored: tuple[Manifest, ...] = ()
     gaps: tuple[int, ...] = ()
+    bridged: tuple[int, ...] = ()
 
     @property
     def head(self) -> Manifest | None:
@@ -205,12 +208,29 @@ def read_lineage(repository: Repository, lineage: str, sequences: Sequence[int])
     Numbers can be missing in a copy that was updated after months, or because somebody with a stolen key tries to hide all earlier
     points. The chain may begin after such a gap if a sweep has set a floor, or if a revoked writer made the gap. The manifests
     before the gap count only if they form a complete chain. Otherwise they are ignored: a writer that was suspended for a long time
-    may have reused the number of a removed manifest.
+    may have reused the number of a removed manifest. Manifests that were written off are no gap.
     """
-    gaps = [index for index in range(1, len(sequences)) if sequences[index] != sequences[index - 1] + 1]
+    read = _read_parts(repository, lineage, sequences, repository.losses or NO_LOSSES)
+    has_gap = bool(sequences) and sequences[-1] - sequences[0] >= len(sequences)
+    if repository.losses is None and (has_gap or read.damage is not None) and written_off(repository).manifests:
+        return _read_parts(repository, lineage, sequences, written_off(repository))
+    return read
+
+
+def _read_parts(repository: Repository, lineage: str, sequences: Sequence[int], losses: Losses) -> Lineage:
+    sequences = [
+        sequence
+        for sequence in sequences
+        if not losses.has_manifest(lineage, sequence) or _is_readable(repository, lineage, sequence)
+    ]
+    gaps = [
+        index
+        for index in range(1, len(sequences))
+        if not losses.has_manifests(lineage, sequences[index - 1] + 1, sequences[index] - 1)
+    ]
     if gaps:
         ends = itertools.pairwise((0, *gaps, len(sequences)))
-        *parts, behind = (_read_chain(repository, lineage, sequences[a:b], follows_gap=a > 0) for a, b in ends)
+        *parts, behind = (_read_chain(repository, lineage, sequences[a:b], losses, follows_gap=a > 0) for a, b in ends)
         if behind.manifests or behind.ignored:
             whole = [*(part for part in parts if part.manifests), behind]
             return Lineage(
@@ -219,17 +239,34 @@ def read_lineage(repository: Repository, lineage: str, sequences: Sequence[int])
                 next((part.damage for part in whole if part.damage is not None), None),
                 tuple(manifest for part in whole for manifest in part.ignored),
                 tuple(part.last + 1 for part in whole[:-1]),
+                tuple(sequence for part in whole for sequence in part.bridged),
             )
-    return _read_chain(repository, lineage, sequences)
+    return _read_chain(repository, lineage, sequences, losses)
+
+
+def _is_readable(repository: Repository, lineage: str, sequence: int) -> bool:
+    try:
+        read_manifest(repository, lineage, sequence, None)
+    except errors.RepositoryNewer:
+        return True  # a newer release can read it, so it must not be skipped
+    except DAMAGE:
+        return False
+    return True
 
 
 def read_end(repository: Repository, lineage: str, sequences: Sequence[int]) -> Lineage:
     """The last manifests of a lineage. `sequences` has their numbers, without a gap. Earlier manifests are not considered."""
-    return _read_chain(repository, lineage, sequences, is_end=True)
+    return _read_chain(repository, lineage, sequences, NO_LOSSES, is_end=True)
 
 
 def _read_chain(
-    repository: Repository, lineage: str, sequences: Sequence[int], *, follows_gap: bool = False, is_end: bool = False
+    repository: Repository,
+    lineage: str,
+    sequences: Sequence[int],
+    losses: Losses,
+    *,
+    follows_gap: bool = False,
+    is_end: bool = False,
 ) -> Lineage:
     manifests: list[Manifest] = []
     ignored: list[Manifest] = []
@@ -237,12 +274,16 @@ def _read_chain(
     damage: errors.BackstayError | None = None
     first = sequences[0] if sequences else 1
     read: dict[int, str] = {}
+    bridged: list[int] = []
     try:
         names = [object_names.manifest(lineage, sequence) for sequence in sequences]
         fetched = repository.read_documents(names, partial(_decode, repository))
-        for (index, sequence), decoded in zip(enumerate(sequences, first), fetched, strict=True):
-            if sequence != index:
-                raise _absent(lineage, index)
+        for sequence, decoded in zip(sequences, fetched, strict=True):
+            if before is not None and not losses.has_manifests(lineage, before.sequence + 1, sequence - 1):
+                raise _absent(lineage, before.sequence + 1)
+            if before is not None and losses.has_manifest(lineage, sequence - 1):
+                bridged.append(sequence)
+                before = None
             before = _require_follows(repository, before, decoded())
             read[sequence] = before.sha256
             try:
@@ -253,11 +294,12 @@ def _read_chain(
             (manifests if is_accepted else ignored).append(before)
     except DAMAGE as problem:
         damage = damage or problem
-    if first > 1 and not is_end and not (follows_gap and ignored and ignored[0].sequence == first):
+    lacks_beginning = not losses.has_manifests(lineage, 1, first - 1)
+    if lacks_beginning and not is_end and not (follows_gap and ignored and ignored[0].sequence == first):
         floor = floor_of(manifests)
         if floor is None or floor.sequence < first or read.get(floor.sequence) != floor.sha256:
             return Lineage(lineage, (), _absent(lineage, first - 1))
-    return Lineage(lineage, tuple(manifests), damage, tuple(ignored))
+    return Lineage(lineage, tuple(manifests), damage, tuple(ignored), bridged=tuple(bridged))
 
 
 def floor_of(manifests: Sequence[Manifest]) -> Floor | None:

@@ -26,6 +26,7 @@ from backstay.repository.lineage.catalogue import (
     read_manifest,
 )
 from backstay.repository.lineage.manifest import Manifest, RunReference, SlotReference, encode_manifest
+from backstay.repository.notes.write_offs import written_off
 from backstay.repository.repository import Repository, sha256_text
 
 ATTEMPTS = 20
@@ -99,7 +100,7 @@ def require_runs(store: BlobStore, runs: tuple[RunReference, ...]) -> None:
 def require_seen(repository: Repository, lineage: str, sequence: int, sha256: str) -> bool:
     """Raise `REPOSITORY_ROLLED_BACK` if a manifest that this host has seen is missing or different.
 
-    Returns False if it is missing because a sweep has removed it.
+    Returns False if it is missing because a sweep has removed it, or if it was written off.
     """
     name = object_names.manifest(lineage, sequence)
     try:
@@ -108,6 +109,8 @@ def require_seen(repository: Repository, lineage: str, sequence: int, sha256: st
         found = ""
     if found == sha256:
         return True
+    if written_off(repository).has_manifest(lineage, sequence):
+        return False
     if not found and _is_below_floor(repository, lineage, sequence):
         return False
     raise errors.REPOSITORY_ROLLED_BACK.error(

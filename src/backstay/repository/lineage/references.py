@@ -36,6 +36,11 @@ class RunReference:
     name: str
     size: int
 
+    @property
+    def sha256(self) -> str:
+        """The hash in its name."""
+        return object_names.run_sha256(self.name)
+
 
 @dataclass(frozen=True, slots=True)
 class SlotReference:

@@ -90,6 +90,18 @@ class CompanionSet:
 
 
 @dataclass(frozen=True, slots=True)
+class CopiedCompanions:
+    """The companions of a backup in another repository. Contents that are encrypted to other recipients stay so."""
+
+    digest: str
+    elements: tuple[BucketElement, ...] = field(repr=False)
+
+    def entries(self) -> Iterator[BucketElement]:
+        """The elements of the run, in order."""
+        return iter(self.elements)
+
+
+@dataclass(frozen=True, slots=True)
 class StoredCompanions:
     """The companions that a writer stored last. `run` contains them, and `base` is the base of the point that they belong to."""
 
@@ -102,7 +114,7 @@ class StoredCompanions:
 class CompanionsDraft:
     """The companions for a new point, and those that the repository already has."""
 
-    wanted: CompanionSet
+    wanted: CompanionSet | CopiedCompanions
     stored: StoredCompanions | None = None
 
     def reusable(self, base: str) -> RunReference | None:

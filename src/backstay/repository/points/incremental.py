@@ -1,6 +1,6 @@
 """Decides whether a new point can continue the last one, or needs a new base.
 
-A new base is needed if the last base is old, or if runs of the last point were swept or lost. This module reads only
+A new base is needed if the last base is old, or if runs of the last point were swept, lost or damaged. This module reads only
 public documents, so it needs no identity. A point never continues a merged run: without an identity, the writer cannot check that
 the merged run is equivalent to the original runs.
 """
@@ -9,13 +9,15 @@ from __future__ import annotations
 
 from datetime import datetime, timedelta
 
-from backstay import errors
-from backstay.crypto.object_encryption import HEADER_SIZE, EpochKey, decode_header
+from backstay.crypto.object_encryption import EpochKey
+from backstay.repository import object_names
 from backstay.repository.lineage.catalogue import BROKEN, read_catalogue
-from backstay.repository.lineage.commit import read_following, require_seen
+from backstay.repository.lineage.commit import OvertakenError, read_following, require_seen
 from backstay.repository.lineage.lineage_ids import is_of_other_cluster
 from backstay.repository.lineage.maintenance_changes import Sweep
 from backstay.repository.lineage.manifest import RunReference
+from backstay.repository.notes.write_offs import written_off
+from backstay.repository.points.damage import epoch_of_run
 from backstay.repository.points.writer_state import WriterMemory
 from backstay.repository.repository import Repository
 from backstay.runtime.quick_dataclass import dataclass
@@ -30,9 +32,13 @@ class BaseRule:
     """The largest size of the state runs since the last base, as a multiple of the size of that base."""
     is_readable: bool = False
     """Whether the writer must be able to read the new point. It has only the key of today."""
+    forced: str = ""
+    """Why the caller wants a full backup in any case."""
 
     def reason(self, memory: WriterMemory, now: datetime) -> str:
         """Why a new base is due; empty if it is not."""
+        if self.forced:
+            return self.forced
         if not timedelta(0) <= now - memory.based_at < self.max_age:  # the age is negative if a clock was ahead
             return f"the last full backup was made at {memory.based_at:%Y-%m-%d %H:%M}"
         if sum(run.size for run in memory.chain) > self.max_ratio * memory.base.size:
@@ -46,7 +52,13 @@ def swept_since(repository: Repository, memory: WriterMemory) -> str:
     """Why a sweep prevents continuing the last point; empty if no sweep affects this point."""
     if not require_seen(repository, memory.lineage, memory.sequence, memory.head):
         return "maintenance has deleted the record of the last backup"
-    following = read_following(repository, memory.lineage, memory.sequence)
+    try:
+        following = read_following(repository, memory.lineage, memory.sequence)
+    except OvertakenError:
+        lost = written_off(repository).manifests
+        if any(gap.lineage == memory.lineage and gap.last > memory.sequence for gap in lost):
+            return "the repository was repaired since the last backup"
+        raise
     declared = {
         name for manifest in following if isinstance(manifest.change, Sweep) for name in manifest.change.deleted
     }
@@ -55,24 +67,30 @@ def swept_since(repository: Repository, memory: WriterMemory) -> str:
 
 
 def lost_run(repository: Repository, memory: WriterMemory) -> str:
-    """Why the remembered runs cannot be continued; empty if all exist."""
+    """Why the remembered runs cannot be continued; empty if all exist, and nobody has reported damage."""
     wanted = _remembered(memory)
     # Only the folders of these runs, because the lineage may have a hundred thousand batches.
     folders = dict.fromkeys(f"{run.name.rpartition('/')[0]}/" for run in wanted)
     there = {blob.name: blob.size for folder in folders for blob in repository.store.list(folder)}
     lost = [run for run in wanted if there.get(run.name) != run.size]
-    return f"files of the last backup are missing in the storage: {len(lost)} of {len(wanted)}" if lost else ""
+    if lost:
+        return f"files of the last backup are missing in the storage: {len(lost)} of {len(wanted)}"
+    reported = repository.damage_reports.read()
+    epochs = set(filter(None, map(object_names.slot_epoch, reported)))
+    for run in wanted:
+        if run.name in reported or (epochs and epoch_of_run(repository, run) in epochs):
+            return "a file of the last backup was found damaged"
+    return ""
 
 
 def earlier_key(repository: Repository, memory: WriterMemory, epoch: EpochKey | None) -> str:
     """Why a writer that has only the key `epoch` could not read a point that continues the last one; empty if it could."""
     if epoch is None:
         return ""
-    try:
-        header = decode_header(b"".join(repository.store.get(memory.base.name, length=HEADER_SIZE)), memory.base.name)
-    except (errors.BlobNotFound, errors.ObjectDamaged):
+    base_epoch = epoch_of_run(repository, memory.base)
+    if base_epoch is None:
         return "the last full backup cannot be read"
-    return "" if header.epoch == epoch.id else "it is the first one with today's key"
+    return "" if base_epoch == epoch.id else "it is the first one with today's key"
 
 
 def newest_lineage(repository: Repository, cluster: str, cluster_id: str) -> str:

@@ -132,10 +132,14 @@ class NewRuns:
         if draft is None:
             return ()
         old = draft.reusable(base)
-        if old is not None and any(blob.size == old.size for blob in self._repository.store.list(old.name)):
+        if old is not None and self._is_usable(old):
             return (old,)
         written = self._written_entries(ObjectClass.COMPANIONS, draft.wanted.entries())
         return (self._put(ObjectClass.COMPANIONS, written),)
+
+    def _is_usable(self, run: RunReference) -> bool:
+        is_stored = any(blob.size == run.size for blob in self._repository.store.list(run.name))
+        return is_stored and run.name not in self._repository.damage_reports.read()
 
     def _put_slots(self) -> None:
         # The slots come before the runs, because nobody could open a run without them.

@@ -80,6 +80,7 @@ class PointReader:
             repository=self._repository.id,
             keys=self._repository.key_of,
             window=self._window,
+            on_damage=self._repository.damage_reports.add,
         )
         if reader.footer.lineage != self.manifest.lineage:
             raise errors.CHAIN_BROKEN.error(

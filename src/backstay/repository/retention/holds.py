@@ -21,11 +21,13 @@ from backstay.repository import object_names
 from backstay.repository.document_fields import Fields, head_of, open_document, time_text
 from backstay.repository.lineage.commit import put_once
 from backstay.repository.lineage.manifest import Manifest
+from backstay.repository.notes.write_offs import written_off
 from backstay.repository.repository import Entropy, Repository
 from backstay.runtime.quick_dataclass import dataclass
 
 PREFIX = "holds/"
 LONGEST_REASON = 500
+_DAMAGED = (errors.ObjectDamaged, errors.SignatureWrong)
 _ID = re.compile(r"[0-9a-f]{16}")
 _RELEASE = re.compile(r"([0-9a-f]{16})-released-[0-9a-f]{8}")
 
@@ -112,13 +114,30 @@ def read_holds(repository: Repository, is_wanted: Callable[[str], bool] = bool) 
         named.setdefault(_released(name), []).append(name)
     found = []
     for name in sorted(name for name in listed if _ID.fullmatch(name) and is_wanted(name)):
-        hold = _decode_hold(repository, name)
+        try:
+            hold = _decode_hold(repository, name)
+        except _DAMAGED:
+            if PREFIX + name in written_off(repository).files:
+                continue
+            raise
         releases = (
             _release(repository, name, release_name, listed[release_name]) for release_name in named.get(name, ())
         )
         valid = [release for release in releases if release is not None]
         found.append(replace(hold, release=min(valid, key=lambda release: release.time, default=None)))
     return tuple(sorted(found, key=lambda hold: (hold.time, hold.id)))
+
+
+def unreadable_holds(repository: Repository) -> list[str]:
+    """The names of the objects that should be holds, and are damaged."""
+    names = []
+    for blob in repository.store.list(PREFIX):
+        try:
+            if _ID.fullmatch(name := blob.name.removeprefix(PREFIX)):
+                _decode_hold(repository, name)
+        except _DAMAGED:
+            names.append(blob.name)
+    return names
 
 
 def _decode_hold(repository: Repository, name: str) -> Hold:

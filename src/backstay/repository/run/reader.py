@@ -10,7 +10,8 @@ import hashlib
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterator
 from contextlib import closing
-from typing import NamedTuple
+from functools import wraps
+from typing import Concatenate, NamedTuple, ParamSpec, TypeVar
 
 from backstay import errors
 from backstay.blobs.interface import BlobStore
@@ -47,9 +48,28 @@ class _Window(NamedTuple):
     sealed: memoryview
 
 
+_Arguments = ParamSpec("_Arguments")
+_Result = TypeVar("_Result")
+
+
+def _reports_damage(
+    method: Callable[Concatenate[RunReader, _Arguments], _Result],
+) -> Callable[Concatenate[RunReader, _Arguments], _Result]:
+    @wraps(method)
+    def call(reader: RunReader, /, *arguments: _Arguments.args, **keywords: _Arguments.kwargs) -> _Result:
+        try:
+            return method(reader, *arguments, **keywords)
+        except (errors.ObjectDamaged, errors.ObjectMissing):
+            reader.on_damage(reader.name)
+            raise
+
+    return call
+
+
 class RunReader:
     """One run, whose footer has been read. Raises `OBJECT_MISSING`, `OBJECT_DAMAGED`, `KEY_UNAVAILABLE`."""
 
+    @_reports_damage
     def __init__(
         self,
         store: BlobStore,
@@ -60,8 +80,10 @@ class RunReader:
         repository: str,
         keys: Keys,
         window: int = WINDOW_BYTES,
+        on_damage: Callable[[str], None] = lambda name: None,
     ) -> None:
         self.name = name
+        self.on_damage = on_damage
         self._store = store
         self.size = size
         self._window = window
@@ -200,6 +222,7 @@ class RunReader:
         if is_hashed:
             self._check_name(digest.hexdigest())
 
+    @_reports_damage
     def _check_name(self, sha256: str) -> None:
         if sha256 != object_names.run_sha256(self.name):
             raise damaged(self.name, "its SHA-256 is not the one in its name")
@@ -220,6 +243,7 @@ class RunReader:
         for number in range(window.start, window.stop):
             yield self.footer.frames[number], self._unpacked(window, number)
 
+    @_reports_damage
     def _unpacked(self, window: _Window, number: int) -> bytes:
         frame = self.footer.frames[number]
         at = frame.offset - self.footer.frames[window.start].offset
@@ -230,6 +254,7 @@ class RunReader:
             raise damaged(self.name, f"frame {number} has a different size than its index says")
         return content
 
+    @_reports_damage
     def _fetch(self, offset: int, length: int) -> bytes:
         if self._whole is not None:
             data = self._whole[offset : offset + length]

@@ -18,6 +18,7 @@ from backstay.repository.archive.index import is_log
 from backstay.repository.archive.spans import ArchivedSpan, lost_spans
 from backstay.repository.archive.timeline import Timeline
 from backstay.repository.lineage.catalogue import Catalogue, read_catalogue
+from backstay.repository.notes.write_offs import countersign
 from backstay.repository.repository import Entropy, Repository
 from backstay.repository.trust.confirmations import confirm_batches
 from backstay.repository.trust.documents import TrustedWriter
@@ -59,6 +60,7 @@ def put_revocation(
     if keeps_batches and before is not None and before.revoked is None:
         batches = [blob.name for blob in repository.store.list(object_names.RUNS) if is_log(blob.name)]
         confirm_batches(repository, root, revoked, batches, now=now, entropy=entropy)
+        countersign(repository, root, now=now, entropy=entropy)
     put_trust(repository, root, now=now, writers=(*_with(repository, revoked), *filter(None, [successor])))
 
 

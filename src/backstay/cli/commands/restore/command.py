@@ -105,7 +105,8 @@ def command(
 
     Without --at, it restores the newest state: the last backup, and the later changes if REPO has an archive of them. The exit
     status is 3 if a gap in the archive hides newer changes. If REPO's index of backups is damaged (exit status 6), --at still
-    accepts an id exactly as `backstay list` prints it.
+    accepts an id exactly as `backstay list` prints it. If older files of REPO were deleted, give the recovery kit as --identity:
+    the command then restores a whole backup, names what it could not check, and ends with status 3.
 
     --at chooses another state: `yesterday`, a time, an id from `backstay list`, a revision between two backups, or
     `before-delete:KEY`. `2h` means two hours ago, and chooses the last state up to that time. If a time is in a gap of the archive,
@@ -140,7 +141,7 @@ def command(
     if remark := utc_remark(at or "", call.now()):
         call.reporting.note(remark)
     options = directory.directory_options(target) if target else None
-    with call.progress() as progress, call.opened() as opened:
+    with call.progress() as progress, call.opened(accepts_remains=True) as opened:
         choice = _choose(call, opened, at, cluster)
         state, point = choice.state, open_chosen(opened, choice.state)
         beside = None
@@ -159,12 +160,14 @@ def command(
         else:
             restored = _restore(call, opened, choice, point, plan, progress, beside)
             data, text = {**as_data(restored, state), **_data(beside)}, as_text(restored, state) + _text(beside)
+    if opened.unchecked:
+        data = {**data, "unchecked": list(opened.unchecked)}
     call.show(data, lambda: text)
     if state.doubt:
         call.reporting.warn(state.doubt)
         return ExitStatus.WARNINGS
     if choice.problem is None or not (target or only_plan):
-        return ExitStatus.OK
+        return ExitStatus.WARNINGS if opened.unchecked else ExitStatus.OK
     until = time_plain(state_time(state) or state.point.time)
     call.reporting.warn(
         f"the chosen state is from {until}, and newer changes cannot be restored: {choice.problem}; {ARCHIVE_DAMAGED.remedy}",

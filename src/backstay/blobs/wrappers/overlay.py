@@ -1,0 +1,27 @@
+"""A read-only view of a store, in which some objects come from other stores. It shows a repository as a repair would leave it."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from backstay.blobs.interface import Blob, BlobStore, Chunks, sorted_by_name
+from backstay.blobs.wrappers.read_only import ReadOnlyStore
+
+
+class OverlayStore(ReadOnlyStore):
+    """`inner`, except for the objects in `sources`."""
+
+    def __init__(self, inner: BlobStore) -> None:
+        super().__init__(inner)
+        self.sources: dict[str, BlobStore] = {}
+        """The store from which an object is read instead, by its name."""
+
+    def get(self, name: str, *, offset: int = 0, length: int | None = None) -> Chunks:
+        return self.sources.get(name, self._inner).get(name, offset=offset, length=length)
+
+    def stat(self, name: str) -> Blob:
+        return self.sources.get(name, self._inner).stat(name)
+
+    def list(self, prefix: str = "") -> Sequence[Blob]:
+        own = [blob for blob in self._inner.list(prefix) if blob.name not in self.sources]
+        return sorted_by_name([*own, *(self.stat(name) for name in self.sources if name.startswith(prefix))])

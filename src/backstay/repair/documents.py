@@ -1,0 +1,147 @@
+"""Finds replacements for the signed documents of a repository, and the manifests that have none.
+
+A document with a valid signature is never replaced: it may be the right one, and the copy wrong.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from itertools import pairwise
+from typing import TypeAlias
+
+from backstay import errors
+from backstay.blobs.interface import BlobStore, read_all
+from backstay.blobs.wrappers.overlay import OverlayStore
+from backstay.crypto.signatures import LARGEST_DOCUMENT, SignedDocument, read_document
+from backstay.repository import object_names
+from backstay.repository.damage_reports import stored_sha256
+from backstay.repository.lineage.catalogue import (
+    BROKEN,
+    floor_of,
+    is_authorized,
+    listed_manifests,
+    read_lineage,
+    read_manifest,
+)
+from backstay.repository.lineage.commit import require_seen
+from backstay.repository.lineage.manifest import Manifest
+from backstay.repository.losses import ManifestRange
+from backstay.repository.notes.write_offs import written_off
+from backstay.repository.repository import Repository
+
+ROOT_DOCUMENTS = (object_names.DESCRIPTION, object_names.TRUST)
+
+SeenManifests: TypeAlias = Mapping[str, tuple[int, str]]
+"""The sequence and the SHA-256 of the newest manifest that this host has seen, by lineage."""
+
+
+def signed_document(store: BlobStore, name: str) -> SignedDocument | None:
+    """A document with a valid signature of any key; None if it is missing or damaged."""
+    try:
+        return read_document(read_all(store, name, limit_bytes=LARGEST_DOCUMENT), name)
+    except (errors.BlobNotFound, errors.BlobTooLarge, *BROKEN):
+        return None
+
+
+def repository_id(store: BlobStore) -> str | None:
+    """The id of the repository, from any of its documents; None if none can be read."""
+    for prefix in (*ROOT_DOCUMENTS, object_names.MANIFESTS):
+        for blob in reversed(store.list(prefix)):
+            document = signed_document(store, blob.name)
+            claimed = str(document.fields.get("repository")) if document is not None else ""
+            if re.fullmatch(object_names.REPOSITORY, claimed):
+                return claimed
+    return None
+
+
+def overlay_documents(view: OverlayStore, copies: Sequence[BlobStore], prefixes: Sequence[str]) -> None:
+    """Add the documents below `prefixes` that are missing or damaged in `view`, and intact in one of the `copies`."""
+    for copy in copies:
+        for blob in (blob for prefix in prefixes for blob in copy.list(prefix)):
+            if signed_document(view, blob.name) is None and signed_document(copy, blob.name) is not None:
+                view.sources[blob.name] = copy
+
+
+def overlay_manifests(
+    repository: Repository, view: OverlayStore, copies: Sequence[BlobStore], seen: SeenManifests
+) -> None:
+    """Add the lost manifests that `copies` have. A manifest must have the hash that its successor or this host has recorded."""
+    for gap in lost_manifests(repository, seen):
+        prefix = f"{object_names.MANIFESTS}{gap.lineage}/"
+        offers = [(blob.name, copy) for copy in copies for blob in copy.list(prefix)]
+        for name, copy in sorted(offers, key=lambda offer: offer[0], reverse=True):
+            _, sequence = object_names.parse_manifest_name(name) or ("", 0)
+            if not gap.first <= sequence <= gap.last or signed_document(view, name) is not None:
+                continue
+            recorded = _recorded_sha256(repository, gap.lineage, sequence, seen)
+            if signed_document(copy, name) is not None and recorded in (None, stored_sha256(copy, name)):
+                view.sources[name] = copy
+
+
+def _recorded_sha256(repository: Repository, lineage: str, sequence: int, seen: SeenManifests) -> str | None:
+    if (successor := _intact_manifest(repository, lineage, sequence + 1)) is not None:
+        return successor.previous
+    seen_sequence, sha256 = seen.get(lineage, (0, ""))
+    return sha256 if seen_sequence == sequence else None
+
+
+def lost_manifests(repository: Repository, seen: SeenManifests) -> tuple[ManifestRange, ...]:
+    """The manifests that are missing, damaged or replaced, and not written off yet.
+
+    Raises `REPOSITORY_NEWER`, and `REPOSITORY_ROLLED_BACK` if a trust document is missing.
+    """
+    accepted = written_off(repository)
+    listed = listed_manifests(repository)
+    lost: list[ManifestRange] = []
+    for lineage in sorted({*listed, *seen}):
+        sequences = listed.get(lineage, [])
+        missed = _missed_sequence(repository, lineage, seen)
+        if missed or read_lineage(repository, lineage, sequences).damage is not None:
+            gaps = list(_gaps(repository, lineage, sequences, last=max([missed, *sequences])))
+            if missed and not any(gap.first <= missed <= gap.last for gap in gaps):
+                gaps.append(ManifestRange(lineage, missed, missed))
+            lost += [gap for gap in gaps if not accepted.has_manifests(*gap)]
+    return tuple(lost)
+
+
+def _missed_sequence(repository: Repository, lineage: str, seen: SeenManifests) -> int:
+    """The manifest that this host has seen, if it is gone or has changed; otherwise 0."""
+    try:
+        if lineage in seen:
+            require_seen(repository, lineage, *seen[lineage])
+    except (errors.RepositoryRolledBack, errors.ObjectDamaged):
+        return seen[lineage][0]
+    return 0
+
+
+def _gaps(repository: Repository, lineage: str, sequences: Sequence[int], *, last: int) -> Iterator[ManifestRange]:
+    intact = list(filter(None, (_intact_manifest(repository, lineage, sequence) for sequence in sequences)))
+    if not intact:
+        yield ManifestRange(lineage, 1, last)
+        return
+    trusted = [manifest for manifest in intact if is_authorized(repository, manifest)]
+    floor = floor_of(trusted)
+    has_floor = floor is not None and any(manifest.sha256 == floor.sha256 for manifest in intact)
+    first = sequences[0] if has_floor else 1
+    if first < intact[0].sequence:
+        yield ManifestRange(lineage, first, intact[0].sequence - 1)
+    for before, manifest in pairwise(intact):
+        if before.sequence + 1 < manifest.sequence:
+            yield ManifestRange(lineage, before.sequence + 1, manifest.sequence - 1)
+        elif manifest.previous != before.sha256:
+            yield ManifestRange(lineage, before.sequence, before.sequence)
+    if intact[-1].sequence < last:
+        yield ManifestRange(lineage, intact[-1].sequence + 1, last)
+
+
+def _intact_manifest(repository: Repository, lineage: str, sequence: int) -> Manifest | None:
+    try:
+        return read_manifest(repository, lineage, sequence, None)
+    except (errors.ObjectMissing, *BROKEN):
+        # Its writer may be unknown only because the trust document that admits the writer is lost. Then the backup is not.
+        name = object_names.manifest(lineage, sequence)
+        document = signed_document(repository.store, name)
+        if document is not None and isinstance(number := document.fields.get("trust"), int):
+            repository.require_trust(number, name)
+        return None

@@ -1,0 +1,81 @@
+"""Tells which backups are affected by reported damage. Reports and write-offs only say where to look; the files decide."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import cache
+
+from backstay import errors
+from backstay.crypto.object_encryption import HEADER_SIZE, EpochId, ObjectClass, decode_header
+from backstay.repository import object_names
+from backstay.repository.lineage.manifest import Manifest, RunReference, SlotReference
+from backstay.repository.lineage.point_states import as_stored
+from backstay.repository.lineage.references import Reference
+from backstay.repository.notes.write_offs import written_off
+from backstay.repository.repository import Repository
+
+ESSENTIAL = (ObjectClass.BASE, ObjectClass.STATE, ObjectClass.MERGED, ObjectClass.ENTRIES)
+"""Without one of these runs, nothing of a backup can be restored."""
+OPTIONAL = (ObjectClass.LOG, ObjectClass.COMPANIONS)
+"""etcd's data can be restored without these runs."""
+
+
+def epoch_of_run(repository: Repository, run: RunReference) -> EpochId | None:
+    """The epoch whose key encrypts a run; None if its header cannot be read."""
+    try:
+        return decode_header(b"".join(repository.store.get(run.name, length=HEADER_SIZE)), run.name).epoch
+    except (errors.BlobNotFound, errors.ObjectDamaged, errors.RepositoryNewer):
+        return None
+
+
+def expected_sha256(repository: Repository, file: Reference) -> str:
+    """The hash in the manifest, or that of the slot with which a repair has replaced `file`."""
+    return written_off(repository).slots.get(file.name, file.sha256) if isinstance(file, SlotReference) else file.sha256
+
+
+def is_accepted_loss(repository: Repository, file: Reference) -> bool:
+    """Whether `file` was written off, and its backups restore without it."""
+    return isinstance(file, RunReference) and file.kind in OPTIONAL and file.name in written_off(repository).files
+
+
+def damaged_points(repository: Repository, points: Sequence[Manifest]) -> list[Manifest]:
+    """Those of `points` with a file that a reader has reported, and that is still damaged."""
+    reports = repository.damage_reports.read()
+
+    @cache
+    def is_damaged(file: Reference) -> bool:
+        if file.name not in reports or is_accepted_loss(repository, file):
+            return False
+        return repository.damage_reports.is_damaged(file.name, expected_sha256(repository, file), reports[file.name])
+
+    return [point for point in _as_read(repository, points) if any(map(is_damaged, point.objects))] if reports else []
+
+
+def lost_points(repository: Repository, points: Sequence[Manifest]) -> frozenset[str]:
+    """The ids of those of `points` that were written off, and that really cannot be restored."""
+    names = written_off(repository).files if points else frozenset()
+    if not names:
+        return frozenset()
+    reports = repository.damage_reports
+    slots = {slot.name: expected_sha256(repository, slot) for point in points for slot in point.slots}
+
+    @cache
+    def is_lost(run: RunReference) -> bool:
+        if run.name not in names:
+            return False
+        if reports.is_damaged(run.name, run.sha256):
+            return True
+        if not repository.is_sealed:
+            return False
+        stored = repository.store.list(f"{object_names.KEYS}{epoch_of_run(repository, run)}/")
+        return all(blob.name in slots and reports.is_damaged(blob.name, slots[blob.name]) for blob in stored)
+
+    return frozenset(point.id for point in _as_read(repository, points) if any(map(is_lost, point.of_kind(*ESSENTIAL))))
+
+
+def _as_read(repository: Repository, points: Sequence[Manifest]) -> Sequence[Manifest]:
+    """The points with the runs that a restore would read."""
+    if not any(point.replaced or point.may_lack_history or point.fallback for point in points):
+        return points
+    sizes = {blob.name: blob.size for blob in repository.store.list(object_names.RUNS)}
+    return [as_stored(point, sizes) for point in points]

@@ -1,0 +1,125 @@
+"""Plans the repair of a repository that may be too damaged to open, with everything that this host knows about it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass, replace
+
+from backstay import errors
+from backstay.blobs.interface import BlobStore
+from backstay.blobs.wrappers.overlay import OverlayStore
+from backstay.config.model import Form
+from backstay.crypto.key_slots import recipient_id
+from backstay.repair.documents import ROOT_DOCUMENTS, overlay_documents, repository_id
+from backstay.repair.plan import RepairPlan, plan_repair
+from backstay.repair.transfer import Transfer, find_transfers
+from backstay.repository.lineage.catalogue import BROKEN, readable_facts
+from backstay.repository.points.damage import lost_points
+from backstay.repository.repository import Repository, open_repository
+from backstay.resolve.hints import explain_location
+from backstay.resolve.repositories import (
+    Access,
+    asked_identities,
+    copy_state,
+    opened_repository,
+    opened_store,
+    seen_state,
+    state_at,
+    state_of,
+)
+from backstay.telemetry import Progress, Reporter
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PlannedRepair:
+    """A plan, whose sources are open. `repository` is read-only, and shows the files that the plan would replace as intact."""
+
+    repository: Repository
+    plan: RepairPlan
+    transfers: tuple[Transfer, ...]
+    is_copy: bool
+    """Whether `backstay copy` has made the repository. Then a commit would make it differ from its original."""
+
+
+@contextmanager
+def planned_repair(
+    location: str, copy_locations: Sequence[str], access: Access, reporter: Reporter, progress: Progress
+) -> Iterator[PlannedRepair]:
+    """Plan the repair. Raises `COPY_DIVERGED` for a copy of another repository, and the errors of opening and planning."""
+    with ExitStack() as stack:
+        view = OverlayStore(stack.enter_context(opened_store(location, access)))
+        copies = [stack.enter_context(opened_store(copy, access, read_only=True)) for copy in copy_locations]
+        try:
+            repository = _open_with_replacements(view, copies, access)
+        except errors.BackstayError as problem:
+            explain_location(problem, location)
+            raise
+        state = seen_state(access, repository)
+        state.require_same_trust(repository)
+        state_of(access, repository).lend_epochs(repository)
+        plan = plan_repair(
+            repository,
+            view,
+            copies=copies,
+            seen={lineage: (sequence, sha256) for lineage, sequence, sha256 in state.seen_manifests()},
+            recipients={recipient_id(identity.public) for identity in access.identities()},
+            progress=progress,
+        )
+        is_copy = copy_state(access, repository).directory.exists()
+        transfers = () if is_copy else _transfers(repository, plan, access, reporter, stack)
+        yield PlannedRepair(repository=repository, plan=plan, transfers=transfers, is_copy=is_copy)
+
+
+def _open_with_replacements(view: OverlayStore, copies: Sequence[BlobStore], access: Access) -> Repository:
+    if (own_id := repository_id(view)) is not None:
+        for copy in copies:
+            if repository_id(copy) != own_id:
+                raise errors.COPY_DIVERGED.error(
+                    "this location has no copy of the damaged repository",
+                    where=copy.location,
+                    next_step="give --copy only for an exact copy; the other repositories of backstay.toml are used anyway",
+                )
+        on_host = state_at(access, own_id, view.location).root_documents()
+        overlay_documents(view, [*filter(None, [on_host]), *copies], ROOT_DOCUMENTS)
+    identities = access.identities()
+    try:
+        repository = open_repository(view, identities, services=access.services)
+    except (errors.ObjectMissing, *BROKEN) as problem:
+        problem.next_step = (
+            "run the command on a host that makes the backups, or name a copy with --copy LOCATION. If neither has the file, "
+            "restore what you need with the recovery kit as --identity, and create a new repository"
+        )
+        raise
+    return open_repository(view, (*identities, *asked_identities(access, repository)), services=access.services)
+
+
+def _transfers(
+    repository: Repository, plan: RepairPlan, access: Access, reporter: Reporter, stack: ExitStack
+) -> tuple[Transfer, ...]:
+    """The lost backups that the other repositories of backstay.toml have, oldest first. Several may have the same one."""
+    named = access.named
+    lost = lost_points(repository, plan.catalogue.expired)
+    earlier = [point for point in plan.catalogue.expired if point.id in lost]
+    if named is None or not (plan.write_off or plan.losses.manifests or earlier):
+        return ()
+    clusters = named.configuration.clusters_of(named.entry.name)
+    transfers: list[Transfer] = []
+    for entry in dict.fromkeys(entry for cluster in clusters for entry in cluster.repositories):
+        if entry == named.entry or entry.form is not Form.REPOSITORY:
+            continue
+        own_access = replace(access, named=replace(named, entry=entry))
+        try:
+            source = stack.enter_context(opened_repository(entry.location, own_access, reporter, read_only=True))
+            state_of(access, source).lend_epochs(source)
+            offered = find_transfers(plan, earlier, entry.name, source)
+            readable = [transfer for transfer in offered if readable_facts(source, transfer.point) is not None]
+        except errors.BackstayError as problem:
+            reporter.warn(f"{entry.name} may have the lost backups, but cannot be read: {problem}")
+            continue
+        if len(readable) < len(offered):
+            reporter.warn(
+                f"{entry.name} has lost backups that no given key decrypts; to take them, add --identity FILE"
+            )
+        transfers += readable
+    return tuple(sorted(transfers, key=lambda transfer: transfer.point.time))
