@@ -15,7 +15,7 @@ from backstay.formats.requests import Compare, CompareTarget, Operation, Put, Re
 from backstay.formats.wal.damaged_log import LogRemains
 from backstay.snapshot.opened import Unpacking
 from backstay.snapshot.salvage import examine, open_damaged
-from backstay.snapshot.salvage.log_revisions import without_compacted
+from backstay.snapshot.salvage.log_revisions import compacted_changes
 from backstay.snapshot.salvage.log_writes import Anchor, LoggedWrites
 from backstay.snapshot.salvage.missing import count
 from backstay.snapshot.salvage.overwritten import is_overwritten
@@ -178,4 +178,4 @@ def test_a_write_that_expects_a_revision_to_come_replaces_nothing(expected: int,
     log = LogRemains([segment([START, *(normal(index, data=each) for index, each in enumerate(writes, 1))])])
     logged = LoggedWrites(log, [Anchor(3, 12)])
     (first,) = logged.between(1, 1)
-    assert without_compacted(logged, {10: first}, 12) == ({10: first} if is_kept else {})
+    assert compacted_changes(logged, {10: first}, 12) == (set() if is_kept else {(10, first.changes[0].key)})

@@ -37,7 +37,8 @@ def examine(damaged: DamagedStore, progress: Progress, *, without_doubtful: bool
     salvage = Salvage(damaged, pages, entries, Tally(), compact, roots.found_by, notes=damaged.notes)
     salvage.missing_entries = missing_entries
     apply_log(salvage, log, progress)
-    named = salvage.replayed.lost if salvage.replayed is not None else {}
+    named = dict.fromkeys(salvage.incomplete, b"")
+    named.update(salvage.replayed.lost if salvage.replayed is not None else {})
     holes, unusable = (pages.holes, pages.damaged) if not salvage.log_is_whole else ([], {})
 
     def counted() -> Tally:
@@ -52,7 +53,8 @@ def examine(damaged: DamagedStore, progress: Progress, *, without_doubtful: bool
         salvage.tally = counted()
     if salvage.unknown_until:
         salvage.tally.missing.insert(0, Missing(1, salvage.unknown_until))
-    if not pages.reaches_the_end and salvage.replayed is None and all(missing.last for missing in salvage.missing):
+    is_end_known = pages.reaches_the_end or salvage.log_has_the_end or salvage.replayed is not None
+    if not is_end_known and all(missing.last for missing in salvage.missing):
         # Only the log could show how many of the newest records are lost. If the file was truncated, some are certainly lost.
         found = 0 if damaged.database.missing_bytes else salvage.tally.counts[Origin.STRAY]
         salvage.tally.missing.append(Missing(salvage.revision + 1, 0, found=found))

@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from backstay.formats import mvcc, schema
 from backstay.formats.wal.damaged_log import LogRemains, LostEntries
 from backstay.snapshot.salvage.log_revisions import recover_records
-from backstay.snapshot.salvage.missing import count, holds
+from backstay.snapshot.salvage.missing import count, holds, revisions_of
 from backstay.snapshot.salvage.pages import PageRecords
 from backstay.snapshot.salvage.partial_replay import Replayed, expected_revision, replay_everything, replay_tail
 from backstay.snapshot.salvage.salvage import Salvage
@@ -53,21 +53,25 @@ def _apply_tail(salvage: Salvage, log: LogRemains) -> None:
     gone = _joined((missing.first, max(missing.first, missing.last or known.last)) for missing in known.missing)
     revision = Revision(max([known.last, compact, 1, *(last for _, last in gone)]))
     reaches_the_end = pages.reaches_the_end and applied is not None
-    if gone or not reaches_the_end:
+    # Older copies of a lost page can have a part of a transaction, so that its revision only seems complete.
+    suspect = _joined([*gone, *(revisions_of(hole, known.last) for hole in pages.holes)])
+    if suspect or not reaches_the_end:
         named = {damage.revision: damage.user_key for damage in pages.damaged.values() if damage.user_key}
 
         def is_lost(main: int) -> bool:
-            return holds(gone, main)
+            return holds(suspect, main)
 
         # Pages outside the tree may contain records of log entries after `applied`.
         newest = applied if applied is not None and pages.reaches_the_end else log.last_index
         found = recover_records(log, newest, lambda: pages, is_lost, compact, named)
         salvage.recovered, salvage.explained = tuple(found.items), found.explained
+        salvage.incomplete = found.incomplete
         if found.estimated:
             salvage.notes += (f"records from the log whose revision is an estimate: {found.estimated}",)
         if not reaches_the_end and found.last is not None and found.last.main == known.last:
             # The log also has the records after the last readable page of the database.
             start, revision = found.last.index + 1, Revision(found.last.main)
+            salvage.log_has_the_end = found.last.index == applied and found.last.main in found.explained
         elif not reaches_the_end:
             salvage.notes += (_ESTIMATED,)
     if start <= log.last_index:

@@ -9,19 +9,22 @@ anchor. Between two anchors, each successful write created the next revision:
 Often there are more writes than revisions. A transaction whose condition was false created no revision, and neither did the
 deletion of a key that did not exist. Other writes to the same keys can show which writes created no revision. If this remains
 unclear for a write, it is not recovered.
+
+A transaction has several records, which can lie on several pages. Any one of them makes it an anchor, and the log has the others.
 """
 
 from __future__ import annotations
 
 from bisect import bisect_left
 from collections import deque
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Container, Iterable, Mapping, Sequence
+from itertools import groupby
 from typing import NamedTuple
 
 from backstay.formats import mvcc
 from backstay.formats.mvcc import KeyValue, Record, RevisionKey
 from backstay.formats.wal.damaged_log import LogRemains
-from backstay.snapshot.salvage.log_writes import Anchor, LoggedWrites, Write, write_of
+from backstay.snapshot.salvage.log_writes import Anchor, Change, LoggedWrites, Write, write_of
 from backstay.snapshot.salvage.pages import Item, Origin
 
 
@@ -34,6 +37,8 @@ class Recovered(NamedTuple):
     """The lost revisions whose writes are known, including those whose records a compaction has deleted since."""
     estimated: int = 0
     """The number of items whose revision is approximate, because it is unknown which earlier write failed."""
+    incomplete: frozenset[int] = frozenset()
+    """The revisions of which the log could supply only some of the lost records."""
 
 
 def recover_records(
@@ -49,7 +54,8 @@ def recover_records(
     `read_items` reads the records on all readable pages, `compact` is the compact revision, and `known_keys` has the keys of some
     lost revisions.
     """
-    anchors = _find_anchors(log, applied, read_items())
+    rivals = _find_anchors(log, applied, read_items())
+    anchors = sorted(rivals)
     if not anchors:
         return Recovered([], None)
     logged, writes, exact = LoggedWrites(log, anchors), dict[int, Write](), set[int]()
@@ -60,16 +66,21 @@ def recover_records(
             between, is_exact = _writes_between(logged, before, after, known_keys)
             writes |= {main: write for main, write in between.items() if is_lost(main)}
             exact |= between.keys() if is_exact else set()
+        is_certain = rivals[after] < before.index + (after.main - before.main if before.main >= 0 else 1)
+        for write in logged.between(after.index, after.index) if is_lost(after.main) else ():
+            if is_certain or len(write.changes) == 1:
+                writes[after.main] = write
+                exact.add(after.main)
         before = after
-    explained = exact | {anchor.main for anchor in anchors if is_lost(anchor.main)}
-    writes = without_compacted(logged, writes, compact)
-    items, contradictory = make_records(writes, read_items(), versions_in_log(logged, writes))
+    compacted = compacted_changes(logged, writes, compact)
+    items, contradictory = make_records(writes, read_items(), versions_in_log(logged, writes), compacted)
     estimated = sum(mvcc.decode_revision(item.key).main not in exact for item in items)
-    return Recovered(items, anchors[-1], frozenset(explained - contradictory), estimated)
+    incomplete = contradictory.intersection(mvcc.decode_revision(item.key).main for item in items)
+    return Recovered(items, anchors[-1], frozenset(exact - contradictory), estimated, frozenset(incomplete))
 
 
-def _find_anchors(log: LogRemains, applied: int, items: Iterable[Item]) -> list[Anchor]:
-    """The writes that are both in the log and on a page, in order.
+def _find_anchors(log: LogRemains, applied: int, items: Iterable[Item]) -> dict[Anchor, int]:
+    """The writes that are both in the log and on a page. Each has the index of the previous entry that matches too, or 0.
 
     An entry and a record match if key and value are equal. If several entries match a record, the latest possible entry is used.
     """
@@ -78,28 +89,27 @@ def _find_anchors(log: LogRemains, applied: int, items: Iterable[Item]) -> list[
         if entry.index > applied:
             break
         write = write_of(entry)
-        if write is not None and write.changes:
-            content = hash((write.changes[0].key, write.changes[0].value))
-            indexes_by_content.setdefault(content, []).append(entry.index)
+        for change in write.changes if write is not None else ():
+            indexes_by_content.setdefault(hash((change.key, change.value)), []).append(entry.index)
     newest: deque[tuple[int, int]] = deque(maxlen=len(indexes_by_content) + 1)
-    previous = 0
-    for item in items:
-        main = mvcc.decode_revision(item.key).main
-        if main != previous and item.origin is not Origin.DOUBTFUL:
-            value = mvcc.decode_key_value(item.value).value if item.create else None
-            newest.append((main, hash((item.user_key, value))))
-        previous = main
-    anchors: list[Anchor] = []
+    certain = (item for item in items if item.origin is not Origin.DOUBTFUL)
+    for main, records in groupby(certain, lambda item: mvcc.decode_revision(item.key).main):
+        item = max(records, key=lambda record: len(record.value))  # the longest value is the least likely to repeat
+        value = mvcc.decode_key_value(item.value).value if item.create else None
+        newest.append((main, hash((item.user_key, value))))
+    anchors: dict[Anchor, int] = {}
+    later: Anchor | None = None
     for main, content in reversed(newest):
         indexes = indexes_by_content.get(content)
         if not indexes:
             continue
         # There is at least one entry for each revision between this anchor and the next.
-        latest = anchors[-1].index - (anchors[-1].main - main) if anchors else applied
+        latest = later.index - (later.main - main) if later is not None else applied
         position = bisect_left(indexes, latest + 1)
         if position:
-            anchors.append(Anchor(indexes[position - 1], main))
-    return anchors[::-1]
+            later = Anchor(indexes[position - 1], main)
+            anchors[later] = indexes[position - 2] if position > 1 else 0
+    return anchors
 
 
 def _writes_between(
@@ -192,17 +202,18 @@ def _is_false(newest: tuple[int, bool] | None, expected: int) -> bool:
 # records of the key, or else from earlier writes. Records that a compaction has deleted since are not made again.
 
 
-def without_compacted(logged: LoggedWrites, writes: dict[int, Write], compact: int) -> dict[int, Write]:
-    """Remove writes whose records the compaction at `compact` has deleted. The keys of `writes` are revisions.
+def compacted_changes(logged: LoggedWrites, writes: Mapping[int, Write], compact: int) -> set[tuple[int, bytes]]:
+    """The (revision, key) of the changes whose records the compaction at `compact` has deleted. The keys of `writes` are revisions.
 
     Up to that revision, a compaction keeps only the newest record of each key, and no deletions.
     """
     old = {main: write for main, write in writes.items() if main <= compact}
     if not old:
-        return writes
+        return set()
     mains = {write.index: main for main, write in old.items()}
     newest = {change.key: (0, 0) for write in old.values() for change in write.changes}  # log index and revision
-    last = next((anchor.index for anchor in logged.anchors if anchor.main > compact), logged.anchors[-1].index + 1) - 1
+    placed = [*logged.anchors, *(Anchor(write.index, main) for main, write in writes.items())]
+    last = min((anchor.index - 1 for anchor in placed if anchor.main > compact), default=logged.anchors[-1].index)
     revoked: dict[int, int] = {}  # the log index at which a lease was revoked
     for write in logged.between(min(mains), last):
         for change in write.changes:
@@ -212,37 +223,42 @@ def without_compacted(logged: LoggedWrites, writes: dict[int, Write], compact: i
         if write.ended_lease:
             revoked[write.ended_lease] = write.index
 
-    def is_kept(write: Write) -> bool:
-        return all(
-            change.value is not None
-            and newest[change.key][0] == write.index
-            and revoked.get(change.lease, 0) < write.index
-            for change in write.changes
-        )
-
-    return {main: write for main, write in writes.items() if main > compact or is_kept(write)}
+    return {
+        (main, change.key)
+        for main, write in old.items()
+        for change in write.changes
+        if change.value is None or newest[change.key][0] != write.index or revoked.get(change.lease, 0) > write.index
+    }
 
 
 def make_records(
-    writes: Mapping[int, Write], items: Iterable[Item], from_log: Mapping[tuple[int, bytes], tuple[int, int]]
+    writes: Mapping[int, Write],
+    items: Iterable[Item],
+    from_log: Mapping[tuple[int, bytes], tuple[int, int]],
+    compacted: Container[tuple[int, bytes]],
 ) -> tuple[list[Item], set[int]]:
-    """Make the records of `writes`, whose keys are revisions. Returns the records, and the revisions that must be wrong.
+    """Make the missing records of `writes`, whose keys are revisions. Returns the records, and the revisions that must be wrong.
 
     `items` are the records on readable pages. Create revision and version of a key come from its previous or next record, or else
     from `from_log` (see `versions_in_log`). If they contradict the revision of the write, this revision is wrong.
     """
     keys = {change.key for write in writes.values() for change in write.changes}
     histories: dict[bytes, list[Record]] = {key: [] for key in keys}
-    existing, made, wrong = set[int](), list[Item](), set[int]()
+    existing: dict[int, dict[bytes, int]] = {main: {} for main in writes}
+    made, wrong = list[Item](), set[int]()
     for item in items:
-        if (main := mvcc.decode_revision(item.key).main) in writes:
-            existing.add(main)
+        if (revision := mvcc.decode_revision(item.key)).main in writes:
+            existing[revision.main][item.user_key] = revision.sub
         if item.user_key in keys and item.value:
             histories[item.user_key].append(mvcc.decode_record(item.key, item.value))
     for main, write in sorted(writes.items()):
-        if main in existing:
+        lacking = _lacking_changes(main, write, existing[main], histories)
+        if lacking is None:
+            wrong.add(main)
             continue
-        for sub, change in enumerate(write.changes):
+        for sub, change in lacking.items():
+            if (main, change.key) in compacted:
+                continue
             revision = RevisionKey(main, sub, change.value is None)
             history = histories[change.key]
             position = bisect_left(history, revision, key=lambda earlier: earlier.revision)
@@ -258,6 +274,34 @@ def make_records(
             key, value = mvcc.encode_record(record)
             made.append(Item(key, value, Origin.LOG, change.key, 0 if revision.tombstone else create, change.lease))
     return made, wrong
+
+
+def _lacking_changes(
+    main: int, write: Write, existing: Mapping[bytes, int], histories: Mapping[bytes, Sequence[Record]]
+) -> dict[int, Change] | None:
+    """The changes of `write` that have no record, by their number within the revision `main`.
+
+    `existing` has the numbers of the records that were found, by key. Returns None if these do not fit the write.
+    """
+
+    def has_record(change: Change) -> bool:
+        """The deletion of a key that does not exist has no record, and takes no number."""
+        if change.value is not None or change.key in existing:
+            return True
+        history = histories[change.key]
+        position = bisect_left(history, main, key=lambda record: record.revision.main)
+        return position > 0 and not history[position - 1].revision.tombstone
+
+    if write.changes and not existing.keys() <= {change.key for change in write.changes}:
+        return None
+    lacking, sub = {}, 0
+    for change in list(filter(has_record, write.changes)) or write.changes:
+        if change.key not in existing:
+            lacking[sub] = change
+        elif existing[change.key] < sub:
+            return None
+        sub = existing.get(change.key, sub) + 1
+    return lacking
 
 
 def versions_in_log(logged: LoggedWrites, writes: Mapping[int, Write]) -> dict[tuple[int, bytes], tuple[int, int]]:
@@ -293,5 +337,6 @@ def _from_neighbours(
     if before and not before[0].revision.tombstone and expected in (None, before[0].revision.main):
         return before[0].item.create_revision, before[0].item.version + 1
     if after and not after[0].revision.tombstone and after[0].item.create_revision <= main:
-        return after[0].item.create_revision, max(1, after[0].item.version - 1)
+        created = after[0].item.create_revision
+        return created, 1 if created == main else max(1, after[0].item.version - 1)
     return None

@@ -10,13 +10,14 @@ the value is destroyed.
 
 from __future__ import annotations
 
-from bisect import bisect_right
+from bisect import bisect_right, insort
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from backstay.formats import mvcc
 from backstay.formats.bbolt.damaged_file import Hole
 from backstay.snapshot.salvage.pages import Damaged, Item, Origin
+from backstay.snapshot.salvage.roots import is_revision
 from backstay.text.values import Revision
 
 
@@ -73,9 +74,11 @@ def count(
     newest: dict[bytes, int] = {}
     watched = set(known.values())
     intact = set[bytes]()
+    unseen = {hole.lower for hole in holes if hole.page and is_revision(hole.lower)}
     for item in items:
         revision = mvcc.decode_revision(item.key)
         gaps.take(revision.main, revision.sub)
+        unseen.discard(item.key)
         tally.counts[item.origin] += 1
         if item.origin is not Origin.TREE:
             old.take(item.key)
@@ -97,6 +100,9 @@ def count(
         tally.last = revision.main
     lost = [damage for key, damage in damaged.items() if key not in intact]
     gaps.reach(max(end, *(damage.revision + 1 for damage in lost), 0))
+    # A lost page that began inside a transaction may have had only the rest of it. That leaves no gap in the numbers.
+    for main in map(_main, unseen):
+        gaps.add(main)
     known |= {damage.revision: damage.user_key for damage in lost if damage.user_key}
     for main, key in known.items():
         tally.missing.append(Missing(main, main, key, superseded=newest.get(key, 0) > main))
@@ -133,10 +139,19 @@ class _OldHoles:
     def missing(self, explained: Container[int]) -> Iterator[Missing]:
         """Yield the records that each hole lacks, unless the writes of all its revisions are known."""
         for hole, found in zip(self._holes, self._found, strict=True):
-            first = max(_main(hole.lower), 1)
-            last = self._compact if hole.upper is None else min(max(_main(hole.upper) - 1, first), self._compact)
+            first, last = revisions_of(hole, self._compact)
             if not all(main in explained for main in range(first, last + 1)):
                 yield Missing(first, max(last, 0), found=found)
+
+
+def revisions_of(hole: Hole, limit: int) -> tuple[int, int]:
+    """The first and the last revision up to `limit` that may have had records in `hole`."""
+    first = max(_main(hole.lower), 1)
+    if hole.upper is None:
+        return first, limit
+    ends_inside_transaction = is_revision(hole.upper) and mvcc.decode_revision(hole.upper).sub > 0
+    last = _main(hole.upper) if ends_inside_transaction else _main(hole.upper) - 1
+    return first, min(max(last, first), limit)
 
 
 def holds(ranges: Sequence[tuple[int, int]], main: int) -> bool:
@@ -173,6 +188,11 @@ class _Gaps:
         """Add a gap between the last record and `main`, because the revision `main` is known to have existed."""
         if main > self._main + 1:
             self._gaps.append((self._main + 1, main - 1))
+
+    def add(self, main: int) -> None:
+        """Note that a revision up to the last record is incomplete."""
+        if self._floor < main <= self._main and not self.has(main):
+            insort(self._gaps, (main, main))
 
     def has(self, main: int) -> bool:
         """Whether `main` is missing."""

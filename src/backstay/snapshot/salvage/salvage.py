@@ -34,6 +34,8 @@ class Salvage:
     compact_revision: Revision
     found_by: str
     log_is_whole: bool = False
+    log_has_the_end: bool = False
+    """Whether the log shows that the newest transaction on a readable page was the last one."""
     log_entries: int = 0
     corrected: int = 0
     missing_entries: tuple[MissingEntry, ...] = ()
@@ -46,6 +48,8 @@ class Salvage:
     """Lost records that were recovered from the log."""
     explained: frozenset[int] = frozenset()
     """Lost revisions whose writes are in the log. They are not reported as missing."""
+    incomplete: frozenset[int] = frozenset()
+    """Revisions that still lack a record, although the log has supplied others."""
     replayed: Replayed | None = None
     keeps_history: bool = True
 
