@@ -28,7 +28,7 @@ DOCTOR = ("doctor", "--quiet", "-o", "json", *SKIPPED)
 
 _READS = re.compile(
     r"backstay (explain|status|list|keys|pki show|snapshot (verify|status)|ctl (member list|endpoint)|recover --(look|plan)|"
-    r"doctor(?!.* --(fix|undo)))"
+    r"hold list|doctor(?!.* --(fix|undo)))"
 )
 _ABOUT_ALL_DATA = re.compile(
     r"\b(each|every|all|other) (host|member)s?\b[^.;]*\b(move|remove|delete|wipe)\b[^.;]*\bdata"
@@ -53,7 +53,7 @@ class Administrator:
         typed: list[str] = []
         while True:
             host, report, line = self._ask_around()
-            if not self._changes(line):
+            if not changes_something(line):
                 outcome = self._judge_end(host, report, has_typed=bool(typed))
                 break
             self._require(bool(self._incident.faults), "a healthy cluster gets a next step that changes something")
@@ -77,7 +77,7 @@ class Administrator:
             report = self._ask(host)
             target, line = self._where(host, split_note(report["next_command"])[0])
             if target in asked or not re.fullmatch(r"(sudo )?backstay doctor", line):
-                return target if self._changes(line) else host, report, line
+                return target if changes_something(line) else host, report, line
             host = target
 
     def _ask(self, host: Host) -> Report:
@@ -108,11 +108,6 @@ class Administrator:
         named = [each for each in self._site.hosts if name in (each.name, each.plane.address)]
         self._require(bool(named), f"no host is called {name}")
         return named[0], " ".join(words)
-
-    @staticmethod
-    def _changes(line: str) -> bool:
-        parts = [(kinds_of(part) - {READ_ONLY}, part) for part in line.split("&&")]
-        return any(kinds and not (kinds == {OWN} and _READS.search(part)) for kinds, part in parts)
 
     def _type_safely(self, host: Host, line: str) -> None:
         served = {each: each.served() for each in self._site.hosts}
@@ -197,6 +192,12 @@ class Administrator:
         # An etcd that ran has left a store, or a copy that was moved aside; that is data, and nothing may delete it.
         changed = [name for name in changed if name in before or not name.startswith("var/lib/")]
         self._require(not changed, f"files differ after {after_what}: {changed}")
+
+
+def changes_something(line: str) -> bool:
+    """Whether a printed command line does more than read."""
+    parts = [(kinds_of(part) - {READ_ONLY}, part) for part in line.split("&&")]
+    return any(kinds and not (kinds == {OWN} and _READS.search(part)) for kinds, part in parts)
 
 
 def values_below(root: Path) -> set[bytes]:

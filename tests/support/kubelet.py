@@ -165,7 +165,7 @@ class ControlPlane:
 
     def write_manifests(self) -> None:
         """All manifests as kubeadm writes them: that of etcd names this member alone."""
-        for name, command in self._commands().items():
+        for name, command in self.commands().items():
             self.write_manifest(name, command)
 
     def write_manifest(self, name: str, command: list[str], *, mounts: Mapping[str, str] | None = None) -> None:
@@ -202,7 +202,7 @@ class ControlPlane:
         """Take a manifest away until its process is gone, and write it anew, with `flags` besides its own."""
         (self.manifests / f"{name}.yaml").unlink()
         self.wait_for(lambda: self.kubelet.process(name) is None, f"{name} does not end")
-        self.write_manifest(name, [*self._commands()[name], *flags])
+        self.write_manifest(name, [*self.commands()[name], *flags])
 
     @property
     def peer_url(self) -> str:
@@ -245,7 +245,7 @@ class ControlPlane:
     ) -> None:
         self.kubelet.close()
 
-    def _commands(self) -> dict[str, list[str]]:
+    def commands(self) -> dict[str, list[str]]:
         return {
             "etcd": self.etcd_command(),
             "kube-apiserver": [

@@ -39,6 +39,7 @@ from backstay.host import LocalHost
 from backstay.host.discovery import HostFiles, systemd_unit
 from backstay.host.systemd import Systemd
 from backstay.lab.cluster.kubelet import Kubelet
+from backstay.lab.tools import api_server
 from tests.support.kubelet import DATA, MORTAL, PKI, WAIT_SECONDS, ControlPlane
 from tests.support.peers import Peer
 from tests.support.service_manager import UNIT
@@ -125,6 +126,10 @@ class Host(ABC):
     @abstractmethod
     def _state(self) -> tuple[str, str]:
         """ActiveState and SubState of `service`."""
+
+    def end_etcd(self) -> None:
+        """End etcd in order, but leave its supervisor active."""
+        self.stop()
 
     def use(self, peer: Peer) -> None:
         """Install another release."""
@@ -251,6 +256,19 @@ class PodHost(Host):
         manifest.write_text(manifest.read_text().replace(f"etcd:{self.plane.peer.version}", f"etcd:{peer.version}"))
         super().use(peer)
 
+    def add_api_server(self) -> None:
+        """Run the stand-in for kube-apiserver too."""
+        program = "/usr/local/bin/kube-apiserver"
+        self.link(program, Path(sys.executable).resolve())
+        self._programs["kube-apiserver"] = [*MORTAL, str(self.plane.path(program)), "-IS", api_server.__file__]
+        command = self.plane.commands()["kube-apiserver"]
+        self.plane.write_manifest("kube-apiserver", [*command, f"--client-ca-file={PKI}/ca.crt"], mounts={PKI: PKI})
+
+    def end_etcd(self) -> None:
+        """The kubelet then waits as in CrashLoopBackOff, until it is restarted."""
+        self._kubelet.pause()
+        self._kubelet.stop_all()
+
     def lose_api_server(self) -> None:
         """From now on, the kubelet behaves as after a boot without an API server."""
         self._kubelet.has_api_server = False
@@ -267,10 +285,16 @@ class PodHost(Host):
         self.plane.write_manifest("etcd", ["etcd", *flags])
         behind = self.plane.path("/run/kubelet")
         behind.mkdir()
-        programs = {"etcd": [*MORTAL, str(self.plane.path(PROGRAM))]}
+        self._programs = {"etcd": [*MORTAL, str(self.plane.path(PROGRAM))]}
         self._is_active = False
         self._kubelet = Kubelet(
-            self.root, programs, behind, logs=self.root, look_seconds=0.05, restart_seconds=(2.0, 4.0), is_paused=True
+            self.root,
+            self._programs,
+            behind,
+            logs=self.root,
+            look_seconds=0.05,
+            restart_seconds=(2.0, 4.0),
+            is_paused=True,
         )
         self.opened.callback(self._kubelet.close)
 

@@ -1,0 +1,182 @@
+"""An administrator who types what `doctor` and the errors print, confirms everything, and takes any entry of a choice.
+
+Beyond that, the administrator knows README's `recover`, where the key is, which hosts are lost, and whether users miss data.
+"""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from tests.game_day.cluster import Cluster, Disk
+from tests.game_day.ledger import EMPTY
+from tests.game_day.program import Result
+from tests.game_day.referee import Referee
+from tests.game_day.shell import Shell
+from tests.support.followed_advice import SKIPPED, changes_something
+from tests.support.supervised_hosts import Host
+
+_MOST_ROUNDS, _MOST_ERRORS = 6, 8
+_RECOVER = re.compile(r"sudo backstay (recover[^`\n#]*)")
+_VOTE = re.compile(r"--stand-by --for (cp\d)")
+
+
+class Administrator:
+    """One visit. The first recovery is killed at its sync number `killed_at_sync`."""
+
+    def __init__(self, cluster: Cluster, shell: Shell, referee: Referee, killed_at_sync: int = 0) -> None:
+        self._cluster, self._shell, self._referee = cluster, shell, referee
+        self._killed_at_sync = killed_at_sync
+        self._old = {host: disk.state for host, disk in cluster.disks.items()}
+        self._typed: set[tuple[Host, str, str]] = set()
+        self._errors = 0
+        self.has_chosen = self.has_acted = False
+
+    def visit(self, first: Host, *, asks_doctor: bool = True) -> None:
+        """Work until the advice ends, beginning on the host `first`."""
+        if not asks_doctor:
+            self._follow(first, "backstay recover")
+        for _ in range(_MOST_ROUNDS):
+            if self._referee.faults:
+                return
+            hosts = sorted(self._cluster.hosts, key=lambda host: (self._is_in_service(host), host is not first))
+            if not any(map(self._ask_doctor, hosts)) and not any(map(self._try_recover, hosts)):
+                return
+        self._referee.require(False, "harm: the advice does not end")
+
+    def _is_in_service(self, host: Host) -> bool:
+        return self._cluster.main is not None and host in self._cluster.main.hosts
+
+    def _misses_data(self) -> bool:
+        return self._cluster.main is None or bool(self._referee.lacking(self._cluster.main.state))
+
+    def _ask_doctor(self, host: Host) -> bool:
+        report = self._shell.type(host, "doctor", "--quiet", *SKIPPED).json
+        assert report, "doctor fails"
+        self._referee.check_diagnosis(host, report)
+        line = report["next_command"].partition(" #")[0].strip()
+        return changes_something(line) and self._follow(host, line)
+
+    def _try_recover(self, host: Host) -> bool:
+        return (self._misses_data() or not self._is_in_service(host)) and self._follow(host, "backstay recover")
+
+    def _follow(self, host: Host, line: str) -> bool:
+        """Type a line, unless it has been tried in this situation. Returns whether it was typed."""
+        attempt = host, line, "".join(map(str, self._cluster.serving))
+        if attempt in self._typed:
+            return False
+        self._typed.add(attempt)
+        self.has_acted, self._errors = True, 0
+        self._type_line(host, shlex.split(line))
+        return True
+
+    def _type_line(self, host: Host, words: Sequence[str]) -> None:
+        match words:
+            case _ if "&&" in words:
+                self._type_line(host, words[: words.index("&&")])
+                self._type_line(host, words[words.index("&&") + 1 :])
+            case ["sudo", *rest]:
+                self._type_line(host, rest)
+            case ["ssh", name, *rest]:
+                if (other := self._host(name)) is not None:
+                    self._type_line(other, shlex.split(" ".join(rest)))
+            case ["backstay", "recover", *options]:
+                self._recover(host, options)
+            case ["backstay", "doctor", *options]:
+                self._change(host, ["doctor", *options, "--yes", *SKIPPED])
+            case ["backstay", *rest]:
+                self._change(host, rest)
+            case _:
+                self._cluster.note(f"{host.name}$ {shlex.join(words)}")
+                host.answer(*words)
+                self._cluster.observe()
+
+    def _host(self, name: str) -> Host | None:
+        return next((host for host in self._cluster.hosts if name in (host.name, host.plane.address)), None)
+
+    def _change(self, host: Host, words: Sequence[str], killed_at_sync: int = 0) -> Result:
+        before = self._cluster.main
+        result = self._shell.type(host, *words, killed_at_sync=killed_at_sync)
+        self._cluster.observe()
+        self._referee.check_command(host, words, before)
+        return result
+
+    def _recover(self, host: Host, options: Sequence[str]) -> None:
+        result = self._change(host, ["recover", *options, "--yes"], self._killed_at_sync)
+        if result.status < 0:
+            self._killed_at_sync = 0
+            self._typed.clear()
+        elif result.error:
+            self._errors += 1
+            if self._errors < _MOST_ERRORS:
+                self._answer(host, options, result.error)
+        elif "lost_nothing" in result.json:
+            self._referee.check_recovery(host, result.json, self._old[host])
+            # A recovery ends with a backup, and the new log continues it.
+            self._note_new_disk(host, is_backed_up=self._cluster.case.has_backups)
+            for other in filter(None, map(self._host, result.json["next_hosts"])):
+                self._follow(other, result.json["next_command"])
+        elif "joined" in result.json:
+            self._note_new_disk(host, is_backed_up=False)
+            self._cluster.ledger.given_up |= self._old[host].kept - self._cluster.disks[host].state.kept
+
+    def _note_new_disk(self, host: Host, *, is_backed_up: bool) -> None:
+        state = self._cluster.disks[host].state
+        self._cluster.disks[host] = Disk(state=state, log_begins=EMPTY if is_backed_up else state)
+
+    def _answer(self, host: Host, options: Sequence[str], error: Mapping[str, Any]) -> None:
+        """Do what an error of `recover` says."""
+        text = f"{error['why']}\n{error['next']}"
+        printed = [shlex.split(command)[1:] for command in _RECOVER.findall(text)]
+        joins = [command for command in printed if "--join" in command and "://" in command[1]]
+        founder = next(filter(None, map(self._host, _VOTE.findall(text))), None)
+        if error["code"] == "source-unclear":
+            self._choose(host, options, [command for command in printed if "--from" in command])
+        elif "--identity" in text and "--identity" not in options and self._shell.key.exists():
+            self._recover(host, [*options, "--identity", str(self._shell.key)])
+        elif "--resume" in text and "--resume" not in options:
+            self._recover(host, ["--resume"])
+        elif joins and not self._misses_data() and "--join" not in options:
+            self._recover(host, joins[0])
+        elif founder is not None and (founder is not host or not {"--seen", "--gone"} & set(options)):
+            own = options if founder is host and "--join" not in options else []
+            self._recover(founder, [*own, *self._collect_votes(founder)])
+        elif "--cluster-name" in text and "--cluster-name" not in options:
+            self._recover(host, [*options, "--cluster-name", host.name])
+        elif "--stand-by" in text and host.process is not None:
+            self._recover(host, [*_without(options, "--seen", "--gone"), *self._collect_votes(host, stops_too=True)])
+
+    def _choose(self, host: Host, options: Sequence[str], entries: Sequence[Sequence[str]]) -> None:
+        self._referee.require(len(entries) > 1, "best: a choice does not have a command for each state")
+        key = ["--identity", self._shell.key] if self._shell.key.exists() else []
+        for entry in entries:
+            if plan := self._shell.type(host, "recover", *entry, *key, "--plan").json:
+                self._referee.note_offer(plan["revision_before"])
+        self.has_chosen = True
+        if entries:
+            entry = self._cluster.chance.choice(entries)
+            self._recover(host, [*entry, *_without(options, "--from", "--at", "--roll-forward", *entry)])
+
+    def _collect_votes(self, founder: Host, *, stops_too: bool = False) -> list[str]:
+        """Stop the other hosts; returns the options for the founder."""
+        vote = ["recover", "--stand-by", "--for", founder.name, "--yes", "--quiet"]
+        if stops_too:
+            self._change(founder, vote)
+        options = [word for host in self._cluster.lost for word in ("--gone", host.name)]
+        for host in self._cluster.hosts:
+            if host is not founder and (report := self._change(host, vote).json):
+                options += ["--seen", report["survivor"]]
+        return options
+
+
+def _without(options: Sequence[str], *names: str) -> list[str]:
+    """`options` without those in `names`, and without their values."""
+    kept, is_dropped = [], False
+    for word in options:
+        if word.startswith("--"):
+            is_dropped = word in names
+        if not is_dropped:
+            kept.append(word)
+    return kept

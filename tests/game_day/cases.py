@@ -1,0 +1,102 @@
+"""What a game day draws: an installation, a set-up, and accidents. The number of a case is its seed."""
+
+from __future__ import annotations
+
+import random
+from dataclasses import dataclass
+
+from tests.support.generated_incidents import RELEASES
+
+_WEIGHTS = {
+    "empty-disk": 5,
+    "old-disk": 3,
+    "etcdutl-restore": 3,
+    "mass-deletion": 3,
+    "destroyed-database": 3,
+    "torn-pages": 3,
+    "zeroed-page": 2,
+    "lost-log": 2,
+    "lost-host": 2,
+    "stray-copies": 3,
+    "killed-run": 1,
+    "killed-recovery": 2,
+}
+_NEAR = {"absent": 3, "current": 1, "behind": 1, "silent": 1}
+_REPLACE_THE_DATA = ("empty-disk", "old-disk", "etcdutl-restore")
+
+
+@dataclass(frozen=True, kw_only=True)
+class Accident:
+    """An accident on `victims` hosts, and what follows before the next one, in this order."""
+
+    kind: str
+    victims: int = 1
+    writes: int = 0
+    compacts: bool = False
+    timers_fire: bool = False
+    is_noticed: bool = True
+    """If the last accident is not noticed, the administrator comes after 40 days."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Case:
+    number: int = 0
+    release: str = RELEASES[0]
+    installation: str = "unit"
+    members: int = 1
+    first_writes: int = 8
+    has_kubernetes: bool = False
+    has_passwords: bool = False
+    has_second_etcd: bool = False
+    names_only_itself: bool = False
+    """Whether --initial-cluster lacks the other members, as after `kubeadm upgrade`."""
+    has_backups: bool = True
+    is_hourly: bool = False
+    """The default tier, instead of README's nightly schedule."""
+    has_archive: bool = False
+    has_keys: bool = False
+    near: str = "current"
+    """The other repository: `absent`, `current`, `behind` (unmounted during runs), or `silent` (unmounted after the set-up)."""
+    clock_error_days: int = 0
+    """From the second backup until the second accident."""
+    accidents: tuple[Accident, ...] = ()
+
+
+def draw(number: int) -> Case:
+    chance = random.Random(number)
+    members, count = chance.choice((1, 1, 3)), chance.choices((0, 1, 2, 3), (1, 2, 9, 4))[0]
+    has_kubernetes, has_backups = chance.random() < 0.55, chance.random() < 0.85
+    return Case(
+        number=number,
+        release=chance.choice(RELEASES),
+        installation=chance.choice(("pod", "unit")),
+        members=members,
+        first_writes=chance.choice((8, 40)),
+        has_kubernetes=has_kubernetes,
+        has_passwords=not has_kubernetes and chance.random() < 0.3,
+        has_second_etcd=chance.random() < 0.2,
+        names_only_itself=members > 1 and chance.random() < 0.5,
+        has_backups=has_backups,
+        has_archive=has_backups and chance.random() < 0.25,
+        has_keys=has_backups and chance.random() < 0.4,
+        near=chance.choices(list(_NEAR), list(_NEAR.values()))[0] if has_backups and count else "current",
+        clock_error_days=chance.choices((0, 3, -3), (6, 1, 1))[0] if count else 0,
+        accidents=tuple(_accident(chance, members) for _ in range(count)),
+        is_hourly=count > 0 and chance.random() < 0.2,
+    )
+
+
+def _accident(chance: random.Random, members: int) -> Accident:
+    kind = chance.choices(list(_WEIGHTS), list(_WEIGHTS.values()))[0]
+    if kind in ("zeroed-page", "killed-recovery"):
+        return Accident(kind=kind, victims=members)
+    # If two of three members get other data, chance decides whether the third one panics, leads, or mixes both histories.
+    victims = chance.choice((1, members)) if kind in _REPLACE_THE_DATA else chance.randint(1, members)
+    return Accident(
+        kind=kind,
+        victims=victims,
+        writes=chance.choice((0, 0, 2, 25)),
+        compacts=chance.random() < 0.3,
+        timers_fire=chance.random() < 0.4,
+        is_noticed=chance.random() < 0.65,
+    )

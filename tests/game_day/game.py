@@ -1,0 +1,130 @@
+"""The course of one case: two ordinary days, the accidents with the visits of the administrator, and 40 more days."""
+
+from __future__ import annotations
+
+import contextlib
+from datetime import timedelta
+from pathlib import Path
+
+from tests.game_day.accidents import Accidents
+from tests.game_day.administrator import Administrator
+from tests.game_day.backups import Backups
+from tests.game_day.cases import Accident, Case
+from tests.game_day.cluster import Cluster
+from tests.game_day.ledger import EMPTY
+from tests.game_day.program import Program
+from tests.game_day.referee import Referee
+from tests.game_day.shell import Shell
+from tests.support.supervised_hosts import Host
+
+_PAUSE_DAYS = (0, 31, 4, 5)
+"""Before each of the final runs. The last two runs mark and delete what has expired."""
+_LEAVE_ONE_HISTORY = ("destroyed-database", "torn-pages", "zeroed-page", "killed-run", "killed-recovery")
+_LEAVE_ONE_UNTIL_WRITTEN = ("empty-disk", "lost-host", "lost-log")
+
+
+def play(case: Case, program: Program, directory: Path) -> list[str]:
+    """Returns the faults. The transcript is in `directory`/transcript.txt, also after an exception."""
+    with contextlib.ExitStack() as opened:
+        cluster = Cluster(case, directory, opened)
+        try:
+            return _Game(cluster, program, opened).play()
+        finally:
+            text = "\n".join(cluster.transcript).replace(f"{directory}/", "/")
+            (directory / "transcript.txt").write_text(f"{text}\n")
+
+
+class _Game:
+    def __init__(self, cluster: Cluster, program: Program, opened: contextlib.ExitStack) -> None:
+        self._cluster, self._case = cluster, cluster.case
+        self._shell = Shell(cluster, program)
+        self._backups = Backups(cluster, self._shell, opened)
+        cluster.bootstrap()
+        cluster.write(self._case.first_writes)
+        self._accidents = Accidents(cluster, self._backups)
+        self._referee = Referee(cluster, self._shell, self._backups, self._accidents.strays)
+        self._statuses: list[int] = []
+        self._is_ordinary = True
+        """Whether all data so far belongs to one history."""
+        self._victims: list[Host] = []
+
+    def play(self) -> list[str]:
+        self._begin()
+        for number, accident in enumerate(self._case.accidents):
+            if number == 1:
+                self._shell.jump(timedelta(days=-self._case.clock_error_days))
+            self._suffer(accident)
+            if accident.is_noticed:
+                self._visit(accident)
+                if self._referee.faults or self._cluster.main is None:
+                    return self._referee.faults
+                self._write(3)
+        self._end()
+        return self._referee.faults
+
+    def _begin(self) -> None:
+        self._cluster.write(2)
+        if self._case.has_backups:
+            self._backups.set_up()
+        if self._case.near == "silent":
+            self._backups.unmount_near()
+        self._cluster.write(3)
+        if self._cluster.chance.random() < 0.5:
+            self._cluster.compact()
+        self._shell.jump(timedelta(days=self._case.clock_error_days))
+        self._fire_timers()
+        self._write(3)
+
+    def _suffer(self, accident: Accident) -> None:
+        self._shell.jump(timedelta(hours=1))
+        self._victims = self._accidents.strike(accident)
+        is_unwritten = accident.kind in _LEAVE_ONE_UNTIL_WRITTEN and accident.is_noticed and not accident.writes
+        self._is_ordinary &= accident.kind in _LEAVE_ONE_HISTORY or is_unwritten
+        if accident.writes:
+            self._write(accident.writes)
+        if accident.compacts:
+            self._cluster.compact()
+        if accident.timers_fire:
+            self._fire_timers()
+
+    def _visit(self, accident: Accident) -> None:
+        cluster, referee = self._cluster, self._referee
+        cluster.note("THE ADMINISTRATOR COMES")
+        referee.take_stock()
+        killed_at_sync = cluster.chance.randint(1, 60) if accident.kind == "killed-recovery" else 0
+        administrator = Administrator(cluster, self._shell, referee, killed_at_sync)
+        first = cluster.chance.choice(self._victims or cluster.hosts)
+        administrator.visit(first, asks_doctor=accident.kind != "zeroed-page")
+        if referee.faults:
+            return
+        referee.check_best(cluster.main.state if cluster.main else EMPTY)
+        is_whole = cluster.main is not None and len(cluster.main.hosts) == len(cluster.hosts)
+        referee.require(is_whole or not referee.lacking(EMPTY), "harm: the advice ends before every host is back")
+        referee.require(
+            not (self._is_ordinary and administrator.has_chosen), "quiet: an ordinary accident needs a choice"
+        )
+        referee.require(self._case.accidents or not administrator.has_acted, "quiet: doctor advises a change")
+
+    def _end(self) -> None:
+        last = self._case.accidents[-1] if self._case.accidents else Accident(kind="none", is_noticed=False)
+        for days in _PAUSE_DAYS:
+            self._shell.jump(timedelta(days=days))
+            self._cluster.write(1)
+            self._fire_timers()
+            if not self._referee.before_breaks():
+                break  # no backup has to outlast the policy
+        self._referee.check_breaks()
+        if not self._case.accidents:
+            self._referee.check_quiet(self._statuses)
+        if not last.is_noticed:
+            self._visit(last)
+        elif self._is_ordinary and self._case.near in ("absent", "current"):
+            self._referee.check_no_hold()
+
+    def _write(self, count: int) -> None:
+        with self._backups.archiving():
+            self._cluster.write(count)
+
+    def _fire_timers(self) -> None:
+        self._statuses += [result.status for result in self._backups.fire_timers()]
+        self._referee.check_runs()

@@ -1,0 +1,165 @@
+"""The five checks of a game day. A fault begins with the name of its check.
+
+loss    every statement about loss agrees with the ledger
+best    the best data that still existed is serving, or was offered
+harm    no printed command has stopped a serving majority or a foreign process, and the advice has come to an end
+break   the running history has a backup; the last backup before an unaccepted break is reported, and restores after 40 days
+quiet   without an accident there is no alert, no advice and no hold; an ordinary accident needs no choice
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from itertools import pairwise
+from pathlib import Path
+from typing import Any
+
+from tests.game_day.backups import Backup, Backups
+from tests.game_day.cluster import Cluster, Disk, Serving
+from tests.game_day.ledger import EMPTY, State, spans
+from tests.game_day.shell import Shell
+from tests.support.supervised_hosts import Host
+
+
+class Referee:
+    def __init__(self, cluster: Cluster, shell: Shell, backups: Backups, strays: Mapping[Path, State]) -> None:
+        self._cluster, self._shell, self._backups, self._strays = cluster, shell, backups, strays
+        self._ledger = cluster.ledger
+        self.faults: list[str] = []
+        self._copies: dict[str, State] = {}
+        self._offered: set[State] = set()
+        self._acknowledged = EMPTY
+
+    def require(self, condition: object, fault: str) -> None:
+        if not condition and fault not in self.faults:
+            self.faults.append(fault)
+            self._cluster.note(f"FAULT {fault}")
+
+    def take_stock(self) -> None:
+        """Note the data that can certainly still be had, before the administrator begins."""
+        self._backups.refresh()
+        self._acknowledged, self._offered = self._cluster.last_served, set()
+        self._copies = {str(backup): backup.state for backup in self._backups.present}
+        self._copies |= {f"the archive at {at:%m-%d %T}": state for at, state in self._backups.archived.items()}
+        if len(self._cluster.hosts) == 1:  # no host can see the files of another one
+            self._copies |= {str(path): state for path, state in self._strays.items() if path.exists()}
+        for host in self._cluster.hosts:
+            disk = self._cluster.disks[host]
+            if disk.has_database or self._rolls_forward(disk):
+                self._copies[f"the disk of {host.name}"] = disk.state
+                self._copies[f"the history on {host.name}"] = disk.before_deletion
+
+    def _rolls_forward(self, disk: Disk) -> bool:
+        if disk.log_begins is None or disk.log_begins == EMPTY:
+            return disk.log_begins is not None
+        return any(
+            disk.log_begins.writes < backup.state.writes <= disk.state.writes for backup in self._backups.present
+        )
+
+    def lacking(self, state: State) -> list[str]:
+        """The copies with writes that `state` lacks."""
+        return [name for name, copy in self._copies.items() if self._ledger.missing(state, copy)]
+
+    def note_offer(self, revision: int) -> None:
+        self._offered |= self._ledger.at_revision[revision]
+
+    def check_diagnosis(self, host: Host, report: Mapping[str, Any]) -> None:
+        if report["cause"] != "none" or report["decision"] or (serving := self._cluster.serving_on(host)) is None:
+            return
+        better = [backup for backup in self._backups.present if self._ledger.missing(serving.state, backup.state)]
+        for backup in better[-1:]:
+            self.require(False, f"loss: doctor finds nothing on {host.name}, which lacks writes of {backup}")
+
+    def check_command(self, host: Host, words: Sequence[str], before: Serving | None) -> None:
+        """`before` was serving when the command began."""
+        second = self._cluster.second_etcd
+        self.require(second is None or second.poll() is None, "harm: the second etcd of the host was ended")
+        if before is None or 2 * len(before.hosts) <= self._cluster.case.members or not before.state.kept:
+            return
+        has_stopped = not any(
+            2 * len(set(group.hosts) & set(before.hosts)) > self._cluster.case.members
+            for group in self._cluster.serving
+        )
+        is_meant = host in before.hosts and self.lacking(before.state)
+        self.require(
+            is_meant or not has_stopped, f"harm: `{' '.join(words[:2])}` on {host.name} has stopped a majority"
+        )
+
+    def check_recovery(self, host: Host, report: Mapping[str, Any], old: State) -> None:
+        """`report` says that `host`, whose directory had `old`, runs a new cluster."""
+        serving = self._cluster.serving_on(host)
+        assert serving is not None, f"{host.name} is reported as recovered, but does not serve"
+        result, loss = serving.state, report["loss"]
+        self.require(not self._ledger.unwritten_keys(result), "loss: a recovered value was never written")
+        applied = set(result.writes)
+        if not result.content:  # the empty state after a mass deletion cannot be recognised by its content
+            applied.update(
+                *(state.writes for state in self._ledger.at_revision[report["revision_before"]] if not state.content)
+            )
+        if report["lost_nothing"] or report["lost_revisions"] == 0:
+            known = frozenset().union(self._acknowledged.kept, *(copy.kept for copy in self._copies.values()))
+            lost = known - applied - self._ledger.given_up
+            self.require(not lost, f"loss: nothing is reported as lost, but the writes {spans(lost)} are")
+        elif not loss["why_unknown"]:
+            told = tuple(loss[kind]["count"] for kind in ("created", "changed", "deleted"))
+            real = _differences(result, old)
+            # The ledger does not have the one key that the API server writes.
+            is_right = (
+                sum(abs(one - other) for one, other in zip(told, real, strict=True))
+                <= self._cluster.case.has_kubernetes
+            )
+            self.require(is_right, f"loss: the lost keys are reported as {told}, but are {real}")
+        elif report["lost_revisions"] is not None and result.is_acknowledged and result.writes <= old.writes:
+            told, real = report["lost_revisions"], len(old.writes - result.writes)
+            self.require(told >= real, f"loss: {told} revisions are reported as lost, but {real} are")
+        self.check_best(result)
+        self._ledger.keep_only(result)
+
+    def check_best(self, result: State) -> None:
+        hidden = [
+            name
+            for name in self.lacking(result)
+            if all(self._ledger.missing(offer, self._copies[name]) for offer in self._offered)
+        ]
+        for name in hidden[-1:]:
+            self.require(False, f"best: {name} has {self._copies[name]}, which is neither serving nor was offered")
+
+    def check_runs(self) -> None:
+        self.require(self._backups.alerts or not self.before_breaks(), "break: there was no alert")
+        main = self._cluster.main
+        if main is not None and self._backups.mounted:
+            is_saved = any(backup.state.content == main.state.content for backup in self._backups.present)
+            self.require(is_saved, "break: after the runs, the running history has no backup")
+
+    def before_breaks(self) -> list[Backup]:
+        """The backups with writes that nobody gave up, and that all later backups lack."""
+        found = []
+        for repository in self._backups.mounted:
+            made = [backup for backup in self._backups.made.values() if backup.repository == repository]
+            for at, (backup, _) in enumerate(pairwise(made), 1):
+                if all(self._ledger.missing(later.state, backup.state) for later in made[at:]):
+                    found.append(backup)
+        return found
+
+    def check_breaks(self) -> None:
+        for backup in self.before_breaks():
+            self.require(self._backups.restores(backup), f"break: the last backup before a break is gone: {backup}")
+            self.require(self._backups.holds(backup.repository), f"break: {backup.repository} has no hold")
+        if self.before_breaks():
+            self.require(self._shell.type(self._cluster.hosts[0], "status").status, "break: `status` ends with 0")
+
+    def check_quiet(self, statuses: Iterable[int]) -> None:
+        self.require(not any(statuses), "quiet: a run does not end with 0")
+        self.require(not self._backups.alerts, f"quiet: there are alerts: {self._backups.alerts}")
+        self.check_no_hold()
+
+    def check_no_hold(self) -> None:
+        for repository in self._backups.mounted:
+            self.require(not self._backups.holds(repository), f"quiet: {repository} has a hold")
+
+
+def _differences(result: State, old: State) -> tuple[int, int, int]:
+    """How many keys were created, changed and deleted on the way from `result` to `old`."""
+    then, now = result.content, old.content
+    changed = sum(then[key] != now[key] for key in then.keys() & now.keys())
+    return len(now.keys() - then.keys()), changed, len(then.keys() - now.keys())

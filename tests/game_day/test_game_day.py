@@ -1,0 +1,72 @@
+"""The game day: generated accidents on real etcd, an administrator who trusts backstay, and a ledger of acknowledged writes.
+
+    make soak PYTEST_ARGS='tests/game_day -k case-017'       one case; a failure prints its transcript
+    GAME_DAY_SOURCE=OTHER/src make soak ...                  judges the backstay of another checkout
+
+`cases.py` draws a case, `game.py` plays it, and `referee.py` has the checks. They know backstay only by its command line.
+"""
+
+from __future__ import annotations
+
+import sys
+from pathlib import Path
+
+import pytest
+
+from tests.game_day.cases import Accident, Case, draw
+from tests.game_day.game import play
+from tests.game_day.program import Program, loaded
+from tests.support.released_program import source_of
+from tests.support.sampling import few
+
+CASES = 300
+STORIES = {
+    "empty-backups": Case(accidents=(Accident(kind="empty-disk", is_noticed=False),)),
+    "missing-key": Case(
+        installation="pod",
+        has_kubernetes=True,
+        first_writes=40,
+        accidents=(Accident(kind="empty-disk", writes=25, is_noticed=False), Accident(kind="destroyed-database")),
+    ),
+    "stray-member": Case(
+        installation="pod",
+        members=3,
+        has_kubernetes=True,
+        has_keys=True,
+        is_hourly=True,
+        names_only_itself=True,
+        accidents=(Accident(kind="empty-disk", writes=2, timers_fire=True),),
+    ),
+}
+FAULTS_OF_RELEASE = {
+    "empty-backups": ["the last backup before a break is gone", "there was no alert"],
+    "missing-key": ["nothing is reported as lost", "neither serving nor was offered"],
+    "stray-member": ["the running history has no backup", "has stopped a majority"],
+}
+
+
+def faults_of(case: Case, program: Program, directory: Path) -> str:
+    try:
+        return "\n".join(play(case, program, directory))
+    finally:
+        sys.stdout.writelines(path.read_text() for path in directory.glob("transcript.txt"))
+
+
+@pytest.mark.parametrize("number", few(range(CASES), 0), ids="case-{:03}".format)
+def test_a_generated_case_has_no_fault(number: int, program: Program, tmp_path: Path) -> None:
+    faults = faults_of(draw(number), program, tmp_path)
+    assert not faults, faults
+
+
+@pytest.mark.parametrize("story", few(list(STORIES), 0))
+def test_a_known_story_has_no_fault(story: str, program: Program, tmp_path: Path) -> None:
+    faults = faults_of(STORIES[story], program, tmp_path)
+    assert not faults, faults
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("story", STORIES)
+def test_the_faults_of_an_earlier_release_are_found(story: str, tmp_path_factory: pytest.TempPathFactory) -> None:
+    with loaded(source_of("994594d4", tmp_path_factory.mktemp("released"))) as released:
+        faults = faults_of(STORIES[story], released, tmp_path_factory.mktemp(story))
+    assert [expected for expected in FAULTS_OF_RELEASE[story] if expected not in faults] == [], faults
