@@ -89,9 +89,14 @@ def test_a_database_at_its_quota_takes_writes_again(host: Host, scenario: Scenar
     assert host.create("after") in host.stored_keys()
 
 
-def test_expired_certificates_are_renewed_by_following_the_next_steps(host: Host, scenario: Scenario) -> None:
+@pytest.mark.parametrize("kubelet", ["still running", "restarted"])
+def test_expired_certificates_are_renewed_by_following_the_next_steps(
+    kubelet: str, host: Host, scenario: Scenario
+) -> None:
     with scenario.outage(host):
         host.check("date -s '+400 days'")
+        if kubelet == "restarted":  # from then on, it exits at each start
+            host.check("systemctl restart kubelet")
         assert host.run("api /readyz").status != 0
         scenario.begin_repair()
         assert host.diagnosis()["next_command"].startswith("sudo kubeadm certs renew all")
@@ -99,3 +104,5 @@ def test_expired_certificates_are_renewed_by_following_the_next_steps(host: Host
         host.check(f"{host.diagnosis()['next_command'].partition('#')[0]} --yes || test $? = 3")
     assert scenario.lost == set()
     assert host.create("after") in host.stored_keys()
+    host.until("kubectl --kubeconfig /etc/kubernetes/kubelet.conf get node $(hostname)")
+    host.check("systemctl is-active kubelet")

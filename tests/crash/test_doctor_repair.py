@@ -102,7 +102,9 @@ def test_a_repair_that_does_harm_is_undone(harm: str, scene: Scene, monkeypatch:
     wrong = {"other keys": ("/var/lib/etcd\n", "/var/lib/etcd/new\n")}.get(harm, ("--logger=zap", "--debug"))
     edit = WriteFile.of("do harm", manifest, manifest.read_text().replace(*wrong, 1))
     failing = (Move(scene.root / "absent", scene.root / "target"),) if harm == "a failed step" else ()
-    repair = Repair("harm", (edit, *failing, RestartPod("etcd", manifest, True)))
+    repair = Repair(
+        "harm", (edit, *failing, RestartPod("etcd", manifest, is_changed=True, data_dirs=(str(scene.plane.data),)))
+    )
     monkeypatch.setattr("backstay.cli.commands.doctor.repair_for", lambda *given, **named: repair)
     monkeypatch.setattr(executor, "FIRST_PAUSE_SECONDS", 1.0)
     outcome = scene.doctor("--fix", "--yes")["outcome"]

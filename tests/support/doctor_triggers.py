@@ -23,9 +23,9 @@ from backstay.doctor.facts import (
     PrivatePath,
     StoredFacts,
 )
-from backstay.doctor.unknown import Unknown
 from backstay.errors import findings
 from backstay.errors.findings import Severity
+from backstay.errors.unknown import Unknown
 from backstay.etcd.connection_options import Endpoint
 from backstay.etcd.health import EndpointHealth
 from backstay.etcd.messages.results import Alarm, AlarmType, Header

@@ -18,6 +18,7 @@ from backstay.errors import BackstayError, ErrorKind
 from backstay.etcd.client import Client
 from backstay.etcd.messages.results import Member
 from backstay.runtime.clock import Clock
+from backstay.runtime.wait import poll
 from backstay.text.values import MemberId
 
 CHANGE_SECONDS = 90.0
@@ -98,6 +99,18 @@ class Membership:
             f"removing {name}",
         )
 
+    def set_peer_urls(self, member_id: MemberId, peer_urls: tuple[str, ...], name: str) -> None:
+        """Change the addresses of a member. Raises the errors of `until`."""
+
+        def has_urls() -> bool:
+            return any(
+                member.member_id == member_id and {*member.peer_urls} == {*peer_urls} for member in self.members()
+            )
+
+        self.until(
+            has_urls, lambda: self.client.cluster.update(member_id, peer_urls), f"changing the peer URLs of {name}"
+        )
+
     def settle(self) -> None:
         """Write two entries to the log, but no key. With each entry, a member stores that all earlier entries are committed.
 
@@ -119,18 +132,17 @@ class Membership:
         Raises `refusal` if etcd keeps refusing while `moves` returns the same value. An error that another attempt would not
         change is raised immediately.
         """
-        deadline, seen = self.clock.monotonic() + CHANGE_SECONDS, moves()
-        said: BackstayError | None = None
+        why = "etcd has accepted the change, but does not show it"
         while True:
-            try:
-                if is_done():
-                    return
-                do()
-                continue
-            except _WORTH_ANOTHER_TRY as problem:
-                said = problem
-            if self.clock.monotonic() > deadline:
-                if (now := moves()) == seen:
-                    raise self.refusal.error(f"{what} failed", where=self.where, why=said.why or said.what) from said
-                deadline, seen = self.clock.monotonic() + CHANGE_SECONDS, now
-            self.clock.sleep(POLL_SECONDS)
+            position = moves()
+            for _ in poll(self.clock, timeout=CHANGE_SECONDS, interval=POLL_SECONDS):
+                try:
+                    if is_done():
+                        return
+                    do()
+                    if is_done():
+                        return
+                except _WORTH_ANOTHER_TRY as problem:
+                    why = problem.why or problem.what
+            if moves() == position:
+                raise self.refusal.error(f"{what} failed", where=self.where, why=why)

@@ -51,10 +51,7 @@ class Deployment:
     @property
     def name(self) -> str:
         """The name of its objects and units. It is different for each cluster."""
-        plain = _NOT_IN_A_NAME.sub("-", self.cluster.lower())[:_LONGEST_NAME].strip("-")
-        if plain != self.cluster:
-            plain += f"-{hashlib.sha256(self.cluster.encode()).hexdigest()[:6]}"
-        return f"backstay-{plain}"
+        return deployment_name(self.cluster)
 
     @property
     def variables(self) -> tuple[str, ...]:
@@ -125,3 +122,11 @@ def cron_text(minutes: int) -> str:
 def calendar_text(minutes: int) -> str:
     """The schedule as `OnCalendar` of a systemd timer."""
     return "*-*-* *:*:00" if minutes == 1 else f"*-*-* *:0/{minutes}:00"
+
+
+def deployment_name(cluster: str) -> str:
+    """The name of the objects, the units and the file of variables for `cluster`."""
+    plain = _NOT_IN_A_NAME.sub("-", cluster.lower())[:_LONGEST_NAME].strip("-")
+    if plain != cluster:
+        plain += f"-{hashlib.sha256(cluster.encode()).hexdigest()[:6]}"
+    return f"backstay-{plain}"

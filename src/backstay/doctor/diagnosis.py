@@ -11,9 +11,9 @@ from backstay.doctor.priority import RULES, SYMPTOMS, order_for
 from backstay.doctor.repairs.steps import Repair
 from backstay.doctor.rule import Advice, Check, Decision, Rule
 from backstay.doctor.subjects import disk, installation, quota
-from backstay.doctor.unknown import Unknown
 from backstay.errors.findings import Finding, Severity
 from backstay.errors.suggest import OWN, Command, options, suggest
+from backstay.errors.unknown import Unknown
 
 NONE = "none"
 CAUSES = frozenset(rule.cause for rule in RULES)

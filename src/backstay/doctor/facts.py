@@ -15,9 +15,9 @@ from typing import NamedTuple
 from backstay import errors
 from backstay.cluster.certificates.inspect import CertificateFile
 from backstay.doctor.logs import Log
-from backstay.doctor.unknown import Maybe, Unknown, known
 from backstay.errors import BackstayError
 from backstay.errors.findings import Finding, Severity, worst
+from backstay.errors.unknown import Maybe, Unknown, known
 from backstay.etcd.connection_options import ConnectionOptions
 from backstay.etcd.health import EndpointHealth
 from backstay.etcd.messages.results import HashKV, Member, MemberStatus
@@ -26,6 +26,7 @@ from backstay.formats.wal import Metadata
 from backstay.host import ClockState, Connection, DiskSpace, Listener, LockHolder, Process, UnitState
 from backstay.host.discovery import EtcdHost, Installation, InstallationKind, KubernetesServer
 from backstay.host.images import ImageState
+from backstay.host.member.kubelet import ClientCertificate
 from backstay.host.service_commands import ServiceManager
 from backstay.host.silent_mounts import Mount
 from backstay.recover.bootstrap.old_cluster import FIRST_REVISION
@@ -265,6 +266,7 @@ class Facts:
     """The title of an unfinished repair."""
     api_server: ApiServerFacts | None = None
     certificates: tuple[CertificateFile, ...] = ()
+    expired_kubelet_certificate: ClientCertificate | None = None
     outdated_pods: tuple[str, ...] = ()
     """The static pods that have started before their certificates were renewed."""
 

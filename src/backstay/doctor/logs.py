@@ -14,8 +14,6 @@ LONGEST = 300
 SHORT_LIFE_SECONDS = 600
 """If etcd does not serve within some minutes after its start, the kubelet or systemd ends it."""
 BEGINS = re.compile(r"starting an etcd server|etcd Version: ")
-KLOG = re.compile(r"(?:^|\s)([IWEF])\d{4} \d\d:\d\d:\d\d\.\d+ ")
-"""Programs of Kubernetes begin a line with its level and time: `E1224 18:30:07.123456`."""
 
 _SERVES = "ready to serve client requests"
 _STAMP = re.compile(r"^\d{4}-\d\d-\d\dT\S+ (?:std(?:err|out) [FP] )?")

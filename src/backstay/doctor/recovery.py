@@ -13,9 +13,9 @@ from backstay.doctor.facts import Answer, Facts, Part, Peer, RestoreSource, Stor
 from backstay.doctor.repairs.steps import Move, Repair
 from backstay.doctor.rule import Advice, Decision
 from backstay.doctor.service import doctor_on, etcd_log, restart_steps
-from backstay.doctor.unknown import Unknown
 from backstay.doctor.urls import ADVERTISED, DEFAULT_PEER_URL, host_of, initial_cluster, urls_of
 from backstay.errors.suggest import OWN, Command, fragment, on_host, options, suggest
+from backstay.errors.unknown import Unknown
 from backstay.host.discovery import InstallationKind
 from backstay.recover.bootstrap.old_cluster import FIRST_REVISION
 from backstay.recover.bootstrap.survivors import IN_USE, Survivor, best
@@ -98,7 +98,7 @@ def restore_alone(facts: Facts) -> Advice:
         move = Move.aside(database, source.path / "db.before-repair")
         steps = (move, *restart_steps(facts, facts.installation, ()))
         if database.exists():
-            return Repair("move the damaged database aside; the log has all its data", steps)
+            return Repair("move the damaged database aside; the log has all its data", steps, moves_data=True)
     is_in_use = (
         source is not None and bool(facts.etcd_processes) and source.path.is_relative_to(facts.data_dir or "/dev")
     )

@@ -16,9 +16,9 @@ from typing import NamedTuple, TypeAlias
 
 from backstay.doctor.facts import Facts
 from backstay.doctor.repairs.steps import Repair
-from backstay.doctor.unknown import Unknown
 from backstay.errors.findings import Finding, FindingKind
 from backstay.errors.suggest import Command
+from backstay.errors.unknown import Unknown
 
 Examine: TypeAlias = Callable[[Facts], Iterable[Finding]]
 

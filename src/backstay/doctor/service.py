@@ -10,13 +10,14 @@ from backstay.doctor.logs import Log
 from backstay.doctor.repairs.settings import Changes, Draft
 from backstay.doctor.repairs.steps import Repair, RestartContainer, RestartPod, RestartUnit, Step, WriteFile
 from backstay.doctor.rule import Advice, Decision
-from backstay.doctor.unknown import Unknown
 from backstay.errors.findings import Finding
 from backstay.errors.suggest import OWN, READ_ONLY, ROUTINE, Command, arguments, fragment, on_host, suggest
+from backstay.errors.unknown import Unknown
 from backstay.host import UnitState
 from backstay.host.bootstrap_guard_manifest import EXISTING, STATE
 from backstay.host.control_plane import ETCD, KUBELET
 from backstay.host.discovery import Installation, InstallationKind
+from backstay.host.member.find import data_directories_of
 from backstay.host.service_commands import ServiceManager, control, restart_changed, show_log
 
 DOCTOR = suggest(OWN, "sudo backstay doctor")
@@ -58,7 +59,7 @@ def restart_steps(facts: Facts, etcd: Installation, changes: tuple[Step, ...]) -
         return (RestartUnit(facts.server.unit),)
     is_changed = any(isinstance(step, WriteFile) and step.path == etcd.found_in for step in changes)
     if etcd.manifest is not None:
-        return (RestartPod(ETCD, etcd.manifest, is_changed, (etcd.flags.get("data-dir", ""), str(etcd.data_dir))),)
+        return (RestartPod(ETCD, etcd.manifest, is_changed=is_changed, data_dirs=data_directories_of(etcd)),)
     if etcd.container:
         return (RestartContainer(etcd.container, str(etcd.found_in) if is_changed else ""),)
     return () if etcd.process else (RestartUnit(unit_of(facts)),)

@@ -138,8 +138,7 @@ class ComponentStuck(BackstayError):
         exit_status=ExitStatus.TRANSIENT,
         side=Side.CLUSTER,
         meaning="etcd, the API server or another component of the control plane did not stop or start in time.",
-        next_step="look for the reason in the log of the kubelet (`journalctl -u kubelet`) or of the component, then continue "
-        "with `backstay recover --resume`",
+        next_step="look for the reason in the log of the kubelet (`journalctl -u kubelet`) or of the component",
         retryable=True,
     )
 
@@ -155,8 +154,7 @@ class ManifestLost(BackstayError):
         meaning="To stop static pods, the recovery moves their manifests to another directory, and later moves them back. One "
         "manifest is now in neither directory, or in both.",
         next_step="if the manifest is missing, put it at the path that the message names; if there are two, delete the one that "
-        "you do not want. Then continue with `backstay recover --resume`, or undo the recovery with `backstay recover "
-        "--rollback`",
+        "you do not want",
     )
 
 
@@ -283,7 +281,7 @@ class MembershipStuck(BackstayError):
         exit_status=ExitStatus.TRANSIENT,
         side=Side.CLUSTER,
         meaning="etcd refused several times to add, promote or remove a member.",
-        next_step="correct the problem that the message or etcd's log names, then continue with `backstay recover --resume`",
+        next_step="correct the problem that the message or etcd's log names",
         retryable=True,
     )
 

@@ -168,10 +168,22 @@ class Credentials:
         if self.password and not self.user:
             raise errors.USAGE.error("a password is given without a user name", next_step="give the name with --user")
 
+    def with_defaults(self, defaults: Credentials) -> Credentials:
+        """These credentials, with the certificates of `defaults` where they have none."""
+        identity = self if self.cert else defaults
+        return replace(self, cacert=self.cacert or defaults.cacert, cert=identity.cert, key=identity.key)
+
+    def without_login(self) -> Credentials:
+        """These credentials without a user and a token. A login needs a quorum, which some requests do not."""
+        return replace(self, user="", password="", token="")
+
     @property
     def wants_tls(self) -> bool:
         """Whether an endpoint without a scheme means https."""
         return not self.insecure_transport and bool(self.cacert or self.cert or self.insecure_skip_tls_verify)
+
+
+NO_CREDENTIALS = Credentials()
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,8 +8,10 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
 
 from backstay import errors
+from backstay.errors.unknown import Maybe, Unknown
 from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions, Endpoint
 from backstay.etcd.messages.results import Alarm, AlarmType, MemberStatus
@@ -72,6 +74,23 @@ def check_health(options: ConnectionOptions, *, clock: Clock | None = None) -> t
     with contextlib.ExitStack() as stack:
         clients = [stack.enter_context(Client(options.only(endpoint), clock=clock)) for endpoint in options.endpoints]
         return health_of(clients)
+
+
+def serves_reads(options: ConnectionOptions, *, clock: Clock | None = None) -> Maybe[bool]:
+    """Whether the member at `options` serves linearizable reads. Unknown if the certificates do not fit.
+
+    This needs no password: etcd confirms its quorum before it checks the permissions for a read.
+    """
+    try:
+        with Client(replace(options, credentials=options.credentials.without_login()), clock=clock) as client:
+            client.kv.range(_HEALTH_KEY, keys_only=True)
+    except (errors.PermissionDenied, errors.AuthenticationFailed):
+        return True
+    except (errors.EndpointTls, errors.CredentialsInvalid, errors.CredentialsUnreadable) as problem:
+        return Unknown(what=f"whether {options.endpoints[0]} serves", why=str(problem))
+    except errors.BackstayError:
+        return False
+    return True
 
 
 def health_of(clients: Sequence[Client]) -> tuple[EndpointHealth, ...]:

@@ -9,7 +9,7 @@
     image_stores              finds an image in a runtime's files; `image_layers` finds a program in it
     executables               which programs may be run although nobody has named them
     control_plane             the programs of a control plane, and the supervisor of each
-    static_pods               stops and starts static pods; `services` does the same for units
+    member/                   inspects, stops and starts etcd and these programs; `commands` runs systemctl and the like
     bootstrap_guard_manifest  keeps etcd from creating a cluster on an empty disk; `bootstrap_guard_unit` does the same for a unit
 
 All code that reads or changes a host uses the interface, so tests can run this code on a temporary directory with real processes.

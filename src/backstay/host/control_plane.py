@@ -1,9 +1,10 @@
 """The programs of a control plane on one host, and the supervisor that keeps each of them running.
 
-    static pod    the kubelet runs it as long as its manifest is in the manifests directory (`static_pods`)
-    unit          systemd runs it (`services`)
+    static pod    the kubelet runs it as long as its manifest is in the manifests directory
+    unit          systemd runs it
 
-recover stops them in `STOP_ORDER` and starts them in reverse order. This module changes nothing.
+recover stops them in `STOP_ORDER` and starts them in reverse order. A `Component` is what a plan records of a program;
+`member/` inspects and controls it.
 """
 
 from __future__ import annotations
@@ -12,10 +13,7 @@ import fcntl
 import os
 from dataclasses import dataclass
 from enum import Enum
-from pathlib import Path, PurePosixPath
-
-from backstay.host import Host, Process, UnitState
-from backstay.host.discovery import EtcdHost, Installation
+from pathlib import Path
 
 ETCD = "etcd"
 API_SERVER = "kube-apiserver"
@@ -52,42 +50,6 @@ class Component:
         return f"{self.name} ({self.supervisor.value} {self.place})"
 
 
-def components_of(host: Host, found: EtcdHost, etcd: Installation) -> tuple[Component, ...]:
-    """The components that exist on this host, in the order of `STOP_ORDER`."""
-    spelled = tuple(dict.fromkeys(filter(None, (etcd.flags.get("data-dir"), str(etcd.data_dir or "")))))
-    components = []
-    for name in STOP_ORDER:
-        manifest = etcd.manifest if name == ETCD else next((pod.path for pod in found.pods_running(name)), None)
-        unit = etcd.unit if name == ETCD and etcd.unit else f"{name}.service"
-        if manifest is not None:
-            component = Component(name, Supervisor.STATIC_POD, str(manifest), False, spelled if name == ETCD else ())
-        elif host.units is not None and host.units.state(unit) is not UnitState.ABSENT:
-            component = Component(name, Supervisor.UNIT, unit, False, spelled if name == ETCD else ())
-        else:
-            continue
-        components.append(_as_it_runs(host, component))
-    return tuple(components)
-
-
-def _as_it_runs(host: Host, component: Component) -> Component:
-    running = bool(processes_of(host, component))
-    if component.supervisor is Supervisor.UNIT and host.units is not None:
-        running = running or host.units.state(component.place) in (UnitState.ACTIVE, UnitState.CHANGING)
-    return Component(component.name, component.supervisor, component.place, running, component.data_directories)
-
-
-def processes_of(host: Host, component: Component) -> tuple[Process, ...]:
-    """The processes of `component`, without processes in users' pods, and without an etcd that has another data directory."""
-    named = [
-        process
-        for process in host.processes()
-        if process.arguments and _program(process) == component.name and not process.is_workload
-    ]
-    if not component.data_directories:
-        return tuple(named)
-    return tuple(process for process in named if process.flag("data-dir") in (None, *component.data_directories))
-
-
 def is_locked(database: Path) -> bool:
     """Whether a process holds etcd's lock on its database."""
     try:
@@ -103,7 +65,3 @@ def is_locked(database: Path) -> bool:
     finally:
         os.close(descriptor)
     return False
-
-
-def _program(process: Process) -> str:
-    return PurePosixPath(process.arguments[0]).name

@@ -1,7 +1,7 @@
 """The interface of a host: information about it, and a few actions.
 
 Requests for information never change anything. If the host has no `/proc` or no systemd, or if this user lacks a permission, they
-return less information instead of raising an error. Only recover uses the actions (`signal`, `UnitControl`, `ContainerControl`).
+return less information instead of raising an error. Only `member/` uses the actions (`signal`, `UnitControl`, `ContainerControl`).
 """
 
 from __future__ import annotations
@@ -13,14 +13,20 @@ from pathlib import Path, PurePath
 from types import MappingProxyType
 from typing import NamedTuple, Protocol
 
+from backstay.errors.unknown import Maybe
+from backstay.host.silent_mounts import Mount
+
 
 @dataclass(frozen=True, slots=True)
 class Process:
     """A running process. `arguments` is the whole command line, with the program's name in `arguments[0]`.
 
-    `is_workload`: it runs in a pod created through the API server, so it is not one of the host's own programs. `is_stopped`: a
-    signal has halted it, and it does nothing until it is continued. `variables` are the environment of an etcd, and empty for other
-    programs.
+    `is_workload`: it runs in a pod created through the API server, or in a lab, so it is not one of the host's own programs.
+    `is_stopped`: a signal has halted it, and it does nothing until it is continued. `unit` and `static_pod` (a uid) come from its
+    control group, and are empty if that names none.
+
+    `variables`, `working_directory` and `container_root` are read only for the programs of a control plane, and only if this user
+    may. `container_root` leads to the files of the process if they are not those of the host.
     """
 
     pid: int
@@ -31,6 +37,10 @@ class Process:
     is_workload: bool = False
     is_stopped: bool = False
     variables: Mapping[str, str] = field(default_factory=lambda: MappingProxyType({}), repr=False, hash=False)
+    unit: str = ""
+    static_pod: str = ""
+    working_directory: str = ""
+    container_root: Path | None = None
 
     def flag(self, name: str) -> str | None:
         """The value of `--name=value` or `--name value` on the command line; None if it is not given."""
@@ -42,7 +52,7 @@ class Process:
                 return bare.partition("=")[2]
         return None
 
-    def setting(self, name: str, default: str) -> str:
+    def setting(self, name: str, default: str) -> str:  # used by: programs
         """The value of one of etcd's settings, from the command line or from its `ETCD_` variable."""
         variable = f"ETCD_{name.upper().replace('-', '_')}"
         return self.flag(name) or self.variables.get(variable) or default
@@ -106,8 +116,8 @@ class UnitState(Enum):
 class UnitControl(Protocol):
     """The service manager."""
 
-    def state(self, unit: str) -> UnitState:
-        """The state of `unit`; never raises."""
+    def state(self, unit: str) -> Maybe[UnitState]:
+        """The state of `unit`; unknown if the manager does not answer. It never raises."""
         ...
 
     def stop(self, unit: str) -> None:
@@ -205,6 +215,10 @@ class Host(Protocol):
 
     def disk(self, path: Path) -> DiskSpace | None:
         """The file system of `path` or of its nearest existing parent; None if unknown."""
+        ...
+
+    def silent_mounts(self) -> tuple[Mount, ...]:
+        """The file systems whose server does not answer. They are examined once. A call on one of their paths may never return."""
         ...
 
     def clock(self) -> ClockState:

@@ -14,6 +14,8 @@ from backstay.host.commands import run_command
 LINES = 2000
 COMMAND_SECONDS = 15.0
 _DIRECTORY = "var/log/journal"
+KLOG = re.compile(r"(?:^|\s)([IWEF])\d{4} \d\d:\d\d:\d\d\.\d+ ")
+"""Programs of Kubernetes begin a line with its level and time: `E1224 18:30:07.123456`."""
 _ORIGIN = re.compile(r"^(\d{4}-\d\d-\d\dT\S+) \S+ \S+?(?:\[\d+\])?: ")
 
 

@@ -22,6 +22,8 @@ from backstay.host.interface import (
     UnitControl,
 )
 from backstay.host.journald import read_journal
+from backstay.host.silent_mounts import Mount
+from backstay.host.silent_mounts import find as find_silent_mounts
 from backstay.host.systemd import running_systemd
 
 _UNSYNCHRONIZED = 0x40
@@ -47,6 +49,7 @@ class LocalHost:
         self._is_whole = root == Path("/")
         self._units = units or (running_systemd() if self._is_whole else None)
         self._containers = containers or (_crictl() if self._is_whole else None)
+        self._silent_mounts: tuple[Mount, ...] | None = None
 
     @property
     def units(self) -> UnitControl | None:
@@ -127,6 +130,11 @@ class LocalHost:
             inodes_available=found.f_favail,
             is_read_only=bool(found.f_flag & os.ST_RDONLY),
         )
+
+    def silent_mounts(self) -> tuple[Mount, ...]:
+        if self._silent_mounts is None:
+            self._silent_mounts = find_silent_mounts(self.path("/proc/mounts"))
+        return self._silent_mounts
 
     def clock(self) -> ClockState:
         if not sys.platform.startswith("linux"):

@@ -22,17 +22,21 @@ import re
 import struct
 import sys
 from collections.abc import Iterator
+from dataclasses import replace
 from pathlib import Path
 from typing import NamedTuple
 
 from backstay.host.discovery.command_lines import serve_arguments
 from backstay.host.discovery.default_route import addresses_in
 from backstay.host.interface import LockHolder, Process
+from backstay.runtime.child_processes import LAB_VARIABLE
 
 LISTEN = 0x0A
 ESTABLISHED = 0x01
 
 _POD = re.compile(r"pod([0-9a-f]{32}|[0-9a-f]{8}(?:[-_][0-9a-f]{4}){3}[-_][0-9a-f]{12})")
+_UNIT = re.compile(r"/([^/\n]+\.service)$", re.MULTILINE)
+_STATIC_UID_LENGTH = 32
 
 
 class Socket(NamedTuple):
@@ -69,11 +73,35 @@ def processes(proc: Path, containing: str = "") -> Iterator[Process]:
         arguments = tuple(part.decode(errors="surrogateescape") for part in command_line.rstrip(b"\0").split(b"\0"))
         if serve_arguments(arguments) is not None:
             name = "etcd"
-        age = uptime - started if uptime is not None else None
-        is_workload = len(pod) > 32 and pod != own_pod  # the whole host may run in a pod, including this process
-        is_stopped = state in ("T", "t")
-        variables = _variables(entry) if name == "etcd" else {}
-        yield Process(pid, name, arguments, uid, age, is_workload, is_stopped, variables)
+        process = Process(
+            pid=pid,
+            name=name,
+            arguments=arguments,
+            uid=uid,
+            started_seconds_ago=uptime - started if uptime is not None else None,
+            # The whole host may run in a pod, including this process.
+            is_workload=len(pod) > _STATIC_UID_LENGTH and pod != own_pod,
+            is_stopped=state in ("T", "t"),
+            unit=_last_in_cgroup(entry, _UNIT),
+            static_pod=pod if len(pod) == _STATIC_UID_LENGTH else "",
+        )
+        if name == "etcd" or os.path.basename(arguments[0]).startswith(("etcd", "kube-")):
+            process = _with_surroundings(process, entry)
+        if not containing and process.variables.get(LAB_VARIABLE) not in (None, os.environ.get(LAB_VARIABLE)):
+            process = replace(process, is_workload=True)
+        yield process
+
+
+def _with_surroundings(process: Process, entry: Path) -> Process:
+    process = replace(process, variables=_variables(entry))
+    try:
+        is_contained = os.readlink(entry / "ns/mnt") != os.readlink(entry.parent / "self/ns/mnt")
+        working_directory = os.readlink(entry / "cwd")
+    except OSError:
+        return process
+    return replace(
+        process, working_directory=working_directory, container_root=entry / "root" if is_contained else None
+    )
 
 
 def sockets(proc: Path) -> tuple[Socket, ...]:
@@ -166,7 +194,7 @@ def user_ids(entry: Path) -> set[int]:
 
 def is_in_static_pod(entry: Path) -> bool:
     """Whether the process whose directory is `entry` runs in a static pod."""
-    return len(_pod_of(entry)) == 32
+    return len(_pod_of(entry)) == _STATIC_UID_LENGTH
 
 
 def start_ticks(proc: Path, pid: int) -> int | None:
@@ -216,8 +244,12 @@ def _variables(entry: Path) -> dict[str, str]:
 
 def _pod_of(entry: Path) -> str:
     """The uid of the innermost pod in which a process runs; "" if the process runs in no pod, or if the pod is hidden."""
+    return _last_in_cgroup(entry, _POD)
+
+
+def _last_in_cgroup(entry: Path, pattern: re.Pattern[str]) -> str:
     try:
-        found = _POD.findall((entry / "cgroup").read_text(encoding="utf-8", errors="replace"))
+        found = pattern.findall((entry / "cgroup").read_text(encoding="utf-8", errors="replace"))
     except OSError:
         return ""
     return found[-1] if found else ""

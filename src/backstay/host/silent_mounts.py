@@ -1,7 +1,7 @@
 """Finds mounted file systems whose server does not answer, and keeps `doctor` and `recover` from waiting for them for ever.
 
 A call on such a file system cannot be interrupted. So it runs in a thread of its own, which is left behind if it does not return.
-Called by the command line, before anything else is read. Only Linux lists its mounts in /proc; on other systems, none are found.
+`Host.silent_mounts` keeps the result for the whole command. Only Linux lists its mounts in /proc.
 """
 
 from __future__ import annotations
@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 ANSWER_SECONDS = 3.0
+_MOST_LINKS = 40
 WITH_SERVER = re.compile(r"nfs4?$|cifs|smb|9p|vboxsf|virtiofs|fuse(?!ctl)|gluster|ceph|vmhgfs|prl_fs|lustre")
 """The types of file systems whose files are kept by another machine or process."""
 
@@ -40,8 +41,22 @@ def find(table: Path) -> tuple[Mount, ...]:
 
 
 def is_below(path: Path, mounts: Iterable[Mount]) -> bool:
-    """Whether `path` is on one of `mounts`. Only the names are compared, so no link is followed."""
-    return any(Path(os.path.abspath(path)).is_relative_to(mount.place) for mount in mounts)
+    """Whether the way to `path` leads into one of `mounts`. Links are followed one by one, so that no such mount is touched."""
+    places = {mount.place for mount in mounts}
+    if not places:
+        return False
+    current = Path("/")
+    remaining = list(path.absolute().parts)
+    links = 0
+    while remaining and links <= _MOST_LINKS:
+        current = Path(os.path.normpath(current / remaining.pop(0)))
+        if current in places:
+            return True
+        with contextlib.suppress(OSError):  # it is not a link
+            remaining[:0] = current.readlink().parts
+            current = current.parent
+            links += 1
+    return False
 
 
 def _with_server(table: Path) -> list[Mount]:

@@ -12,7 +12,8 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from backstay import errors
-from backstay.errors.suggest import arguments
+from backstay.errors.suggest import READ_ONLY, arguments, suggest
+from backstay.errors.unknown import Maybe, Unknown
 from backstay.host.commands import TIMED_OUT, run_command
 from backstay.host.interface import UnitState
 from backstay.host.journald import last_run, read_run
@@ -43,12 +44,19 @@ class Systemd:
     def __init__(self, systemctl: Path) -> None:
         self._systemctl = str(systemctl)
 
-    def state(self, unit: str) -> UnitState:
+    def state(self, unit: str) -> Maybe[UnitState]:
         done = self._run("show", "--property=LoadState,ActiveState", unit)
         properties = dict(line.partition("=")[::2] for line in done.stdout.splitlines())
-        if done.returncode != 0 or properties.get("LoadState") in (None, "not-found", "masked"):
+        if properties.get("LoadState") in ("not-found", "masked"):
             return UnitState.ABSENT
-        return _STATES.get(properties.get("ActiveState", ""), UnitState.ABSENT)
+        state = _STATES.get(properties.get("ActiveState", ""))
+        if done.returncode == 0 and state is not None:
+            return state
+        return Unknown(
+            what=f"the state of {unit}",
+            why=done.stderr.strip() or "systemctl has reported no known state",
+            look=suggest(READ_ONLY, "systemctl status {}", unit),
+        )
 
     def stop(self, unit: str) -> None:
         self._act("stop", unit)
@@ -84,8 +92,9 @@ class Systemd:
         return int(status) if properties.get("ExecMainCode") == str(os.CLD_EXITED) and status.isdigit() else None
 
     def _act(self, *words: str) -> None:
-        while (done := self._run(*words)).returncode == TIMED_OUT and self.state(words[-1]) is not UnitState.ABSENT:
-            pass
+        done = self._run(*words)
+        while done.returncode == TIMED_OUT and self.state(words[-1]) in _STATES.values():
+            done = self._run(*words)
         if done.returncode != 0:
             raise errors.HOST_REFUSED.error(
                 f"`{arguments(['systemctl', *words])}` failed",

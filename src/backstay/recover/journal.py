@@ -15,6 +15,7 @@
     {"kind": "started-again", "at": "..."}          a host no longer stands by
 
 The first line also has the `task`, join or stand-by, unless the plan founds a cluster.
+`states` derives the state from the lines.
 
 A last line without a line break is ignored: the power failed while it was written. `recovery` writes journals, and `doctor` reads
 the newest one.
@@ -25,7 +26,7 @@ from __future__ import annotations
 import contextlib
 import fcntl
 import os
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from datetime import datetime
 from pathlib import Path
 from typing import Any
@@ -35,24 +36,29 @@ from backstay.durable import Disk, make_directories, translated
 from backstay.host import Host
 from backstay.recover import journal_lines, standby
 from backstay.recover.bootstrap import plan as bootstrap_plan
-from backstay.recover.host.plan import HostPlan, plan_to_json
+from backstay.recover.host.plan import HostPlan
 from backstay.recover.join import plan as join_plan
 from backstay.recover.journal_lines import MODE, Journal
+from backstay.recover.states import (
+    IN_ROLLBACK,
+    ON_STANDBY,
+    State,
+    Task,
+    task_of,
+)
 from backstay.runtime.clock import Clock
+from backstay.text.typed_json import from_json, to_json
 
 DIRECTORY = journal_lines.DIRECTORY
 STANDING_BY = "--join URL --founder ID"
 """The options for a host that stands by; the first host's report has the whole command."""
 
 
-PLANS: Mapping[str, Callable[[Mapping[str, Any]], HostPlan]] = {
-    "recover": bootstrap_plan.plan_from_json,
-    "join": join_plan.plan_from_json,
-    "stand-by": standby.plan_from_json,
+_PLANS: Mapping[Task, type[HostPlan]] = {
+    Task.BOOTSTRAP: bootstrap_plan.RecoverPlan,
+    Task.JOIN: join_plan.JoinPlan,
+    Task.STAND_BY: standby.StandByPlan,
 }
-"""The function that reads the plan of each task."""
-_FIRST_TASK = "recover"
-"""The first release had only this task, and did not write its name."""
 
 
 class RecoveryJournal(Journal):
@@ -60,38 +66,11 @@ class RecoveryJournal(Journal):
 
     def __init__(self, path: Path, lines: list[dict[str, Any]], disk: Disk, clock: Clock) -> None:
         super().__init__(path, lines, disk, clock)
-        self.task: str = lines[0].get("task", _FIRST_TASK)
-        self.plan = PLANS[self.task](lines[0]["plan"])
-
-    @property
-    def is_finished(self) -> bool:
-        """Whether all steps of the plan are done."""
-        return self.has("finished")
-
-    @property
-    def is_rolling_back(self) -> bool:
-        """Whether a rollback has begun. After that, the recovery cannot be resumed."""
-        return self.has("rolling-back")
-
-    @property
-    def is_rolled_back(self) -> bool:
-        """Whether a rollback has finished."""
-        return self.has("rolled-back")
-
-    @property
-    def has_old_data_back(self) -> bool:
-        """Whether a rollback has moved the old directories back. After that, their names no longer show the progress."""
-        return self.has("old-data-back")
-
-    @property
-    def is_on_standby(self) -> bool:
-        """Whether the control plane is stopped by this plan, and nobody has started it since."""
-        return self.task == "stand-by" and not self.is_rolled_back and not self.is_over
-
-    @property
-    def is_over(self) -> bool:
-        """Whether the host stood by and has started again. Then this plan no longer counts, but the recovery before it does."""
-        return self.has("started-again")
+        self.task = task_of(lines)
+        fields = lines[0]["plan"]
+        if self.task is Task.BOOTSTRAP:
+            fields = {"source": fields["snapshot"], **fields}  # early releases had no other name for the source
+        self.plan = from_json(_PLANS[self.task], fields)
 
     @property
     def began(self) -> datetime:
@@ -103,9 +82,11 @@ class RecoveryJournal(Journal):
         times = [line["at"] for line in self._lines if line["kind"] == "done" and line["step"] == step]
         return datetime.fromisoformat(times[-1]) if times else None
 
-    def seconds_until(self, moment: str) -> float:
-        """Seconds from the start of the recovery to `moment`, a time in the result of a step."""
-        return (datetime.fromisoformat(moment) - self.began).total_seconds()
+    def seconds_until(self, step: str) -> float:
+        """Seconds from the start of the recovery to the end of `step`, which must be done."""
+        end = self.ended(step)
+        assert end is not None
+        return round((end - self.began).total_seconds(), 3)
 
     def has_begun(self, step: str) -> bool:
         """Whether `step` has begun, so that it may have changed something."""
@@ -145,20 +126,20 @@ def exclusive(host: Host, disk: Disk) -> Iterator[Path]:
         os.close(descriptor)
 
 
-def create(directory: Path, plan: HostPlan, disk: Disk, clock: Clock, task: str = _FIRST_TASK) -> RecoveryJournal:
+def create(directory: Path, plan: HostPlan, disk: Disk, clock: Clock, task: Task = Task.BOOTSTRAP) -> RecoveryJournal:
     """Create the journal of a new recovery. Raises `TARGET_EXISTS` if another recovery has begun in the same second."""
-    named = {} if task == _FIRST_TASK else {"task": task}
-    return RecoveryJournal.create(directory / plan.id, disk, clock, **named, plan=plan_to_json(plan))
+    named = {} if task is Task.BOOTSTRAP else {"task": task}
+    return RecoveryJournal.create(directory / plan.id, disk, clock, **named, plan=to_json(plan))
 
 
 def newest(directory: Path, disk: Disk, clock: Clock) -> RecoveryJournal | None:
     """The journal of the newest plan that still counts, or None. Raises `FORMAT_INVALID` for a journal that cannot be read."""
     has_started_again = False
     for path in journal_lines.paths(directory, newest_first=True):
-        journal = _read(path, disk, clock)
-        has_started_again |= journal.is_over
+        journal = RecoveryJournal.open(path, disk, clock)
+        has_started_again |= journal.state is State.STARTED_AGAIN
         # If a host stood by twice, its new start has ended both plans.
-        if not (has_started_again and journal.task == "stand-by"):
+        if not (has_started_again and journal.task is Task.STAND_BY):
             return journal
     return None
 
@@ -167,25 +148,19 @@ def before(journal: RecoveryJournal, disk: Disk, clock: Clock) -> RecoveryJourna
     """The newest recovery that began before the stand-by plan `journal`. None if there is none, or if it was rolled back."""
     for path in journal_lines.paths(journal.path.parent.parent, newest_first=True):
         if path < journal.path:
-            found = _read(path, disk, clock)
-            if not found.is_over and found.task != "stand-by":
-                return None if found.is_rolled_back else found
+            earlier = RecoveryJournal.open(path, disk, clock)
+            if earlier.task is not Task.STAND_BY:
+                return None if earlier.state is State.ROLLED_BACK else earlier
     return None
-
-
-def _read(path: Path, disk: Disk, clock: Clock) -> RecoveryJournal:
-    lines = journal_lines.read(path)
-    try:
-        return RecoveryJournal(path, lines, disk, clock)
-    except (ValueError, KeyError, TypeError, IndexError, AttributeError) as problem:
-        raise journal_lines.unreadable(path, problem) from problem
 
 
 def option_to_finish(host: Host, disk: Disk, clock: Clock) -> str:
     """The option of `recover` that finishes the open recovery of this host; "" if there is none. Raises as `newest` does."""
     journal = newest(host.path(DIRECTORY), disk, clock)
-    if journal is not None and journal.is_on_standby:
-        return STANDING_BY
-    if journal is None or journal.is_finished or journal.is_rolled_back:
+    if journal is None:
         return ""
-    return "--rollback" if journal.is_rolling_back else "--resume"
+    if journal.state in IN_ROLLBACK:
+        return "--rollback"
+    if journal.state in ON_STANDBY:
+        return STANDING_BY
+    return "--resume" if journal.state is State.RUNNING else ""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import logging
 import os
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -11,11 +12,16 @@ from typing import Any, Self
 from backstay import errors
 from backstay.durable import Disk, make_directories, translated, write_durable
 from backstay.errors import BackstayError
+from backstay.recover.states import TRANSITIONS, Event, State, state_of
 from backstay.runtime.clock import Clock
+
+_log = logging.getLogger(__name__)
 
 DIRECTORY = "/var/lib/backstay/recover"
 NAME = "journal.jsonl"
 MODE = 0o700
+MALFORMED = (ValueError, KeyError, TypeError, IndexError, AttributeError)
+"""The exceptions of code that reads a line of another form."""
 
 
 class Journal:
@@ -35,8 +41,16 @@ class Journal:
         with translated(directory):
             make_directories(disk, directory, MODE)
         line = {"kind": "plan", "at": clock.now().isoformat(), **fields}
-        write_durable(disk, directory / NAME, _encoded(line))
+        write_durable(disk, directory / NAME, _encode(line))
         return cls(directory / NAME, [line], disk, clock)
+
+    @classmethod
+    def open(cls, path: Path, disk: Disk, clock: Clock) -> Self:
+        """Read the journal at `path`. Raises `FORMAT_INVALID`."""
+        try:
+            return cls(path, read(path), disk, clock)
+        except MALFORMED as problem:
+            raise unreadable(path, problem) from problem
 
     def add(self, kind: str, **fields: Any) -> None:
         """Append one line; it is on disk when this returns."""
@@ -45,16 +59,25 @@ class Journal:
             descriptor = os.open(self.path, os.O_RDWR | os.O_APPEND | os.O_CLOEXEC)
             try:
                 os.ftruncate(descriptor, _whole_bytes(descriptor))
-                self._disk.write(descriptor, [_encoded(line)])
+                self._disk.write(descriptor, [_encode(line)])
                 self._disk.sync(descriptor)
             finally:
                 os.close(descriptor)
         self._lines.append(line)
+        if "step" in fields:
+            _log.info("step %s: %s%s", fields["step"], kind, f": {fields['why']}" if "why" in fields else "")
         self.after_line(kind, fields.get("step", ""))
 
-    def has(self, kind: str) -> bool:
-        """Whether there is a line of this kind."""
-        return any(line["kind"] == kind for line in self._lines)
+    @property
+    def state(self) -> State:
+        """The state after the last line."""
+        return state_of(self._lines)
+
+    def advance(self, event: Event, **fields: Any) -> None:
+        """Record `event`. Raises `KeyError`, and records nothing, if the present state does not allow it."""
+        following = TRANSITIONS[self.state, event]
+        _log.info("%s: %s -> %s", self.path.parent, self.state.name, following.name)
+        self.add(event.value, **fields)
 
 
 def paths(directory: Path, *, newest_first: bool = False) -> Iterator[Path]:
@@ -90,6 +113,6 @@ def _whole_bytes(descriptor: int) -> int:
     return os.pread(descriptor, size, 0).rfind(b"\n") + 1
 
 
-def _encoded(line: dict[str, Any]) -> bytes:
+def _encode(line: dict[str, Any]) -> bytes:
     """In ASCII, because a path may have bytes that are not text."""
     return json.dumps(line, separators=(",", ":")).encode() + b"\n"

@@ -8,9 +8,11 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from backstay import errors
+from backstay.cluster.hash_check import REFUSED_AND_ALIVE
 from backstay.errors import BackstayError
 from backstay.errors.suggest import OWN, Command, suggest
 from backstay.etcd.client import Client
+from backstay.etcd.connection_options import Credentials
 from backstay.recover.bootstrap.old_cluster import accepts, with_short_deadline
 from backstay.recover.bootstrap.plan import RecoverPlan
 from backstay.recover.host.bootstrap_guard import has_log
@@ -34,7 +36,7 @@ JOIN_IT = (
 """The next step for a host that was about to create the cluster, when another host has done so."""
 
 
-def refuse_going_back_alone(plan: HostPlan, clock: Clock, next_step: str = "") -> None:
+def refuse_going_back_alone(plan: HostPlan, credentials: Credentials, clock: Clock, next_step: str = "") -> None:
     """Raise `ROLLBACK_REFUSED` while another host serves a cluster that does not list this host's old member."""
     if isinstance(plan, StandByPlan) and plan.leaving:
         raise errors.ROLLBACK_REFUSED.error(
@@ -44,7 +46,7 @@ def refuse_going_back_alone(plan: HostPlan, clock: Clock, next_step: str = "") -
             f"`{suggest(OWN, 'sudo backstay recover --join {}', plan.endpoints[0])}`",
         )
     for url in _other_hosts(plan):
-        listed = _members_at(url, plan, clock)
+        listed = _members_at(url, credentials, clock)
         if listed is not None and not _belongs(plan, listed):
             raise errors.ROLLBACK_REFUSED.error(
                 f"cannot roll back the member `{plan.cluster_name}` while the recovered cluster runs on another host",
@@ -105,12 +107,20 @@ def _belongs(plan: HostPlan, listed: set[str]) -> bool:
     return plan.old_member in listed
 
 
-def _members_at(url: str, plan: HostPlan, clock: Clock) -> set[str] | None:
-    """The ids of the members that the etcd at `url` lists; None if nothing answers."""
+def _members_at(url: str, credentials: Credentials, clock: Clock) -> set[str] | None:
+    """The ids of the members that the etcd at `url` lists; None if nothing answers.
+
+    Raises the error of an etcd that refuses the user: it runs, and may belong to the recovered cluster.
+    """
     if not accepts(url):
         return None
-    try:
-        with Client(with_short_deadline([url], plan.credentials), clock=clock) as client:
-            return {hex_id(member.member_id) for member in client.cluster.members(linearizable=False).members}
-    except BackstayError:
-        return None
+    for attempt in (credentials.without_login(), credentials):
+        try:
+            with Client(with_short_deadline([url], attempt), clock=clock) as client:
+                return {hex_id(member.member_id) for member in client.cluster.members(linearizable=False).members}
+        except REFUSED_AND_ALIVE:
+            if attempt == credentials:
+                raise
+        except BackstayError:
+            break
+    return None

@@ -8,18 +8,17 @@ that recovery.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import Any
 
 from backstay import errors
 from backstay.errors.suggest import OWN, suggest
 from backstay.recover.bootstrap.old_cluster import known_members, name_of, stored
 from backstay.recover.bootstrap.survivors import BOUND, RECOVERING, STANDING_BY, Survivor
 from backstay.recover.host.facts import HostFacts, of_host
-from backstay.recover.host.plan import HostPlan, PlannedStep, host_from_json
+from backstay.recover.host.plan import HostPlan, PlannedStep
 from backstay.recover.remove_member import LeavePlan
 from backstay.recover.votes import seconds_of
 
@@ -137,14 +136,6 @@ def refuse_unknown_founder(founder: str, facts: HostFacts) -> None:
         raise errors.USAGE.error(
             f"the cluster has no member `{founder}`", where="--for", why=f"its members are {', '.join(sorted(names))}"
         )
-
-
-def plan_from_json(fields: Mapping[str, Any]) -> StandByPlan:
-    """Read a plan from a journal. Raises `KeyError`, `TypeError` and `ValueError` if `fields` are not a valid plan."""
-    values = host_from_json(fields)
-    values["endpoints"] = tuple(values["endpoints"])
-    values["left"] = tuple(values.get("left", ()))
-    return StandByPlan(**values)
 
 
 def report_of(plan: StandByPlan, survivor: str, journal: Path) -> StandByReport:

@@ -1,4 +1,4 @@
-"""The tools of a step. A step is a function that may run twice, and returns a result for later steps."""
+"""The tools of a step. A step is a function that returns a result for later steps, and the same result if it runs again."""
 
 from __future__ import annotations
 
@@ -7,7 +7,11 @@ from dataclasses import dataclass
 from typing import Any, Generic, TypeVar
 
 from backstay.durable import Disk
+from backstay.etcd.connection_options import NO_CREDENTIALS, Credentials
 from backstay.host import Host
+from backstay.host.control_plane import ETCD, Component
+from backstay.host.member.find import Members
+from backstay.host.member.interface import HostMember
 from backstay.recover.host.plan import HostPlan
 from backstay.recover.journal import RecoveryJournal
 from backstay.runtime.clock import Clock
@@ -40,6 +44,27 @@ class Work(Generic[P_co]):
     deadlines: Deadlines
     source: SourceFacts | None = None
     unpacking: Unpacking | None = None
+    credentials: Credentials = NO_CREDENTIALS
+
+    def members(self) -> list[HostMember]:
+        """The components of the plan, to inspect and control them."""
+        members = self._members()
+        return [members.of_component(component) for component in self.plan.components]
+
+    def member(self, component: Component) -> HostMember:
+        """One of `members`."""
+        return self._members().of_component(component)
+
+    @property
+    def etcd(self) -> HostMember:
+        """The etcd of this host. If it is not a component of the plan, a person stops and starts it."""
+        component = self.plan.component(ETCD)
+        if component is None:
+            return self._members().unmanaged((str(self.plan.data_directory),))
+        return self.member(component)
+
+    def _members(self) -> Members:
+        return Members(self.host, disk=self.disk, clock=self.clock, aside=self.plan.aside)
 
 
 Result = Mapping[str, Any]

@@ -18,12 +18,13 @@ from backstay.recover.join import report as join_report
 from backstay.recover.join import steps as join_steps
 from backstay.recover.remove_member import remove
 from backstay.recover.standby import StandByPlan
+from backstay.recover.states import Task
 from backstay.recover.step_context import Act, Result, Work
 from backstay.recover.votes import answering, voter_of
 
 
 @dataclass(frozen=True, slots=True)
-class Task:
+class Procedure:
     """One kind of plan. `undo` returns the names of the components that run again. `tidy` runs at the very end."""
 
     acts: Mapping[str, Act]
@@ -34,7 +35,7 @@ class Task:
 
 def _leave(work: Work[StandByPlan]) -> Result:
     plan = work.plan
-    remove(plan.leaving, plan.cluster_name, plan.endpoints, plan.credentials, work.clock)
+    remove(plan.leaving, plan.cluster_name, plan.endpoints, work.credentials, work.clock)
     return {}
 
 
@@ -45,18 +46,25 @@ def _look(work: Work[StandByPlan]) -> Result:
     return {"survivor": str(standby.voted(found, plan))}
 
 
-def _result(work: Work[Any], step: str) -> Result:
-    result = work.journal.result(step)
+def _report_standby(work: Work[StandByPlan]) -> standby.StandByReport:
+    result = work.journal.result("look")
     assert result is not None, "a report comes after all steps"
-    return result
+    return standby.report_of(work.plan, result["survivor"], work.journal.path)
 
 
-TASKS: Mapping[str, Task] = {
-    "recover": Task(steps.ACTS, bootstrap_report.report, steps.undo, steps.remove_staging),
-    "join": Task(join_steps.ACTS, join_report.report, join_steps.undo),
-    "stand-by": Task(
-        {"remove": _leave, "stop": control_plane.stop_and_hold, "look": _look},
-        lambda work: standby.report_of(work.plan, _result(work, "look")["survivor"], work.journal.path),
-        lambda work: control_plane.start_all_again(work, work.plan.left),
+def leave_standby(work: Work[StandByPlan]) -> tuple[str, ...]:
+    """Start the control plane of a host that stands by. Returns the names of the components."""
+    return control_plane.start_all_again(work, work.plan.left)
+
+
+PROCEDURES: Mapping[Task, Procedure] = {
+    Task.BOOTSTRAP: Procedure(
+        acts=steps.ACTS, report=bootstrap_report.report, undo=steps.undo, tidy=steps.remove_staging
+    ),
+    Task.JOIN: Procedure(acts=join_steps.ACTS, report=join_report.report, undo=join_steps.undo),
+    Task.STAND_BY: Procedure(
+        acts={"remove": _leave, "stop": control_plane.stop_and_hold, "look": _look},
+        report=_report_standby,
+        undo=leave_standby,
     ),
 }

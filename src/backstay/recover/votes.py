@@ -1,6 +1,6 @@
 """Reads the vote of this host from its journals, and the votes of other hosts from the lines that `recover` printed on them.
 
-The module `founder` compares these votes. A vote is on disk, in the journal of a host that stands by, before the host prints its
+`first_member` compares these votes. A vote is on disk, in the journal of a host that stands by, before the host prints its
 line. So the vote survives a kill and a reboot.
 """
 
@@ -21,6 +21,13 @@ from backstay.recover.bootstrap.old_cluster import known_ids
 from backstay.recover.bootstrap.survivors import Survivor
 from backstay.recover.first_member import NEVER, RELEASED, Vote, Voter, bound_to
 from backstay.recover.host.plan import ID_FORMAT
+from backstay.recover.states import (
+    ON_STANDBY,
+    State,
+    Task,
+    state_of,
+    task_of,
+)
 from backstay.runtime.clock import Clock
 from backstay.text.values import MemberId
 
@@ -31,7 +38,7 @@ def voter_of(host: Host, name: str) -> Voter:
     for path in journal_lines.paths(host.path(journal_lines.DIRECTORY)):
         try:
             voter = _after(voter, journal_lines.read(path))
-        except (KeyError, TypeError, IndexError, AttributeError) as problem:
+        except journal_lines.MALFORMED as problem:
             raise journal_lines.unreadable(path, problem) from problem
     return voter
 
@@ -119,20 +126,25 @@ def seconds_of(identifier: str) -> int:
 
 def _after(voter: Voter, lines: Sequence[Mapping[str, Any]]) -> Voter:
     """The voter after the vote or the recovery whose journal has these `lines`."""
-    plan, kinds = lines[0]["plan"], {line["kind"] for line in lines}
+    plan = lines[0]["plan"]
+    state = state_of(lines)
     at, steps = seconds_of(plan["id"]), {(line["kind"], line.get("step")) for line in lines}
-    if lines[0].get("task") == "stand-by":
+    if task_of(lines) is Task.STAND_BY:
         if ("done", "look") not in steps:  # the host has not printed its vote, so no other host can use it
             return voter
         founder = plan.get("founder", "")  # earlier releases did not write this field
         if founder == voter.name:  # a vote for itself, which no other host can use
             return replace(voter, founder="")
-        is_free = not kinds.isdisjoint({"rolled-back", "started-again"})
-        return Voter(voter.name, at, "" if is_free else founder, voter.is_open or not founder)
+        return Voter(
+            name=voter.name,
+            voted_at=at,
+            founder=founder if state in ON_STANDBY else "",
+            is_open=voter.is_open or not founder,
+        )
     if ("began", ETCD) not in steps:
         return voter
     # This host has started the etcd of a new cluster, so its old vote is void.
-    return Voter(voter.name, at, is_open=voter.is_open and "rolled-back" in kinds)
+    return Voter(voter.name, at, is_open=voter.is_open and state is State.ROLLED_BACK)
 
 
 def _has_founded(survivor: Survivor, known: Mapping[str, MemberId]) -> bool:

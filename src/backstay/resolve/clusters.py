@@ -196,6 +196,13 @@ def _without_etcd(discovery: Discovery) -> tuple[str, str]:
     )
 
 
+def given_credentials(connection: ConnectionSettings) -> Credentials:
+    """The credentials in `connection` alone. Their paths are absolute, so that a journal can keep them."""
+    given, _ = _complete_credentials(connection, Credentials())
+    cacert, cert, key = (str(Path(path).absolute()) if path else "" for path in (given.cacert, given.cert, given.key))
+    return replace(given, cacert=cacert, cert=cert, key=key)
+
+
 def _gives_certificates(connection: ConnectionSettings) -> bool:
     given = (connection.cacert, connection.cert, connection.key, connection.insecure_skip_tls_verify)
     return any(value is not None for value in given)

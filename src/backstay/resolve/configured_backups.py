@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -12,6 +12,7 @@ from backstay.config.model import Cluster, Configuration, Form, RepositoryEntry
 from backstay.config.parser import load
 from backstay.config.search_path import find
 from backstay.errors.suggest import Command, fragment, options
+from backstay.host.silent_mounts import Mount, is_below
 from backstay.repository.object_names import DESCRIPTION
 
 if TYPE_CHECKING:
@@ -30,7 +31,9 @@ class ConfiguredBackups:
     remembered: RememberedPoint | None = None
 
 
-def find_configured_backups(urls: Iterable[str], environment: Mapping[str, str], directory: Path) -> ConfiguredBackups:
+def find_configured_backups(
+    urls: Iterable[str], environment: Mapping[str, str], directory: Path, silent_mounts: Sequence[Mount] = ()
+) -> ConfiguredBackups:
     """The backups of the cluster with one of `urls`, or of the only cluster if `urls` is empty.
 
     If `urls` is empty and the configuration has no clusters, the result has all repositories of the configuration.
@@ -44,7 +47,9 @@ def find_configured_backups(urls: Iterable[str], environment: Mapping[str, str],
     wanted = {_plain(url) for url in urls}
     if not wanted and not configuration.clusters:
         entries = configuration.repositories.values()
-        return ConfiguredBackups(tuple(fragment("{}", entry.name) for entry in entries if _has_repository(entry)))
+        return ConfiguredBackups(
+            tuple(fragment("{}", entry.name) for entry in entries if _has_repository(entry, silent_mounts))
+        )
     clusters = clusters_at(configuration, wanted) if wanted else list(configuration.clusters.values())
     if len(clusters) != 1:
         return ConfiguredBackups()
@@ -53,7 +58,7 @@ def find_configured_backups(urls: Iterable[str], environment: Mapping[str, str],
         tuple(
             _named(configuration, cluster, repository.name)
             for repository in cluster.repositories
-            if _has_repository(repository)
+            if _has_repository(repository, silent_mounts)
         ),
         tuple(
             folder
@@ -92,12 +97,12 @@ def _named(configuration: Configuration, cluster: Cluster, repository: str) -> C
     return fragment("{}{}", repository, options("--cluster", [cluster.name] if is_shared else []))
 
 
-def _has_repository(entry: RepositoryEntry) -> bool:
+def _has_repository(entry: RepositoryEntry, silent_mounts: Sequence[Mount]) -> bool:
     """Whether `entry` may have a repository. A local directory must contain a repository; a remote storage is not checked."""
     directory = folder_of(entry)
     if entry.form is not Form.REPOSITORY:
         return False
-    if directory is None:
+    if directory is None or is_below(directory, silent_mounts):
         return True
     try:
         return (directory / DESCRIPTION).exists()

@@ -217,5 +217,5 @@ def password_required(connection: ConnectionSettings) -> ConnectionSettings:
         f"user {connection.user!r} was given without a password",
         where=connection.origin("user"),
         why="backstay cannot ask for the password here",
-        next_step="give --password (in Python: `password=`), or set ETCDCTL_PASSWORD",
+        next_step="set BACKSTAY_PASSWORD or ETCDCTL_PASSWORD, or give --password (in Python: `password=`)",
     )

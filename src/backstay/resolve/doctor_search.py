@@ -8,10 +8,12 @@ from pathlib import Path
 from backstay import errors
 from backstay.doctor.probes.gather import Search
 from backstay.etcd.connection_options import ConnectionOptions
+from backstay.host import Host
 from backstay.host.discovery import discover
 from backstay.resolve.clusters import reach
 from backstay.resolve.configured_backups import ConfiguredBackups, find_configured_backups
 from backstay.resolve.connection_options import ConnectionSettings
+from backstay.resolve.login import with_configured_login
 
 
 def search_for(
@@ -19,7 +21,7 @@ def search_for(
     data_dir: Path | None,
     snapshot: Path | None,
     backups: tuple[Path, ...],
-    root: Path,
+    host: Host,
     environment: Mapping[str, str],
 ) -> Search:
     """Where to search; `looked_at` explains the choice."""
@@ -33,13 +35,19 @@ def search_for(
     if data_dir is not None and data_dir.name == "member" and not (data_dir / "member").exists():
         data_dir = data_dir.parent
     if data_dir is not None or snapshot is not None:
-        beside = find_configured_backups((), environment, Path()) if data_dir is not None else ConfiguredBackups()
+        beside = (
+            find_configured_backups((), environment, Path(), host.silent_mounts())
+            if data_dir is not None
+            else ConfiguredBackups()
+        )
         return Search(data_dir=data_dir, snapshot=snapshot, repositories=beside.repositories)
-    discovery = discover(root)
+    discovery = discover(host.root)
+    own_urls = discovery.chosen.client_urls if discovery.chosen is not None and not connection.names_etcd else ()
+    connection = with_configured_login(connection, own_urls, environment)
     options: ConnectionOptions | None = None
     notes: tuple[str, ...] = discovery.reasons
     try:
-        reached = reach(connection, root=root)
+        reached = reach(connection, root=host.root)
         options, notes = reached.options, reached.reasons
     except errors.Usage:
         raise
@@ -49,7 +57,7 @@ def search_for(
         notes = (*notes, f"the members were not asked: {problem}")
     places = ConfiguredBackups()
     if discovery.chosen is not None:
-        places = find_configured_backups(discovery.chosen.client_urls, environment, Path())
+        places = find_configured_backups(discovery.chosen.client_urls, environment, Path(), host.silent_mounts())
     if places.repositories:
         notes = (
             *notes,

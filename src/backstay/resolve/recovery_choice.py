@@ -71,7 +71,13 @@ class SourceChooser(Closing):
         if staged is not None:
             files, found = staged, discover(host.root, files=staged)
         facts = gather_host(
-            options.data_dir, host, self._clock, stopped, skip_preflight=options.skip_preflight, new_files=staged
+            options.data_dir,
+            host,
+            self._clock,
+            stopped,
+            skip_preflight=options.skip_preflight,
+            new_files=staged,
+            credentials=options.credentials,
         )
         member = local_member(facts.etcd, found, files)
         assert member.files is not None

@@ -97,7 +97,7 @@ class RecoverySources(Closing):
     @cached_property
     def silent(self) -> Sequence[silent_mounts.Mount]:
         """The mounts whose server does not answer."""
-        return silent_mounts.find(self._host.path("/proc/mounts"))
+        return self._host.silent_mounts()
 
     def close(self) -> None:
         """Close the repositories."""

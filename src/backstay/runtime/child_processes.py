@@ -16,7 +16,7 @@ from pathlib import Path
 _PLAIN = frozenset(
     ("PATH", "HOME", "USER", "LOGNAME", "LANG", "LANGUAGE", "TZ", "TMPDIR", "LD_LIBRARY_PATH", "XDG_RUNTIME_DIR")
 )
-_LAB = "BACKSTAY_LAB"
+LAB_VARIABLE = "BACKSTAY_LAB"
 """The variable that marks the processes of a lab. They are stopped when the lab ends (`lab.isolation.process_marks`)."""
 _INSTALLED = ("site-packages", "dist-packages")
 _PIDFD_SEND_SIGNAL, _PIDFD_OPEN = 424, 434
@@ -30,7 +30,7 @@ def environment_for(*names: str, environment: Mapping[str, str] | None = None) -
     A name that ends in `*` matches every variable with that prefix. By default, `environment` is `os.environ`.
     """
     whole = os.environ if environment is None else environment
-    prefixes = ("LC_", _LAB, *(name[:-1] for name in names if name.endswith("*")))
+    prefixes = ("LC_", LAB_VARIABLE, *(name[:-1] for name in names if name.endswith("*")))
     return {name: text for name, text in whole.items() if name in _PLAIN or name in names or name.startswith(prefixes)}
 
 

@@ -11,8 +11,8 @@ from typing import Any
 from backstay.cluster.certificates.inspect import CertificateFile
 from backstay.doctor.facts import Answer, ApiServerFacts, Facts, LiveFacts, Peer, PrivatePath
 from backstay.doctor.logs import Log, parse_log
-from backstay.doctor.unknown import Unknown
 from backstay.doctor.urls import host_of
+from backstay.errors.unknown import Unknown
 from backstay.etcd.connection_options import Credentials, Endpoint
 from backstay.etcd.health import EndpointHealth
 from backstay.etcd.messages.results import HashKV, Header, Member, MemberStatus

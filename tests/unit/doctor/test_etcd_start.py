@@ -9,7 +9,7 @@ import pytest
 
 from backstay.doctor.facts import Facts
 from backstay.doctor.repairs.etcd_start import is_in_vain
-from backstay.doctor.unknown import Unknown
+from backstay.errors.unknown import Unknown
 from backstay.host import Process
 from tests.support.doctor_triggers import TRIGGERS, down
 from tests.support.doctor_units import said

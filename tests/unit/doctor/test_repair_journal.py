@@ -28,7 +28,11 @@ def test_every_step_is_read_and_written_as_released(stored: Path, tmp_path: Path
     found = journal.newest(LocalHost(tmp_path), LocalDisk(), SystemClock())
     assert found is not None
     assert (found.is_open, found.known_keys and found.known_keys.keys) == (True, 95)
-    assert {type(step) for step in found.repair.steps} == set(steps._KINDS.values()) - {steps.Restart}
+    assert {type(step) for step in found.repair.steps} == set(steps._KINDS.values()) - {
+        steps.Restart,
+        steps.RenewKubeletCertificate,
+    }
+    assert steps.step_from_json({"step": "RenewKubeletCertificate"}) == steps.RenewKubeletCertificate()
     written = json.loads(json.dumps(list(map(steps.step_to_json, found.repair.steps))))
     assert written == json.loads(stored.read_text().splitlines()[0])["plan"]["steps"]
 

@@ -13,7 +13,7 @@ import pytest
 from backstay.doctor.facts import Facts
 from backstay.doctor.probes import store
 from backstay.doctor.probes.deadline import Probes
-from backstay.doctor.unknown import Unknown
+from backstay.errors.unknown import Unknown
 from backstay.host import LocalHost, silent_mounts
 from backstay.host.silent_mounts import Mount
 from backstay.restore import backup_files

@@ -17,7 +17,8 @@ import pytest
 from backstay.cluster.start_timeouts import seconds_to_start
 from backstay.host import LocalHost, Process, systemd
 from backstay.host.containers import Crictl
-from backstay.host.control_plane import Component, Supervisor, processes_of
+from backstay.host.control_plane import Component, Supervisor
+from backstay.host.member.find import Members
 from backstay.host.procfs import processes, sockets
 
 LISTENS_UNTIL_TOLD = (
@@ -138,7 +139,7 @@ def test_an_etcd_in_a_pod_of_a_user_is_not_that_of_the_host(tmp_path: Path) -> N
         (entry / "cgroup").write_text(group)
     etcd = Component("etcd", Supervisor.STATIC_POD, "/etc/kubernetes/manifests/etcd.yaml", True, ("/var/lib/etcd",))
     host = LocalHost(proc_directory=tmp_path)
-    assert [each.pid for each in processes_of(host, etcd)] == [10, 13]
+    assert [each.pid for each in Members(host).of_component(etcd).processes()] == [10, 13]
 
 
 def test_containers_of_users_are_not_those_of_the_control_plane(tmp_path: Path) -> None:

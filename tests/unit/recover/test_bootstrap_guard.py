@@ -131,7 +131,8 @@ def work_on_unit(root: Path, journal: Path, reloads: list[int]) -> Any:
     component = Component(ETCD, Supervisor.UNIT, "etcd.service", True)
     return SimpleNamespace(
         plan=SimpleNamespace(component=lambda name: component, cluster_name="cp1"),
-        host=SimpleNamespace(root=root, units=SimpleNamespace(reload=lambda: reloads.append(1))),
+        host=SimpleNamespace(root=root),
+        etcd=SimpleNamespace(reload=lambda: reloads.append(1)),
         disk=LocalDisk(),
         journal=SimpleNamespace(path=journal / "journal.jsonl"),
     )

@@ -12,9 +12,8 @@ from typing import Any, cast
 import pytest
 
 from backstay.durable import LocalDisk
+from backstay.host.member.data_dir_swap import DirectoryExchange, put_in_place, take_out
 from backstay.recover.host import control_plane
-from backstay.recover.host.data_dir_swap import DirectoryExchange, put_in_place, take_out
-from backstay.runtime.clock import SystemClock
 
 
 class Killed(BaseException):
@@ -89,14 +88,13 @@ def test_services_restarted_by_a_boot_are_stopped_before_the_exchange(
 ) -> None:
     """`--resume` left it running, for its journal said that everything was stopped."""
     acts = list[str]()
-    monkeypatch.setattr(control_plane, "processes_of", lambda host, component: () if acts else (component,))
     monkeypatch.setattr(control_plane, "stop", lambda work: acts.append("stop"))
-    monkeypatch.setattr(control_plane, "put_in_place", lambda exchange, disk: acts.append("exchange"))
+    etcd = SimpleNamespace(is_running=lambda: not acts, exchange_data=lambda *_: acts.append("exchange"))
     exchange = DirectoryExchange.of(tmp_path / "etcd", "ID")
     plan = SimpleNamespace(
         components=("etcd",), exchanges=(exchange,), data_directory=exchange.live, data_target=exchange.restored
     )
-    control_plane.exchange(cast(Any, SimpleNamespace(plan=plan, disk=LocalDisk(), host=None, clock=SystemClock())))
+    control_plane.exchange(cast(Any, SimpleNamespace(plan=plan, etcd=etcd, members=lambda: [etcd])))
     assert acts == ["stop", "exchange"]
 
 

@@ -13,10 +13,12 @@ from backstay.durable import LocalDisk
 from backstay.errors import BackstayError
 from backstay.host import LocalHost
 from backstay.recover import RecoverOptions, RecoverPlan, StandByPlan, gather_host, journal, plan_stand_by
-from backstay.recover.bootstrap.plan import OtherHost, plan_from_json, plan_to_json
+from backstay.recover.bootstrap.plan import OtherHost
 from backstay.recover.host.plan import ID_FORMAT, HostPlan
 from backstay.recover.journal import RecoveryJournal
+from backstay.recover.states import Event, Task
 from backstay.runtime.clock import SystemClock
+from backstay.text.typed_json import from_json, to_json
 from tests.support import golden
 from tests.support.kubelet import ControlPlane
 from tests.support.peers import Peer
@@ -46,7 +48,7 @@ def again(plan: RecoverPlan) -> RecoveryJournal:
 
 
 def test_a_plan_comes_back_from_the_journal_as_it_was(plan: RecoverPlan) -> None:
-    assert plan_from_json(plan_to_json(plan)) == plan
+    assert from_json(RecoverPlan, to_json(plan)) == plan
 
 
 def test_another_process_can_read_the_journal(plan: RecoverPlan, written: RecoveryJournal) -> None:
@@ -137,7 +139,7 @@ def test_a_host_that_stood_by_twice_and_started_again_stands_by_no_more(plan: Re
     fields = {name: getattr(plan, name) for name in HostPlan.__dataclass_fields__}
     with journal.exclusive(host, DISK) as directory:
         for name in ("20260101T000000Z", "20260101T000001Z"):
-            last = journal.create(directory, StandByPlan(**{**fields, "id": name}), DISK, CLOCK, "stand-by")
+            last = journal.create(directory, StandByPlan(**{**fields, "id": name}), DISK, CLOCK, Task.STAND_BY)
             last.add("finished", report={})
     assert recovery_on(host).stands_by()
     last.add("started-again")
@@ -153,7 +155,7 @@ def test_a_recovered_host_on_standby_rolls_back_only_to_the_specified_state(plan
     with journal.exclusive(host, DISK) as directory:
         journal.create(directory, recovered, DISK, CLOCK).add("finished", report={})
         waits = StandByPlan(**{**fields, "id": "20260401T000000Z"})
-        journal.create(directory, waits, DISK, CLOCK, "stand-by").add("finished", report={})
+        journal.create(directory, waits, DISK, CLOCK, Task.STAND_BY).add("finished", report={})
     with pytest.raises(BackstayError) as refused:
         recovery_on(host).taken_back()
     assert refused.value.kind is errors.ROLLBACK_REFUSED
@@ -165,7 +167,7 @@ def test_a_recovered_host_on_standby_rolls_back_only_to_the_specified_state(plan
     assert unknown.value.kind is errors.RECOVERY_ABSENT
 
 
-def test_a_recovery_that_was_being_taken_back_does_not_go_on_when_the_host_has_stood_by(plan: RecoverPlan) -> None:
+def test_resume_is_refused_during_a_rollback_also_after_standing_by(plan: RecoverPlan) -> None:
     """The old data is back already, and etcd would start on it as if it were the new one."""
     host = LocalHost(plan.host_root)
     fields = {name: getattr(plan, name) for name in HostPlan.__dataclass_fields__}
@@ -173,7 +175,7 @@ def test_a_recovery_that_was_being_taken_back_does_not_go_on_when_the_host_has_s
         below = journal.create(directory, replace(plan, id="20260101T000000Z"), DISK, CLOCK)
         below.add("rolling-back")
         waits = StandByPlan(**{**fields, "id": "20260401T000000Z"})
-        journal.create(directory, waits, DISK, CLOCK, "stand-by").add("finished", report={})
+        journal.create(directory, waits, DISK, CLOCK, Task.STAND_BY).add("finished", report={})
     with pytest.raises(BackstayError) as refused:
         recovery_on(host).resume()
     assert refused.value.kind is errors.RECOVERY_UNFINISHED
@@ -189,9 +191,30 @@ def test_a_recovery_that_has_not_ended_is_not_forgotten_when_the_host_has_stood_
         below = journal.create(directory, replace(plan, id="20260101T000000Z"), DISK, CLOCK)
         below.add("began", step="exchange")
         waits = StandByPlan(**{**fields, "id": "20260401T000000Z"})
-        journal.create(directory, waits, DISK, CLOCK, "stand-by").add("finished", report={})
+        journal.create(directory, waits, DISK, CLOCK, Task.STAND_BY).add("finished", report={})
     with pytest.raises(BackstayError) as refused:
         recovery_on(host).taken_back()
     assert refused.value.kind is errors.ROLLBACK_REFUSED
     assert "`backstay recover --resume`" in refused.value.next_step
     assert recovery_on(host).taken_back(below.plan.id) == below.plan.id
+
+
+def test_an_interrupted_rollback_of_a_finished_recovery_must_end_first(
+    plan: RecoverPlan, written: RecoveryJournal
+) -> None:
+    """The directories may be half exchanged, although the journal has the line `finished`."""
+    host = LocalHost(plan.host_root)
+    written.advance(Event.FINISH, report={})
+    written.advance(Event.BEGIN_ROLLBACK)
+    assert journal.option_to_finish(host, DISK, CLOCK) == "--rollback"
+    for refused in (recovery_on(host).refuse_unfinished, recovery_on(host).resume):
+        with pytest.raises(errors.RecoveryUnfinished, match="the rollback"):
+            refused()
+    with pytest.raises(KeyError):
+        written.advance(Event.FINISH)
+
+
+@pytest.mark.parametrize("change", [{"aside": None}, {"exchanges": [{}]}, {"given_up": "cp2"}, {"of_tomorrow": 1}])
+def test_a_plan_of_another_form_is_refused_with_the_field(change: dict[str, object], plan: RecoverPlan) -> None:
+    with pytest.raises(ValueError, match=next(iter(change))):
+        from_json(RecoverPlan, to_json(plan) | change)

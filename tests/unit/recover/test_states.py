@@ -73,7 +73,7 @@ def node(newest_peer: Peer, tmp_path: Path) -> ControlPlane:
 @pytest.fixture
 def answering(monkeypatch: pytest.MonkeyPatch) -> None:
     """As if etcd and the API server answered when they are asked."""
-    monkeypatch.setattr(verify, "wait_until_serving", lambda plan, clock, seconds: None)
+    monkeypatch.setattr(verify, "wait_until_serving", lambda work: None)
     monkeypatch.setattr(verify, "compare", lambda options, prediction, clock: RecoveryProof((), ()))
     monkeypatch.setattr(control_plane, "readiness", lambda port, address, seconds=0.0: 200)
 
@@ -149,7 +149,7 @@ def test_a_rollback_that_fails_goes_on_as_a_rollback(
     before = files(node.root)
     recovery_on(host).begin(plan_on(host, RecoverOptions(tmp_path / "etcd.db")))
     with monkeypatch.context() as patch:
-        patch.setitem(tasks.TASKS, "recover", replace(tasks.TASKS["recover"], undo=fail))  # type: ignore[arg-type]
+        patch.setitem(tasks.PROCEDURES, "recover", replace(tasks.PROCEDURES["recover"], undo=fail))  # type: ignore[arg-type]
         with pytest.raises(BackstayError) as stopped:
             recovery_on(host).rollback()
     assert "--resume" not in stopped.value.next_step

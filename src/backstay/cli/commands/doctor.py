@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import logging
+import sys
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import partial
@@ -11,9 +13,10 @@ from typing import NamedTuple
 import click
 
 from backstay import errors
+from backstay.cli import invocation
 from backstay.cli.context import Call, own_command
 from backstay.cli.options.packed_snapshots import downloading, unpacking_options
-from backstay.cli.options.shared import connection_options, given_flags
+from backstay.cli.options.shared import ask_password, connection_options, given_flags
 from backstay.cli.output import diagnosis as output
 from backstay.cli.output.findings import exit_status
 from backstay.cli.output.sudo import as_typed
@@ -22,7 +25,7 @@ from backstay.doctor.diagnosis import CAUSES, Diagnosis, diagnose, repair_for, r
 from backstay.doctor.facts import Facts
 from backstay.doctor.flag_table import minor_of
 from backstay.doctor.probes.gather import Search, gather
-from backstay.doctor.repairs.executor import UNDONE, Executor, Outcome
+from backstay.doctor.repairs.executor import Executor, Outcome, Verdict
 from backstay.doctor.repairs.steps import Machine, Repair
 from backstay.doctor.rule import Check
 from backstay.doctor.subjects import releases
@@ -34,8 +37,11 @@ from backstay.recover.bootstrap.survivors import parse as parse_survivor
 from backstay.resolve.clusters import host_root
 from backstay.resolve.connection_options import ConnectionSettings
 from backstay.resolve.doctor_search import search_for
+from backstay.resolve.repositories import SYSTEM_STATE
 from backstay.snapshot.opened import Unpacking
 from backstay.telemetry import Progress, SilentProgress
+
+_log = logging.getLogger(__name__)
 
 NAMES = {check.name: check for check in ALL}
 
@@ -117,11 +123,15 @@ def command(
     checks = (releases.upgrade,) if before_upgrade else selected(only, skip)
     environment, survivors = call.environment, tuple(map(parse_survivor, seen))
     host = LocalHost(host_root(environment))
+    if (fix or undo) and not call.dry_run:
+        invocation.current().log.keep(host.path(SYSTEM_STATE), "repair")
+    if data_dir is None and snapshot is None and sys.stdin.isatty():
+        connection = ask_password(connection)
     is_debug = "true" in given_flags(click.get_current_context()).get("debug", ())
 
     def examine(progress: Progress, checks: Sequence[Check] = checks) -> tuple[Facts, Diagnosis]:
         def find() -> Search:
-            search = search_for(connection, data_dir, snapshot, backups, host.root, environment)
+            search = search_for(connection, data_dir, snapshot, backups, host, environment)
             if is_debug and search.discovery is not None:
                 search = replace(search, looked_at=(*search.looked_at, *search.discovery.looked_at))
             return replace(
@@ -133,7 +143,12 @@ def command(
             )
 
         facts = gather(find, host, call.clock, progress)
-        return facts, diagnose(run_checks(checks, facts), facts)
+        diagnosis = diagnose(run_checks(checks, facts), facts)
+        if checks:
+            _log.info(
+                "the cause is `%s`; findings: %s", diagnosis.cause, [finding.code for finding in diagnosis.findings]
+            )
+        return facts, diagnosis
 
     def examine_during_repair() -> tuple[Facts, Diagnosis]:
         facts = replace(examine(SilentProgress(), ())[0], open_repair="")
@@ -147,6 +162,9 @@ def command(
     outcome = None
     if plan is not None:
         click.echo(output.plan_text(plan.repair, diagnosis, is_undo=undo), err=True)
+    warning = executor.undo_warning(facts) if undo else ""
+    if warning:
+        click.echo(f"Warning: {warning}", err=True)
     if plan is not None and not call.dry_run:
         call.confirm("Do this now?")
         with call.progress() as progress:
@@ -155,11 +173,16 @@ def command(
     if host.root == Path("/"):  # otherwise the user types the next command on another machine
         diagnosis = replace(diagnosis, next_command=as_typed(diagnosis.next_command, environment))
     call.show(
-        output.as_data(facts, checks, diagnosis, plan.repair if plan is not None else None, outcome),
+        output.as_data(facts, checks, diagnosis, plan.repair if plan is not None else None, outcome)
+        | {"warning": warning or None},
         lambda: output.as_text(facts, diagnosis, outcome, verbose=verbose or is_debug),
     )
-    has_failed = fix and outcome is not None and outcome.state == UNDONE
-    return ExitStatus.VERIFICATION_FAILED if has_failed else exit_status(diagnosis.findings)
+    status = exit_status(diagnosis.findings)
+    if outcome is not None and fix and outcome.state.is_undo:
+        return ExitStatus.VERIFICATION_FAILED
+    if outcome is not None and outcome.state is Verdict.NOT_UNDONE:
+        return max(status, ExitStatus.WARNINGS)
+    return status
 
 
 def selected(only: str, skip: str) -> tuple[Check, ...]:

@@ -19,8 +19,8 @@ from cryptography.hazmat.primitives.serialization import Encoding
 
 from backstay.doctor.facts import Answer, EarlierHistory, Facts, LargeKey, StoredFacts
 from backstay.doctor.probes import store
-from backstay.doctor.unknown import known
 from backstay.errors import BackstayError
+from backstay.errors.unknown import known
 from backstay.host.discovery import Installation
 from backstay.recover.bootstrap.old_cluster import FIRST_REVISION, FRESH_SHARE
 from backstay.restore.backup_files import BackupFacts, BackupFile

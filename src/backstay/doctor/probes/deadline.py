@@ -13,8 +13,8 @@ from collections.abc import Callable
 from concurrent.futures import Future
 from typing import Generic, TypeVar
 
-from backstay.doctor.unknown import Maybe, Unknown
 from backstay.errors import BackstayError
+from backstay.errors.unknown import Maybe, Unknown
 
 T = TypeVar("T")
 

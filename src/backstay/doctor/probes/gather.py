@@ -12,10 +12,10 @@ from typing import TYPE_CHECKING, Any, NamedTuple, TypeAlias
 from backstay.doctor.facts import Facts, LiveFacts, StoredFacts
 from backstay.doctor.probes import backups, disks, log_files, machine, members, store
 from backstay.doctor.probes.deadline import Probe, Probes
-from backstay.doctor.unknown import Unknown, known
 from backstay.errors.suggest import OWN, READ_ONLY, suggest
+from backstay.errors.unknown import Unknown, known
 from backstay.etcd.connection_options import ConnectionOptions
-from backstay.host import Host, silent_mounts
+from backstay.host import Host
 from backstay.host.control_plane import KUBELET
 from backstay.host.discovery import EtcdHost
 from backstay.host.images import check_images
@@ -62,7 +62,7 @@ class Search:
 def gather(find: Callable[[], Search], host: Host, clock: Clock, progress: Progress) -> Facts:
     """The facts for the search that `find` returns. It is a function, because it reads the host too, and may hang."""
     probes = Probes()
-    facts = Facts(clock.now(), host.root, silent_mounts=silent_mounts.find(host.path("/proc/mounts")))
+    facts = Facts(clock.now(), host.root, silent_mounts=host.silent_mounts())
     search = probes.start("etcd's settings", find).result_or_error()
     if isinstance(search, Unknown):
         return replace(facts, blocked=search)

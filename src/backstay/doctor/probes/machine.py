@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import os
-import posixpath
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
@@ -16,22 +15,29 @@ from backstay.cluster.etcd_binary import find_etcd
 from backstay.doctor.facts import ApiServerFacts, Facts
 from backstay.doctor.probes import log_files
 from backstay.doctor.repairs import journal as repair_journal
-from backstay.doctor.unknown import Unknown
 from backstay.doctor.urls import ADVERTISED, host_of, listening, port_of, urls_of
 from backstay.durable import LocalDisk
 from backstay.errors import BackstayError
+from backstay.errors.unknown import Maybe, Unknown
 from backstay.etcd.connection_options import ConnectionOptions, Endpoint
 from backstay.formats.go_yaml import load_yaml
-from backstay.host import Host, Process, UnitState
+from backstay.host import Host, UnitState
 from backstay.host.accounts import ids_of
 from backstay.host.api_server_readiness import DEFAULT_PORT, address_of, readiness
 from backstay.host.control_plane import API_SERVER, CONTROLLERS, KUBELET, STOP_ORDER
 from backstay.host.discovery import EtcdHost, HostFiles, Installation, discover, static_pod, systemd, systemd_unit
 from backstay.host.discovery.manual_start import read_process
 from backstay.host.discovery.pod_manifest import mapping_of, read_pod
+from backstay.host.member.find import Members
+from backstay.host.member.kubelet import expired_certificate
+from backstay.host.member.processes import runs_program
 from backstay.host.service_commands import manager_of
+from backstay.host.silent_mounts import is_below
 from backstay.recover import journal
 from backstay.recover.host.facts import files_of
+from backstay.recover.states import (
+    ON_STANDBY,
+)
 from backstay.runtime.clock import Clock
 
 PROGRAMS = ("crictl", "kubeadm", "ssh")
@@ -56,7 +62,7 @@ def with_installation(facts: Facts, found: EtcdHost | None, host: Host, clock: C
     """Add what all other probes need: this host's etcd, its processes, and the settings of its API server."""
     assert found is not None
     options = facts.options
-    if stands_by and (recovery := last_recovery(host, clock)) is not None and recovery.is_on_standby:
+    if stands_by and (recovery := last_recovery(host, clock)) is not None and recovery.state in ON_STANDBY:
         found = discover(host.root, files=files_of(host, recovery.plan))  # with the manifests that were moved away
     if found.chosen is None and found.server is None and options is None and (etcd := started_by_hand(host)):
         reason = f"found the etcd of process {etcd.process} at {etcd.endpoint}, which somebody has started by hand"
@@ -86,10 +92,9 @@ def with_processes(facts: Facts, host: Host) -> Facts:
     lock, strangers = None, set()
     if etcd is not None and etcd.data_dir is not None:
         lock = host.lock_holder(etcd.data_dir / "member" / "snap" / "db")
-        own = {"", etcd.flags.get("data-dir", ""), str(etcd.data_dir), HostFiles(host.root).host_path(etcd.data_dir)}
-        etcds = (process for process in processes if process.name == "etcd" and not process.is_workload)
-        strangers = {process.pid for process in etcds if data_dir_of(process) not in own}
-        strangers -= {lock.pid, *lock.waiting} if lock is not None else set()
+        member = Members(host).of_installation(etcd)
+        etcds = (process for process in processes if runs_program(process, "etcd") and process.pid != etcd.process)
+        strangers = {process.pid for process in etcds if member.owns(process) is False}
     ports = {port_of(etcd.endpoint)} if etcd is not None else set()
     ports |= {port for _, _, port in listening(facts.flags) if not facts.serves}
     return replace(
@@ -107,6 +112,7 @@ def with_files(facts: Facts, host: Host, clock: Clock) -> Facts:
     etcd, recovery = facts.installation, ""
     with contextlib.suppress(BackstayError, OSError):
         recovery = journal.option_to_finish(host, LocalDisk(), clock)
+    has_static_pods = facts.server is None and facts.discovery is not None and bool(facts.discovery.static_pods)
     directories = [host.path(directory) for directory in _PROGRAM_DIRECTORIES]
     facts = replace(
         facts,
@@ -119,6 +125,7 @@ def with_files(facts: Facts, host: Host, clock: Clock) -> Facts:
         moved_manifest=_moved_manifest(host, facts.discovery) if facts.discovery and not facts.serves else None,
         api_server=_with_readiness(facts),
         certificates=_certificates(facts),
+        expired_kubelet_certificate=expired_certificate(HostFiles(host.root), facts.now) if has_static_pods else None,
         outdated_pods=_outdated_pods(facts, host),
     )
     if etcd is None or etcd.data_dir is None:
@@ -132,13 +139,19 @@ def with_files(facts: Facts, host: Host, clock: Clock) -> Facts:
     )
 
 
-def units(facts: Facts, host: Host) -> Mapping[str, UnitState]:
+def units(facts: Facts, host: Host) -> Maybe[Mapping[str, UnitState]]:
     """The states of the services that run etcd on this host; empty without a service manager."""
     if host.units is None or facts.discovery is None:
         return {}
     names = {KUBELET if etcd.manifest is not None else etcd.unit for etcd in facts.discovery.found}
     names |= {facts.server.unit} if facts.server is not None else set()
-    return {name: host.units.state(name) for name in sorted(names - {""})}
+    states = {}
+    for name in sorted(names - {""}):
+        state = host.units.state(name)
+        if isinstance(state, Unknown):
+            return state
+        states[name] = state
+    return states
 
 
 def last_recovery(host: Host, clock: Clock) -> journal.RecoveryJournal | None:
@@ -157,14 +170,6 @@ def stranger_answers(facts: Facts, options: ConnectionOptions) -> bool:
     )
     ports = {listener.port for listener in facts.listeners if listener.pid in facts.strangers}
     return all(endpoint in own and endpoint.port in ports for endpoint in options.endpoints)
-
-
-def data_dir_of(process: Process) -> str:
-    """The data directory of a process of etcd; "" if it is unknown. By default, it is below the working directory."""
-    told, started_in = process.setting("data-dir", "").rstrip("/"), process.variables.get("PWD", "")
-    if not told and started_in:
-        told = f"{process.setting('name', 'default')}.etcd"
-    return posixpath.join(started_in, told) if told else ""
 
 
 def started_by_hand(host: Host) -> Installation | None:
@@ -247,8 +252,11 @@ def _last_change(etcd: Installation, data_dir: Path) -> datetime | None:
 def _moved_manifest(host: Host, found: EtcdHost) -> Path | None:
     """A manifest of etcd that somebody has moved away. A file of another user does not count: the kubelet would run it as root."""
     for directory in dict.fromkeys([found.manifests.parent, *map(host.path, _USUAL_PLACES_OF_MANIFESTS)]):
+        if is_below(directory, host.silent_mounts()):
+            continue
         with contextlib.suppress(OSError):
-            for path in (directory / "etcd.yaml", *sorted(directory.glob("*/etcd.yaml"))):
+            paths = [folder / "etcd.yaml" for folder in (directory, *sorted(directory.iterdir()))]
+            for path in (path for path in paths if not is_below(path, host.silent_mounts())):
                 with contextlib.suppress(OSError, ValueError):
                     is_candidate = path.parent != found.manifests and path.lstat().st_uid in (0, os.geteuid())
                     if is_candidate and "etcd" in read_pod(HostFiles(Path("/")).read(str(path.absolute()))).programs:

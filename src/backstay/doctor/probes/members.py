@@ -18,9 +18,9 @@ from backstay.cluster.start_timeouts import lasts
 from backstay.doctor.facts import Answer, Facts, LiveFacts, Peer
 from backstay.doctor.probes import machine
 from backstay.doctor.probes.deadline import Probes
-from backstay.doctor.unknown import Maybe, Unknown, known
 from backstay.doctor.urls import ADVERTISED, DEFAULT_PEER_URL, host_of, is_loopback, urls_of
 from backstay.errors import BackstayError
+from backstay.errors.unknown import Maybe, Unknown, known
 from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions, Endpoint
 from backstay.etcd.health import EndpointHealth, check_health
@@ -30,6 +30,9 @@ from backstay.host import Host
 from backstay.host.discovery import Installation
 from backstay.recover import JoinPlan, RecoverPlan
 from backstay.recover.bootstrap.old_cluster import accepts, client_url_of, known_members, name_of, present_store
+from backstay.recover.states import (
+    State,
+)
 from backstay.runtime.clock import Clock
 from backstay.text.values import MemberId, Revision
 
@@ -125,7 +128,7 @@ def _of_api_server(facts: Facts, etcd: Installation) -> Iterator[Member]:
 def _of_last_recovery(host: Host, clock: Clock) -> tuple[Member, ...]:
     """A guarded manifest does not name the other members, and an emptied disk has no data about them."""
     recovery = machine.last_recovery(host, clock)
-    plan = recovery.plan if recovery is not None and not recovery.is_rolled_back else None
+    plan = recovery.plan if recovery is not None and recovery.state is not State.ROLLED_BACK else None
     urls = [(host_of(url), url) for url in plan.endpoints] if isinstance(plan, JoinPlan) else []
     urls += [(other.name, other.url) for other in plan.others] if isinstance(plan, RecoverPlan) else []
     return tuple(Member(MemberId(0), (), name, (url,)) for name, url in urls if url)

@@ -11,7 +11,7 @@ from datetime import datetime
 from backstay.doctor.diagnosis import NONE, Diagnosis
 from backstay.doctor.facts import Facts
 from backstay.doctor.logs import Log, is_error
-from backstay.doctor.unknown import Unknown
+from backstay.errors.unknown import Unknown
 from backstay.host import UnitState
 
 _OF_A_START = (

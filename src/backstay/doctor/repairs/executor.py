@@ -1,9 +1,10 @@
 """Carries out a repair, and proves it.
 
-1. Record the steps with all that they overwrite, and the keys that etcd has. If etcd serves, save a snapshot too.
-2. Run the steps.
-3. Wait for etcd, and compare its keys with the recorded ones.
-4. Undo the steps if one of them has failed, or if etcd is worse off than before.
+1. Refuse if a program that must restart might not start again.
+2. Record the steps with all that they overwrite, and the keys that etcd has. If etcd serves, save a snapshot too.
+3. Run the steps.
+4. Wait for etcd, and compare its keys with the recorded ones.
+5. Undo the steps if one of them has failed, or if etcd is worse off than before.
 
 Each step is in the journal before it begins, so a process that is killed leaves a repair that the next one can finish.
 """
@@ -12,10 +13,12 @@ from __future__ import annotations
 
 import contextlib
 import hashlib
+import logging
 import os
 import tempfile
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
+from enum import StrEnum
 from pathlib import Path
 from typing import NamedTuple
 
@@ -26,10 +29,12 @@ from backstay.doctor.probes import members
 from backstay.doctor.repairs import journal as journals
 from backstay.doctor.repairs.etcd_start import is_in_vain, is_up
 from backstay.doctor.repairs.journal import KnownKeys, RepairJournal
-from backstay.doctor.repairs.steps import Machine, Repair, Restart
+from backstay.doctor.repairs.steps import Machine, RenewKubeletCertificate, Repair, Restart, Step
 from backstay.errors import BackstayError
 from backstay.etcd.client import Client
 from backstay.recover.journal import exclusive
+from backstay.recover.states import IN_ROLLBACK, Event
+from backstay.runtime.wait import poll
 from backstay.snapshot.opened import open_store
 from backstay.snapshot.save.member_choice import running_source
 from backstay.snapshot.save.save import save
@@ -40,20 +45,36 @@ from backstay.telemetry import Progress
 from backstay.text.plural import counted
 from backstay.text.values import Revision
 
+_log = logging.getLogger(__name__)
+
 START_SECONDS = 240.0
 """For etcd and the API server to start. The kubelet's startup probes allow them as long."""
 FIRST_PAUSE_SECONDS, LONGEST_PAUSE_SECONDS = 5.0, 30.0
 """Between two examinations. In between, etcd is only asked whether it serves. A failure counts if two in a row show it."""
 
-REPAIRED, APPLIED, UNDONE = "repaired", "applied", "undone"
 _POLL_SECONDS = 0.5
 _SNAPSHOT = "snapshot"
 
 
-class Outcome(NamedTuple):
-    """`state` is `applied` if the steps are kept although etcd does not serve yet. `proof` says what was seen afterwards."""
+class Verdict(StrEnum):
+    """How a repair or its undo has ended."""
 
-    state: str
+    REPAIRED = "repaired"
+    APPLIED = "applied"
+    """The steps are kept, although etcd does not serve yet."""
+    UNDONE = "undone"
+    NOT_UNDONE = "not-undone"
+    """An undo has done what it can, but a step stays in effect, or etcd served before the repair and does not now."""
+
+    @property
+    def is_undo(self) -> bool:
+        return self in (Verdict.UNDONE, Verdict.NOT_UNDONE)
+
+
+class Outcome(NamedTuple):
+    """`proof` says what was seen afterwards."""
+
+    state: Verdict
     proof: str
     journal: Path
 
@@ -67,28 +88,51 @@ class Executor:
     progress: Progress
 
     def fix(self, repair: Repair, facts: Facts) -> Outcome:
-        """Carry out a new repair. Raises `REPAIR_REFUSED`, and the errors of the snapshot; then nothing has changed."""
-        with self._directory(repair) as directory:
+        """Carry out a repair. Raises `REPAIR_REFUSED`, `START_PREVENTED` and the errors of the snapshot, before any change."""
+        with self._lock_journals(repair) as directory:
             for step in repair.steps:
                 step.require_unchanged()
+            self._require_restartable(repair.steps)
             keys = self._keys_before(repair, facts) if repair.affects_etcd else None
-            disk, clock = self.machine.disk, self.machine.clock
-            return self._run(journals.create(directory, repair, facts.serves, keys, disk, clock))
+            journal = journals.create(
+                directory, repair, served=facts.serves, keys=keys, disk=self.machine.disk, clock=self.machine.clock
+            )
+            return self._run(journal)
 
     def resume(self) -> Outcome:
         """Finish an interrupted repair, or its interrupted undo."""
         with exclusive(self.machine.host, self.machine.disk):
             journal = self.last()
-            return (
-                self._undo(journal, "the interrupted undo is finished")
-                if journal.has("rolling-back")
-                else self._run(journal)
-            )
+            if journal.state in IN_ROLLBACK:
+                return self._undo(journal, "the interrupted undo is finished")
+            return self._run(journal)
 
     def undo(self) -> Outcome:
-        """Take the last repair back. Raises `REPAIR_REFUSED` if somebody has changed one of its files since."""
+        """Take the last repair back. Raises `START_PREVENTED`, and `REPAIR_REFUSED` if somebody has changed one of its files."""
         with exclusive(self.machine.host, self.machine.disk):
-            return self._undo(self.last(), "every file of the repair is as before")
+            journal = self.last()
+            if not journal.is_open:
+                self._require_restartable(journal.repair.steps)
+            return self._undo(journal, "every file of the repair is as before")
+
+    def undo_warning(self, facts: Facts) -> str:
+        """What an undo of the last repair means for the writes since that repair; "" if they are not affected."""
+        journal = self.last()
+        if journal.switches_data is False or not any(isinstance(step, Restart) for step in journal.repair.steps):
+            return ""
+        if journal.revision is None or facts.revision is None:
+            writes = "an unknown number of writes"
+        else:
+            writes = counted(max(0, facts.revision - journal.revision), "write")
+        condition = (
+            "The repair gave etcd other data, so"
+            if journal.switches_data
+            else "If the repair gave etcd other data, then"
+        )
+        return (
+            f"etcd has stored {writes} since the repair. {condition} after the undo, etcd serves neither these writes nor the "
+            f"rest of its present data, which stays in {facts.data_dir}"
+        )
 
     def last(self) -> RepairJournal:
         """The newest repair that was not undone. Raises `REPAIR_REFUSED` if there is none."""
@@ -102,15 +146,24 @@ class Executor:
         return journal
 
     @contextlib.contextmanager
-    def _directory(self, repair: Repair) -> Iterator[Path]:
+    def _lock_journals(self, repair: Repair) -> Iterator[Path]:
         """A safe repair also works for a user who reaches etcd from another machine, and may not write to /var/lib."""
         directory = self.machine.host.path(journals.DIRECTORY)
-        if repair.is_safe and not os.access(next(filter(os.path.exists, (directory, *directory.parents))), os.W_OK):
+        existing = next(path for path in (directory, *directory.parents) if os.path.exists(path))
+        if repair.is_safe and not os.access(existing, os.W_OK):
             with tempfile.TemporaryDirectory(prefix="backstay-repair-") as temporary:
                 yield Path(temporary)
         else:
             with exclusive(self.machine.host, self.machine.disk):
                 yield directory
+
+    def _require_restartable(self, steps: Sequence[Step]) -> None:
+        """Check before the first change, because the kubelet stops a pod as soon as its manifest changes."""
+        for step in steps:
+            if isinstance(step, RenewKubeletCertificate):
+                return  # it removes an obstacle; each later restart checks for itself
+            if isinstance(step, Restart):
+                step.require_restartable(self.machine)
 
     def _run(self, journal: RepairJournal) -> Outcome:
         repair = journal.repair
@@ -125,11 +178,18 @@ class Executor:
                     journal.add("failed", step=str(number), why=str(problem))
                     return self._undo(journal, f"step {number} has failed: {problem}")
                 journal.add("done", step=str(number))
-        state, proof = self._prove(journal) if repair.affects_etcd else (REPAIRED, "all steps are done")
-        if state == UNDONE:
+        verdict = Verdict.REPAIRED
+        proof = "all steps are done"
+        revision = None
+        if repair.affects_etcd:
+            facts = self._wait_for_etcd(journal)
+            revision = facts.revision
+            verdict, proof = self._judge(journal, facts)
+        _log.info("the repair `%s`: %s", repair.title, proof)
+        if verdict is Verdict.UNDONE:
             return self._undo(journal, proof)
-        journal.add("finished", state=state, proof=proof)
-        return Outcome(state, proof, journal.path)
+        journal.advance(Event.FINISH, state=verdict, proof=proof, revision=revision)
+        return Outcome(state=verdict, proof=proof, journal=journal.path)
 
     def _save_snapshot(self, journal: RepairJournal) -> None:
         """A safe repair goes on without the snapshot, because it keeps every key, and the disk may have no space for one."""
@@ -142,74 +202,97 @@ class Executor:
         except BackstayError as problem:
             journal.add("failed", step=_SNAPSHOT, why=str(problem))
             if not journal.repair.is_safe:
-                journal.add("rolled-back")
+                journal.advance(Event.END_ROLLBACK)
                 raise
         journal.add("done", step=_SNAPSHOT)
 
     def _undo(self, journal: RepairJournal, why: str) -> Outcome:
         """Put back what the steps have changed, last step first. Programs restart at the end, with the old files."""
-        begun = [pair for pair in enumerate(journal.repair.steps, start=1) if journal.has_step("began", pair[0])]
-        steps = sorted(reversed(begun), key=lambda pair: isinstance(pair[1], Restart))
-        for _, step in steps:
+        begun = {
+            number: step
+            for number, step in enumerate(journal.repair.steps, start=1)
+            if journal.has_step("began", number)
+        }
+        for step in begun.values():
             step.require_unchanged()
-        if not journal.has("rolling-back"):
-            journal.add("rolling-back", why=why)
-        for number, step in steps:
-            if not journal.has_step("undone", number):
-                self.progress.begin(f"undoing: {step}", None)
-                step.undo(self.machine)
-                journal.add("undone", step=str(number))
-        journal.add("rolled-back")
-        if journal.served and journal.repair.affects_etcd:
-            self._wait(journal)
-        return Outcome(UNDONE, why, journal.path)
+        if journal.state not in IN_ROLLBACK:
+            journal.advance(Event.BEGIN_ROLLBACK, why=why)
 
-    def _prove(self, journal: RepairJournal) -> tuple[str, str]:
-        facts, before = self._wait(journal), journal.known_keys
+        changes = [number for number in reversed(begun) if not isinstance(begun[number], Restart)]
+        restarts = [number for number in reversed(begun) if isinstance(begun[number], Restart)]
+        remaining = []
+        for number in (*changes, *restarts):
+            step = begun[number]
+            if not step.can_be_undone:
+                remaining.append(f"`{step}` cannot be undone")
+            elif not journal.has_step("undone", number):
+                self.progress.begin(f"undoing: {step}", None)
+                try:
+                    step.undo(self.machine)
+                except errors.StartPrevented as problem:
+                    remaining.append(problem.what)
+                else:
+                    journal.add("undone", step=str(number))
+        journal.advance(Event.END_ROLLBACK)
+
+        if journal.served and journal.repair.affects_etcd and not self._wait_for_etcd(journal).serves:
+            remaining.insert(0, "etcd does not serve after the undo")
+        if remaining:
+            return Outcome(state=Verdict.NOT_UNDONE, proof="; ".join([*remaining, why]), journal=journal.path)
+        return Outcome(state=Verdict.UNDONE, proof=why, journal=journal.path)
+
+    def _judge(self, journal: RepairJournal, facts: Facts) -> tuple[Verdict, str]:
+        """Compare etcd after the steps with etcd before them. `UNDONE` means that the steps must be undone."""
+        before = journal.known_keys
+        if not facts.serves and journal.served:
+            return Verdict.UNDONE, "etcd served before the repair, but not after it"
         if not facts.serves:
-            return (
-                (UNDONE, "etcd served before the repair, but not after it")
-                if journal.served
-                else (APPLIED, "etcd does not serve yet")
-            )
+            return Verdict.APPLIED, "etcd does not serve yet"
         if before is None:
-            return REPAIRED, "etcd serves; its keys could not be read before the repair"
+            return Verdict.REPAIRED, "etcd serves; its keys could not be read before the repair"
         if (facts.revision or 0) < before.revision:
-            return (
-                UNDONE,
-                f"etcd had the revision {before.revision} before the repair, but only {facts.revision} after it",
-            )
+            proof = f"etcd had the revision {before.revision} before the repair, but only {facts.revision} after it"
+            return Verdict.UNDONE, proof
         try:
-            with self._live(facts) as source:
+            with self._open_live(facts) as source:
                 after = _keys_of(source, before.revision)
         except BackstayError as problem:  # compacted in the meantime, or this user may not read keys
-            return REPAIRED, f"etcd serves at revision {facts.revision}; its keys were not compared: {problem.what}"
+            proof = f"etcd serves at revision {facts.revision}; its keys were not compared: {problem.what}"
+            return Verdict.REPAIRED, proof
         if after != before:
-            return (
-                UNDONE,
-                f"etcd has other keys at revision {before.revision} than before: {after.keys}, and not {before.keys}",
+            proof = (
+                f"etcd has other keys at revision {before.revision} than before: {after.keys}, and not {before.keys}"
             )
-        return (
-            REPAIRED,
-            f"etcd serves, and has the same {counted(after.keys, 'key')} at revision {after.revision} as before",
-        )
+            return Verdict.UNDONE, proof
+        proof = f"etcd serves, and has the same {counted(after.keys, 'key')} at revision {after.revision} as before"
+        return Verdict.REPAIRED, proof
 
-    def _wait(self, journal: RepairJournal) -> Facts:
+    def _wait_for_etcd(self, journal: RepairJournal) -> Facts:
         """The facts as soon as etcd is up, or will not come up. A full examination slows the start, so they become rarer."""
-        clock, options = self.machine.clock, self.machine.options
-        since, deadline = clock.now(), clock.monotonic() + START_SECONDS
-        pause, has_failed, serves = FIRST_PAUSE_SECONDS, False, False
+        clock = self.machine.clock
+        since = clock.now()
+        options = self.machine.options
+        pause = FIRST_PAUSE_SECONDS
+        examine_at = clock.monotonic() + pause
+        failures_in_a_row = 0
         self.progress.begin("waiting for etcd", None)
-        while True:
-            until = min(clock.monotonic() + pause, deadline)
-            while clock.monotonic() < until and (serves or options is None or not members.ask(options, clock).serves):
-                clock.sleep(_POLL_SECONDS)
+        for _ in poll(clock, timeout=START_SECONDS, interval=_POLL_SECONDS):
+            is_due = clock.monotonic() >= examine_at
+            if not is_due and (options is None or not members.ask(options, clock).serves):
+                continue
             facts, diagnosis = self.examine()
-            had_failed, has_failed = has_failed, is_in_vain(facts, diagnosis, since, has_served=journal.served)
-            if is_up(facts, diagnosis) or (had_failed and has_failed) or clock.monotonic() >= deadline:
+            if is_in_vain(facts, diagnosis, since, has_served=journal.served):
+                failures_in_a_row += 1
+                pause = FIRST_PAUSE_SECONDS
+            else:
+                failures_in_a_row = 0
+                pause = min(2 * pause, LONGEST_PAUSE_SECONDS)
+            if is_up(facts, diagnosis) or failures_in_a_row == 2:
                 return facts
-            options, serves = facts.options, facts.serves
-            pause = FIRST_PAUSE_SECONDS if has_failed else min(2 * pause, LONGEST_PAUSE_SECONDS)
+            options = None if facts.serves else facts.options
+            examine_at = clock.monotonic() + pause
+        facts, _diagnosis = self.examine()
+        return facts
 
     def _keys_before(self, repair: Repair, facts: Facts) -> KnownKeys | None:
         """The keys of the best copy. A database may lack the newest entries of its log, which etcd applies at its start."""
@@ -218,13 +301,13 @@ class Executor:
             if repair.keys_from is not None:
                 return _keys_in(repair.keys_from / "member" / "snap" / "db")
             if facts.serves:
-                with self._live(facts) as source:
+                with self._open_live(facts) as source:
                     return _keys_of(source, source.revision)
             if isinstance(facts.stored, StoredFacts) and facts.stored.revision:
                 return _keys_in(facts.stored.path)
         return None
 
-    def _live(self, facts: Facts) -> Source:
+    def _open_live(self, facts: Facts) -> Source:
         options = replace(self.machine, options=facts.options).cluster
         serving = [health.endpoint for health in facts.live.healths if not health.problem] if facts.live else []
         return open_direct("live", connect=lambda: Client(options.only(serving[0]), clock=self.machine.clock))

@@ -7,7 +7,6 @@ of `recover` refuse a journal whose task they do not know.
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterator
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -17,7 +16,9 @@ from backstay.errors import BackstayError
 from backstay.host import Host
 from backstay.recover import journal_lines
 from backstay.recover.journal_lines import Journal
+from backstay.recover.states import UNFINISHED, State
 from backstay.runtime.clock import Clock
+from backstay.text.typed_json import from_json, to_json
 
 DIRECTORY = "/var/lib/backstay/repair"
 FORMAT = 1
@@ -39,14 +40,26 @@ class RepairJournal(Journal):
         plan = lines[0]["plan"]
         if plan["format"] != FORMAT:
             raise ValueError(f"it has the format {plan['format']}")
-        self.repair = Repair(plan["title"], tuple(map(step_from_json, plan["steps"])), plan["is_safe"])
+        self.repair = Repair(
+            title=plan["title"], steps=tuple(map(step_from_json, plan["steps"])), is_safe=plan["is_safe"]
+        )
         self.served: bool = plan["served"]
-        self.known_keys = KnownKeys(*plan["known_keys"]) if plan["known_keys"] else None
+        self.known_keys = from_json(KnownKeys, plan["known_keys"]) if plan["known_keys"] else None
+        self.switches_data: bool | None = plan.get("switches_data")
+        """Whether the repair gives etcd other data. Version 0.3.0 did not record this."""
 
     @property
     def is_open(self) -> bool:
         """Whether the repair, or its undo, was interrupted."""
-        return not self.has("rolled-back") and (self.has("rolling-back") or not self.has("finished"))
+        return self.state in UNFINISHED
+
+    @property
+    def revision(self) -> int | None:
+        """etcd's revision at the end of the repair, or else before it; None if neither is known."""
+        revisions: list[int] = [line["revision"] for line in self._lines if line.get("revision")]
+        if revisions:
+            return revisions[-1]
+        return self.known_keys.revision if self.known_keys is not None else None
 
     def has_step(self, kind: str, step: int | str) -> bool:
         """Whether there is a line of this kind about the step with this number or name."""
@@ -54,7 +67,7 @@ class RepairJournal(Journal):
 
 
 def create(
-    directory: Path, repair: Repair, served: bool, keys: KnownKeys | None, disk: Disk, clock: Clock
+    directory: Path, repair: Repair, *, served: bool, keys: KnownKeys | None, disk: Disk, clock: Clock
 ) -> RepairJournal:
     """Begin the journal of a repair in a new folder of `directory`."""
     number = max((int(path.parent.name.partition("-")[0]) for path in journal_lines.paths(directory)), default=0) + 1
@@ -64,14 +77,19 @@ def create(
         "steps": list(map(step_to_json, repair.steps)),
         "is_safe": repair.is_safe,
         "served": served,
-        "known_keys": keys,
+        "known_keys": to_json(keys),
+        "switches_data": repair.keys_from is not None or repair.moves_data,
     }
     return RepairJournal.create(directory / f"{number:04}-{clock.now():%Y%m%dT%H%M%SZ}", disk, clock, plan=plan)
 
 
 def newest(host: Host, disk: Disk, clock: Clock) -> RepairJournal | None:
     """The newest repair that was not undone. Raises `FORMAT_INVALID` and `OSError`."""
-    return next((journal for journal in _journals(host, disk, clock) if not journal.has("rolled-back")), None)
+    for path in journal_lines.paths(host.path(DIRECTORY), newest_first=True):
+        journal = RepairJournal.open(path, disk, clock)
+        if journal.state is not State.ROLLED_BACK:
+            return journal
+    return None
 
 
 def open_title(host: Host, clock: Clock) -> str:
@@ -80,11 +98,3 @@ def open_title(host: Host, clock: Clock) -> str:
         if (journal := newest(host, LocalDisk(), clock)) is not None and journal.is_open:
             return journal.repair.title
     return ""
-
-
-def _journals(host: Host, disk: Disk, clock: Clock) -> Iterator[RepairJournal]:
-    for path in journal_lines.paths(host.path(DIRECTORY), newest_first=True):
-        try:
-            yield RepairJournal(path, journal_lines.read(path), disk, clock)
-        except (ValueError, KeyError, TypeError, IndexError) as problem:
-            raise journal_lines.unreadable(path, problem) from problem

@@ -14,30 +14,32 @@ import re
 import shutil
 import signal
 import stat
-import threading
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Iterator, Mapping
-from dataclasses import asdict, dataclass, fields
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, ClassVar
 
 from backstay import errors
+from backstay.cluster.membership import Membership
 from backstay.defragment import online
 from backstay.durable import Disk, rewrite
 from backstay.durable.rename import move
-from backstay.errors import BackstayError
 from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions
-from backstay.host import Host, Process, UnitControl, UnitState, static_pods
+from backstay.host import Host
 from backstay.host.commands import run_command
+from backstay.host.discovery import HostFiles
+from backstay.host.member.find import Members
+from backstay.host.member.interface import HostMember
+from backstay.host.member.kubelet import Kubelet
+from backstay.host.member.unit import UnitMember
+from backstay.recover.host import kubelet_certificate
 from backstay.runtime.clock import Clock
 from backstay.text.plural import counted
-from backstay.text.values import hex_id
+from backstay.text.typed_json import from_json, to_json
+from backstay.text.values import MemberId, hex_id
 
-END_SECONDS = 90.0
-"""For a process to end. The kubelet may need 20 seconds to notice a changed manifest, and gives a container 30 more."""
-
-_POLL_SECONDS = 0.1
 _SECRET = re.compile(r"((?:password|passwd|secret)\w*[\"']?[=:] *)\S+", re.IGNORECASE)
 
 
@@ -51,11 +53,13 @@ class Machine:
     options: ConnectionOptions | None
 
     @property
-    def units(self) -> UnitControl:
-        """The service manager. Raises `HOST_REFUSED` if there is none."""
-        if self.host.units is None:
-            raise errors.HOST_REFUSED.error("cannot start or stop a unit", why="systemd does not run on this host")
-        return self.host.units
+    def members(self) -> Members:
+        """The programs of this host."""
+        return Members(self.host, disk=self.disk, clock=self.clock)
+
+    def unit(self, name: str) -> UnitMember:
+        """The program of the unit `name`."""
+        return self.members.unit(name.removesuffix(".service"), name)
 
     @property
     def cluster(self) -> ConnectionOptions:
@@ -63,6 +67,15 @@ class Machine:
         if self.options is None:
             raise errors.NO_ETCD_FOUND.error("the repair needs a connection to etcd")
         return self.options
+
+    @contextlib.contextmanager
+    def membership(self, url: str = "") -> Iterator[Membership]:
+        """The cluster's list of members, reached through `url` or else through the usual endpoints."""
+        options = ConnectionOptions.of([url], self.cluster.credentials) if url else self.cluster
+        with Client(options, clock=self.clock) as client:
+            yield Membership(
+                client=client, clock=self.clock, where=str(options.endpoints[0]), refusal=errors.MEMBERSHIP_STUCK
+            )
 
 
 @dataclass(frozen=True)
@@ -93,13 +106,15 @@ class Step(ABC):
 class Repair:
     """The steps against one cause. `--fix --yes` makes a repair that `is_safe` even if its cause is not named.
 
-    `keys_from` is the data directory whose keys etcd must serve afterwards, if that is not etcd's present one.
+    `keys_from` is the data directory whose keys etcd must serve afterwards, if that is not etcd's present one. `moves_data` says
+    that a step moves a file of etcd's data.
     """
 
     title: str
     steps: tuple[Step, ...]
     is_safe: bool = False
     keys_from: Path | None = None
+    moves_data: bool = False
 
     @property
     def diff(self) -> str:
@@ -129,7 +144,8 @@ class WriteFile(Step):
     @classmethod
     def of(cls, what: str, path: Path, after: str, mode: int = 0o644) -> WriteFile:
         """The step that gives `path` this content."""
-        return cls(what, path, text_of(path), after, mode, sum(not parent.exists() for parent in path.parents))
+        missing = [parent for parent in path.parents if not parent.exists()]
+        return cls(what=what, path=path, before=text_of(path), after=after, mode=mode, new_parents=len(missing))
 
     def __str__(self) -> str:
         return f"{self.what} in {self.path}"
@@ -149,11 +165,14 @@ class WriteFile(Step):
             )
 
     def diff(self, *, is_undo: bool = False) -> Iterator[str]:
-        if "-----BEGIN" not in self.after:
-            before, after, name = (self.before or "").splitlines(), self.after.splitlines(), str(self.path)
-            before, after = (after, before) if is_undo else (before, after)
-            lines = difflib.unified_diff(before, after, name, name, n=0, lineterm="")
-            yield from (_SECRET.sub(r"\1***", line) for line in lines)
+        if "-----BEGIN" in self.after:
+            return
+        old = (self.before or "").splitlines()
+        new = self.after.splitlines()
+        if is_undo:
+            old, new = new, old
+        for line in difflib.unified_diff(old, new, fromfile=str(self.path), tofile=str(self.path), n=0, lineterm=""):
+            yield _SECRET.sub(r"\1***", line)
 
     def _write(self, text: str | None, machine: Machine) -> None:
         self.require_unchanged()
@@ -223,14 +242,17 @@ class SetAccess(Step):
     @classmethod
     def mode(cls, path: Path, before: int, after: int) -> SetAccess:
         """The step that changes only the mode. If `path` is a link, this is the mode of its target."""
-        return cls(path.resolve(), (-1, -1, before), (-1, -1, after))
+        return cls(path=path.resolve(), before=(-1, -1, before), after=(-1, -1, after))
 
     def __str__(self) -> str:
+        old_uid, old_gid, old_mode = self.before
         uid, gid, mode = self.after
-        owner = f"give {self.path} to {uid}:{gid}" if self.before[:2] != self.after[:2] else ""
-        return " and ".join(
-            filter(None, (owner, f"set the mode of {self.path} to {mode:04o}" * (mode != self.before[2])))
-        )
+        changes = []
+        if (uid, gid) != (old_uid, old_gid):
+            changes.append(f"give {self.path} to {uid}:{gid}")
+        if mode != old_mode:
+            changes.append(f"set the mode of {self.path} to {mode:04o}")
+        return " and ".join(changes)
 
     def apply(self, machine: Machine) -> None:
         self._set(*self.after)
@@ -272,15 +294,18 @@ class StopUnit(Step):
         return f"stop {self.unit}"
 
     def apply(self, machine: Machine) -> None:
-        machine.units.stop(self.unit)
+        machine.unit(self.unit).stop()
 
     def undo(self, machine: Machine) -> None:
-        _start(machine.units, self.unit)
+        machine.unit(self.unit).start_in_background()
 
 
 @dataclass(frozen=True)
 class Restart(Step):
     """Let a program start again with the files as they are now. An undo does that too, after it has put the files back."""
+
+    def require_restartable(self, machine: Machine) -> None:
+        """Raise `START_PREVENTED` if the program runs, and might not start again."""
 
     def undo(self, machine: Machine) -> None:
         self.apply(machine)
@@ -295,13 +320,11 @@ class RestartUnit(Restart):
     def __str__(self) -> str:
         return f"restart {self.unit}"
 
+    def require_restartable(self, machine: Machine) -> None:
+        machine.unit(self.unit).require_restartable()
+
     def apply(self, machine: Machine) -> None:
-        if (units := machine.host.units) is not None:  # otherwise the next diagnosis says how to start etcd
-            units.reload()
-            if units.state(self.unit) not in (UnitState.INACTIVE, UnitState.ABSENT):
-                units.stop(self.unit)
-            if units.state(self.unit) is not UnitState.ABSENT:
-                _start(units, self.unit)
+        machine.unit(self.unit).restart()
 
 
 @dataclass(frozen=True)
@@ -319,27 +342,28 @@ class RestartPod(Restart):
     def __str__(self) -> str:
         return f"let the kubelet restart {self.program}"
 
-    def apply(self, machine: Machine) -> None:
-        host, running = machine.host, self._processes(machine.host)
-        if self.is_changed:
-            age = machine.clock.now().timestamp() - self.manifest.stat().st_mtime if self.manifest.exists() else 0.0
-            running = [process for process in running if (process.started_seconds_ago or 0.0) > age]
-        if self.is_changed or not running:
-            is_told = static_pods.end_old_pods(host, running)
-        else:
-            is_told = True
-            for process in running:
-                host.signal(process.pid, signal.SIGTERM)
-        seconds = static_pods.GRACE_SECONDS if is_told else END_SECONDS
-        _wait(machine.clock, lambda: not any(host.is_running(process.pid) for process in running), seconds)
-        for process in running if is_told else ():
-            if host.is_running(process.pid):
-                host.signal(process.pid, signal.SIGKILL)
+    def require_restartable(self, machine: Machine) -> None:
+        self._member(machine).require_restartable()
 
-    def _processes(self, host: Host) -> list[Process]:
-        own = (process for process in host.processes() if not process.is_workload)
-        named = (process for process in own if Path(process.arguments[0]).name == self.program)
-        return [process for process in named if not self.data_dirs or process.setting("data-dir", "") in self.data_dirs]
+    def apply(self, machine: Machine) -> None:
+        self._member(machine).restart(is_changed=self.is_changed)
+
+    def _member(self, machine: Machine) -> HostMember:
+        return machine.members.static_pod(self.program, self.manifest, self.data_dirs)
+
+
+@dataclass(frozen=True)
+class RenewKubeletCertificate(Step):
+    """Replace the kubelet's expired certificate. The old file stays, but no undo returns to it: the kubelet would exit."""
+
+    can_be_undone = False
+
+    def __str__(self) -> str:
+        return "sign a new client certificate for the kubelet, and restart the kubelet"
+
+    def apply(self, machine: Machine) -> None:
+        kubelet_certificate.renew(HostFiles(machine.host.root), machine.clock.now(), machine.disk)
+        Kubelet(machine.host, machine.clock).restart()
 
 
 @dataclass(frozen=True)
@@ -355,7 +379,7 @@ class RestartContainer(Restart):
     def apply(self, machine: Machine) -> None:
         words = ("compose", "-f", self.compose_file, "up", "-d") if self.compose_file else ("restart", self.name)
         with contextlib.suppress(errors.HostRefused):  # the next diagnosis has docker's error
-            _docker(machine.host, *words)
+            _run_docker(machine.host, *words)
 
 
 @dataclass(frozen=True)
@@ -372,7 +396,7 @@ class CopyFromContainer(Step):
     def apply(self, machine: Machine) -> None:
         if not self.target.exists():
             partial = _free_name(Path(f"{self.target}.partial"))
-            _docker(machine.host, "cp", "--archive", f"{self.name}:{self.inside}", str(partial))
+            _run_docker(machine.host, "cp", "--archive", f"{self.name}:{self.inside}", str(partial))
             move(partial, self.target, machine.disk)
 
 
@@ -388,12 +412,12 @@ class SetPeerUrls(Step):
         return f"change the peer URL of the member {hex_id(self.member)} from {','.join(self.before)} to {','.join(self.after)}"
 
     def apply(self, machine: Machine) -> None:
-        with Client(machine.cluster, clock=machine.clock) as client:
-            client.cluster.update(self.member, self.after)
+        with machine.membership() as membership:
+            membership.set_peer_urls(MemberId(self.member), self.after, hex_id(self.member))
 
     def undo(self, machine: Machine) -> None:
-        with Client(machine.cluster, clock=machine.clock) as client:
-            client.cluster.update(self.member, self.before)
+        with machine.membership() as membership:
+            membership.set_peer_urls(MemberId(self.member), self.before, hex_id(self.member))
 
 
 @dataclass(frozen=True)
@@ -407,14 +431,13 @@ class RemoveLearner(Step):
         return f"remove the learner {hex_id(self.member)} at {','.join(self.peer_urls)}, which has never started"
 
     def apply(self, machine: Machine) -> None:
-        with Client(machine.cluster, clock=machine.clock) as client:
-            if any(m.member_id == self.member and not m.name for m in client.cluster.members().members):
-                client.cluster.remove(self.member)
+        with machine.membership() as membership:
+            if any(member.member_id == self.member and not member.name for member in membership.members()):
+                membership.remove(MemberId(self.member), hex_id(self.member))
 
     def undo(self, machine: Machine) -> None:
-        with Client(machine.cluster, clock=machine.clock) as client:
-            if not any({*member.peer_urls} & {*self.peer_urls} for member in client.cluster.members().members):
-                client.cluster.add(self.peer_urls, is_learner=True)
+        with machine.membership() as membership:
+            membership.add_learner(self.peer_urls, "the learner")
 
 
 @dataclass(frozen=True)
@@ -429,11 +452,10 @@ class Promote(Step):
         return f"make the learner {hex_id(self.member)} a voting member"
 
     def apply(self, machine: Machine) -> None:
-        with Client(ConnectionOptions.of([self.url], machine.cluster.credentials), clock=machine.clock) as client:
-            if any(
-                member.member_id == self.member and member.is_learner for member in client.cluster.members().members
-            ):
-                client.cluster.promote(self.member)
+        with machine.membership(self.url) as membership:
+            for member in membership.members():
+                if member.member_id == self.member:
+                    membership.promote(member.peer_urls, hex_id(self.member))
 
 
 @dataclass(frozen=True)
@@ -472,15 +494,14 @@ _KINDS: Mapping[str, type[Step]] = {kind.__name__: kind for kind in (*Step.__sub
 
 def step_to_json(step: Step) -> dict[str, Any]:
     """A step as it is stored in the journal."""
-    values = {name: str(value) if isinstance(value, Path) else value for name, value in asdict(step).items()}
-    return {"step": type(step).__name__, **values}
+    return {"step": type(step).__name__, **to_json(step)}
 
 
 def step_from_json(stored: Mapping[str, Any]) -> Step:
-    """The reverse of `step_to_json`. Raises `KeyError` for a step of another release."""
-    kind = _KINDS[stored["step"]]
-    values = ((field.type, stored[field.name]) for field in fields(kind))
-    return kind(*(Path(v) if name == "Path" else tuple(v) if isinstance(v, list) else v for name, v in values))
+    """The reverse of `step_to_json`. Raises `KeyError` or `ValueError` for a step of a later release."""
+    values = dict(stored)
+    kind = _KINDS[values.pop("step")]
+    return from_json(kind, values)
 
 
 def text_of(path: Path) -> str | None:
@@ -496,25 +517,7 @@ def _free_name(path: Path) -> Path:
     return next(name for name in names if not os.path.lexists(name))
 
 
-def _wait(clock: Clock, is_done: Callable[[], bool], seconds: float = END_SECONDS) -> None:
-    deadline = clock.monotonic() + seconds
-    while not is_done() and clock.monotonic() < deadline:
-        clock.sleep(_POLL_SECONDS)
-
-
-def _start(units: UnitControl, unit: str) -> None:
-    """systemctl waits until etcd has a quorum, which may never come. The proof of the repair waits instead, and says why."""
-
-    def start() -> None:
-        with contextlib.suppress(BackstayError):
-            units.start(unit)
-
-    thread = threading.Thread(target=start, daemon=True)
-    thread.start()
-    thread.join(END_SECONDS / 9)
-
-
-def _docker(host: Host, *words: str) -> None:
+def _run_docker(host: Host, *words: str) -> None:
     """Run the host's docker. A host below another root than / never gets the docker of this machine."""
     directories = os.pathsep.join(str(host.path(path)) for path in ("/usr/local/bin", "/usr/bin", "/snap/bin"))
     if (docker := shutil.which("docker", path=directories)) is None:

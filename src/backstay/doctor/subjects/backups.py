@@ -7,8 +7,8 @@ from datetime import timedelta
 
 from backstay.doctor.facts import Facts
 from backstay.doctor.rule import check
-from backstay.doctor.unknown import Unknown
 from backstay.errors.findings import Finding, Severity, declare
+from backstay.errors.unknown import Unknown
 
 OLD = timedelta(hours=26)
 """The newest backup is old after this time: a daily backup is then two hours late."""

@@ -16,10 +16,10 @@ from backstay.doctor.repairs.steps import CopyFromContainer, Move, Repair, Resta
 from backstay.doctor.rule import Advice, Decision, check, rule
 from backstay.doctor.subjects import disk
 from backstay.doctor.subjects.installation import CHECK_NOT_RUN
-from backstay.doctor.unknown import known
 from backstay.doctor.urls import ADVERTISED, DEFAULT_PEER_URL, urls_of
 from backstay.errors.findings import Finding, Severity, declare
 from backstay.errors.suggest import OWN, suggest
+from backstay.errors.unknown import known
 from backstay.formats import data_directory, startup_check
 from backstay.formats.data_directory import DIRECTORY_NO_MEMBER, DIRECTORY_PROXY
 from backstay.formats.wal import reader

@@ -9,9 +9,9 @@ from backstay.doctor import service
 from backstay.doctor.facts import ClosedPath, Facts
 from backstay.doctor.repairs.steps import MakeDirectory, Repair, SetAccess, Step
 from backstay.doctor.rule import Advice, Decision, check, manual, rule
-from backstay.doctor.unknown import known
 from backstay.errors.findings import Finding, Severity, declare
 from backstay.errors.suggest import READ_ONLY, Command, suggest
+from backstay.errors.unknown import known
 from backstay.host import DiskSpace
 from backstay.host.accounts import ids_of
 from backstay.host.discovery import HostFiles

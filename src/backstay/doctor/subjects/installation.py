@@ -9,9 +9,9 @@ from backstay.doctor import recovery, service
 from backstay.doctor.facts import Facts
 from backstay.doctor.repairs.steps import Move, Repair, RestartUnit
 from backstay.doctor.rule import Advice, Decision, check, manual, rule
-from backstay.doctor.unknown import Unknown, known
 from backstay.errors.findings import Finding, Severity, declare
 from backstay.errors.suggest import OWN, READ_ONLY, Command, options, suggest
+from backstay.errors.unknown import Unknown, known
 from backstay.host.discovery import InstallationKind, microk8s
 
 CHECK_NOT_RUN = declare(

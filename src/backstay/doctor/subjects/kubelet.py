@@ -19,6 +19,7 @@ from backstay.host.discovery import HostFiles, Installation, InstallationKind
 from backstay.host.discovery.pod_manifest import EMPTY
 from backstay.host.discovery.static_pod import read_etcd
 from backstay.host.images import ImageState
+from backstay.host.member.find import data_directories_of
 from backstay.host.service_commands import control
 
 MANIFEST_COPY = declare(
@@ -141,7 +142,10 @@ def manifest_missing(facts: Facts, proof: Finding) -> Advice:
     text = draft.steps[0].after if draft.steps else text_of(moved) or ""
     return Repair(
         "put etcd's manifest back",
-        (WriteFile.of(f"write a copy of {moved}", target, text, 0o600), RestartPod(ETCD, target, True)),
+        (
+            WriteFile.of(f"write a copy of {moved}", target, text, 0o600),
+            RestartPod(ETCD, target, is_changed=True, data_dirs=data_directories_of(draft.etcd)),
+        ),
     )
 
 

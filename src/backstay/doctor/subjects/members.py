@@ -10,10 +10,10 @@ from backstay.doctor import recovery, service
 from backstay.doctor.facts import Answer, EarlierHistory, Facts, StoredFacts
 from backstay.doctor.repairs.steps import Promote, RemoveLearner, Repair, SetPeerUrls
 from backstay.doctor.rule import Advice, Decision, check, rule
-from backstay.doctor.unknown import Unknown
 from backstay.doctor.urls import ADVERTISED, DEFAULT_PEER_URL, host_of, initial_cluster, is_loopback, urls_of
 from backstay.errors.findings import Finding, Severity, declare
 from backstay.errors.suggest import OWN, fragment, split_note, suggest
+from backstay.errors.unknown import Unknown
 from backstay.etcd.messages.results import Member
 from backstay.formats.data_directory import DIRECTORY_NO_MEMBER
 from backstay.host.bootstrap_guard_manifest import EXISTING, MEMBERS, STATE, is_guarded

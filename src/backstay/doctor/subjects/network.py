@@ -9,7 +9,6 @@ from ipaddress import ip_address
 from backstay.doctor import flag_values, recovery, service
 from backstay.doctor.facts import Facts, StoredFacts
 from backstay.doctor.logs import message_of
-from backstay.doctor.probes.machine import data_dir_of
 from backstay.doctor.repairs.steps import Move, Step, StopUnit
 from backstay.doctor.rule import Advice, Decision, check, manual, rule
 from backstay.doctor.urls import (
@@ -30,6 +29,7 @@ from backstay.doctor.urls import (
 from backstay.errors.findings import Finding, Severity, declare
 from backstay.errors.suggest import READ_ONLY, Command, suggest
 from backstay.host.discovery import HostFiles, InstallationKind, systemd_unit
+from backstay.host.member.processes import data_directory_of
 from backstay.https.proxies import UnsupportedProxy, proxy_for
 
 PORT_TAKEN = declare(
@@ -240,7 +240,7 @@ def _has_proxy(url: str, variables: Mapping[str, str]) -> bool:
 def port_taken(facts: Facts, proof: Finding) -> Advice:
     """Stop the unit of a second etcd, and keep it from starting at boot. Only a person knows whether another program is needed."""
     holders = {listener.pid for listener in facts.listeners} & facts.strangers
-    directories = {data_dir_of(process) for process in facts.processes if process.pid in holders}
+    directories = {data_directory_of(process) for process in facts.processes if process.pid in holders}
     for second in facts.discovery.found if facts.discovery is not None else ():
         if second.unit and directories & {second.flags.get("data-dir"), str(second.data_dir)}:
             units = HostFiles(facts.root).path(systemd_unit.DIRECTORIES[0])

@@ -7,16 +7,17 @@ from collections.abc import Callable, Iterator
 from dataclasses import replace
 
 from backstay import errors
+from backstay.cluster.hash_check import REFUSED_AND_ALIVE
 from backstay.doctor import service
 from backstay.doctor.facts import Facts
 from backstay.doctor.logs import BEGINS, Log
 from backstay.doctor.repairs.steps import Repair, Resume, SetAccess
 from backstay.doctor.rule import Advice, Decision, Rule, check, manual, rule
 from backstay.doctor.subjects import data
-from backstay.doctor.unknown import Unknown
 from backstay.doctor.urls import port_of
 from backstay.errors.findings import Finding, FindingKind, Severity, declare
-from backstay.errors.suggest import READ_ONLY, Command, suggest
+from backstay.errors.suggest import OWN, READ_ONLY, Command, suggest
+from backstay.errors.unknown import Unknown
 
 FEWEST_FILES = 150
 """etcd reserves this number of files for itself."""
@@ -305,4 +306,16 @@ command_failed = manual(
     UNIT_COMMAND_FAILED,
     look=lambda facts: suggest(READ_ONLY, "sudo systemctl status --no-pager --full {}", service.unit_of(facts)),
 )
-credentials_refused = manual("no-access", CREDENTIALS_REFUSED, look=lambda facts: service.DOCTOR)
+
+
+@rule("no-access", CREDENTIALS_REFUSED)
+def credentials_refused(facts: Facts, proof: Finding) -> Advice:
+    """Ask for the password, or for other certificates. The files of etcd can be read without either."""
+    healths = facts.live.healths if facts.live is not None else ()
+    if not any(isinstance(health.problem, REFUSED_AND_ALIVE) for health in healths):
+        return Decision(proof.remedy, service.DOCTOR)
+    task = (
+        "give the password of an etcd user. If nobody knows one, stop etcd, start a new cluster, and copy all keys into it: "
+        '`backstay restore-keys OLD-DATA-DIR --prefix ""` needs no password'
+    )
+    return Decision(task, suggest(OWN, "sudo backstay doctor --user root"))

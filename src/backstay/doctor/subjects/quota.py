@@ -9,9 +9,9 @@ from backstay.doctor.facts import Facts, StoredFacts
 from backstay.doctor.repairs.steps import Compact, Defragment, Repair
 from backstay.doctor.rule import Advice, Decision, check, rule
 from backstay.doctor.subjects.quorum import ALARM_CORRUPT
-from backstay.doctor.unknown import Unknown, known
 from backstay.errors.findings import Finding, Severity, declare
 from backstay.errors.suggest import OWN, suggest
+from backstay.errors.unknown import Unknown, known
 from backstay.formats.schema import AlarmType
 from backstay.store.quota import quota_in
 from backstay.text.values import hex_id, size_text

@@ -13,8 +13,8 @@ from backstay.doctor.flag_table import Minor, minor_of, missing_in
 from backstay.doctor.rule import Advice, check, rule
 from backstay.doctor.subjects.installation import CHECK_NOT_RUN
 from backstay.doctor.subjects.settings import FLAG_UNKNOWN
-from backstay.doctor.unknown import Unknown
 from backstay.errors.findings import Finding, FindingKind, Severity, declare
+from backstay.errors.unknown import Unknown
 
 Version = tuple[int, int, int]
 

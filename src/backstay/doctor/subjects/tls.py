@@ -9,15 +9,17 @@ from backstay.cluster.certificates.inspect import CertificateFile, CertificatePa
 from backstay.doctor import service
 from backstay.doctor.facts import Facts
 from backstay.doctor.repairs.certificates import sign_again, sign_authority_again
-from backstay.doctor.repairs.steps import Repair, RestartPod, Step
+from backstay.doctor.repairs.steps import RenewKubeletCertificate, Repair, RestartPod, Step
 from backstay.doctor.rule import Advice, Decision, check, manual, rule
 from backstay.doctor.subjects.installation import CHECK_NOT_RUN
 from backstay.doctor.urls import ADVERTISED, host_of, urls_of
 from backstay.errors.findings import Finding, Severity, declare
 from backstay.errors.suggest import READ_ONLY, ROUTINE, fragment, options, suggest
 from backstay.host.control_plane import ETCD
-from backstay.host.discovery import InstallationKind
+from backstay.host.discovery import HostFiles, InstallationKind
+from backstay.host.member.kubelet import ClientCertificate
 from backstay.host.service_commands import control
+from backstay.recover.host.kubelet_certificate import can_renew
 from backstay.text.plural import counted
 
 URGENT = timedelta(days=7)
@@ -126,6 +128,9 @@ def certificates(facts: Facts) -> Iterator[Finding]:
             yield CERTIFICATE_USAGE.at(
                 f"{certificate.what} {certificate.path}", "its only extended key usage is serverAuth"
             )
+    if (of_kubelet := facts.expired_kubelet_certificate) is not None:
+        until = f"valid until {of_kubelet.certificate.not_valid_after_utc:%Y-%m-%d %H:%M} UTC"
+        yield CERTIFICATE_EXPIRED.at(f"client certificate of the kubelet {of_kubelet.path}", until)
     if facts.outdated_pods:
         yield CERTIFICATE_NOT_LOADED.at(", ".join(facts.outdated_pods), "started before the certificates were renewed")
 
@@ -195,6 +200,8 @@ def expired(facts: Facts, proof: Finding) -> Advice:
         look = suggest(READ_ONLY, "sudo env KUBECONFIG={} oc get csr", _RECOVERY_KUBECONFIG)
         return Decision("approve the pending certificate requests of the nodes", look)
     outdated = [found for found in facts.certificates if found.not_after is not None and found.not_after <= facts.now]
+    if not outdated and facts.expired_kubelet_certificate is not None:
+        return _renew_for_kubelet(facts, facts.expired_kubelet_certificate)
     authorities = [found for found in outdated if found.what == _AUTHORITY]
     if facts.kind in _OF_KUBEADM and "kubeadm" not in facts.missing_programs and not authorities:
         own = facts.installation.paths.get("cert-file") if facts.installation is not None else None
@@ -209,7 +216,10 @@ def expired(facts: Facts, proof: Finding) -> Advice:
             "`sudo backstay doctor --fix`, which restarts the static pods"
         )
         return suggest(ROUTINE, "sudo kubeadm certs renew all{}", options("--cert-dir", elsewhere), note=then)
-    steps = [step for authority in authorities for step in sign_authority_again(authority.path, facts.now)]
+    steps: list[Step] = [step for authority in authorities for step in sign_authority_again(authority.path, facts.now)]
+    of_kubelet = facts.expired_kubelet_certificate
+    if of_kubelet is not None and can_renew(HostFiles(facts.root), of_kubelet):
+        steps.append(RenewKubeletCertificate())
     return _signed_again(facts, proof, [found for found in outdated if found not in authorities], *steps)
 
 
@@ -249,6 +259,25 @@ def refused(facts: Facts, proof: Finding) -> Advice:
 @rule("certificate-not-loaded", CERTIFICATE_NOT_LOADED)
 def not_loaded(facts: Facts, proof: Finding) -> Advice:
     """Restart the pods, etcd first."""
+    return Repair("restart the static pods of the control plane", _restarts_of_outdated_pods(facts))
+
+
+def _renew_for_kubelet(facts: Facts, expired: ClientCertificate) -> Advice:
+    """`kubeadm certs renew` leaves this certificate to the kubelet, which can renew it only while it is valid."""
+    if not can_renew(HostFiles(facts.root), expired):
+        task = (
+            "give the kubelet a new kubeconfig, and restart it: `kubeadm kubeconfig user --org system:nodes --client-name "
+            "system:node:NODE` prints one on a host with the key of the CA. Until then, do not stop a static pod"
+        )
+        return Decision(task, service.kubelet_log(facts))
+    restarts = _restarts_of_outdated_pods(facts)
+    title = "renew the kubelet's certificate" + (
+        ", then restart the static pods of the control plane" if restarts else ""
+    )
+    return Repair(title, (RenewKubeletCertificate(), *restarts))
+
+
+def _restarts_of_outdated_pods(facts: Facts) -> tuple[Step, ...]:
     assert facts.discovery is not None
     steps: list[Step] = []
     for program in reversed(facts.outdated_pods):
@@ -256,7 +285,7 @@ def not_loaded(facts: Facts, proof: Finding) -> Advice:
             steps.append(RestartPod(program, facts.discovery.pods_running(program)[0].path))
         elif facts.installation is not None:
             steps += service.restart_steps(facts, facts.installation, ())
-    return Repair("restart the static pods of the control plane", tuple(steps))
+    return tuple(steps)
 
 
 not_yet_valid = manual(

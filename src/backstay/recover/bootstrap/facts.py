@@ -16,10 +16,13 @@ from backstay.cluster.hash_check import REFUSED_AND_ALIVE
 from backstay.cluster.start_timeouts import ELECTION_SECONDS, lasts, seconds_to_start
 from backstay.errors import BackstayError
 from backstay.errors.suggest import OWN, fragment, suggest
-from backstay.etcd.health import check_health
+from backstay.errors.unknown import Maybe, Unknown
+from backstay.etcd.connection_options import NO_CREDENTIALS, Credentials
+from backstay.etcd.health import check_health, serves_reads
 from backstay.host import Host
 from backstay.host.control_plane import is_locked
 from backstay.host.discovery import Installation
+from backstay.host.silent_mounts import is_below
 from backstay.recover.bootstrap.old_cluster import (
     OldCluster,
     RunningMember,
@@ -41,6 +44,7 @@ from backstay.recover.sources.earlier_recoveries import highest_revision
 from backstay.recover.sources.reader import reopened
 from backstay.recover.votes import voter_of, votes_of
 from backstay.runtime.clock import Clock
+from backstay.runtime.wait import poll
 from backstay.snapshot import restore as snapshot_restore
 from backstay.snapshot.opened import Unpacking
 from backstay.snapshot.restore import NewCluster, SourceFacts
@@ -79,6 +83,7 @@ class RecoverOptions:
     choice: Choice | None = None
     host_facts: HostFacts | None = None
     new_files: FilesOfNewHost | None = None
+    credentials: Credentials = NO_CREDENTIALS
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -143,7 +148,7 @@ def gather_facts(
     does, and the errors of examining a snapshot.
     """
     found = options.host_facts or gather_host(
-        options.data_dir, host, clock, stopped, skip_preflight=options.skip_preflight
+        options.data_dir, host, clock, stopped, skip_preflight=options.skip_preflight, credentials=options.credentials
     )
     if not found.etcd.version and options.program is not None:  # a systemd unit does not name the release
         found = replace(found, etcd=replace(found.etcd, version=options.program.version))
@@ -184,7 +189,7 @@ def gather_facts(
         running=_running(old, found.etcd, clock),
         seen=options.seen,
         why_healthy=why_healthy,
-        other_directories=_other_directories(found.data_directory),
+        other_directories=_other_directories(found.data_directory, host),
         is_source_in_use=local.is_within(own),
         voter=voter_of(host, found.cluster_name),
         votes=votes_of(options.seen, known_ids(found.data_directory)),
@@ -202,11 +207,19 @@ def _named(options: RecoverOptions, found: HostFacts) -> LocalSource:
 
 def refuse_serving(found: HostFacts, clock: Clock) -> None:
     """Raise `CLUSTER_HEALTHY` if the etcd of this host serves. For a recovery from the best source, which is then its own data."""
-    if healthy := _why_healthy(found.etcd, found.data_directory, clock):
+    health = _health(found.etcd, found.data_directory, clock)
+    if isinstance(health, Unknown):
+        raise errors.CLUSTER_HEALTHY.error(
+            f"it is unknown whether the cluster of `{found.cluster_name}` is healthy, so backstay has not stopped it",
+            where=found.etcd.endpoint,
+            why=_describe_health(health),
+            next_step="give credentials that etcd accepts (--cacert, --cert and --key, or --user), or run `sudo backstay doctor`",
+        )
+    if health:
         raise errors.CLUSTER_HEALTHY.error(
             f"there is nothing to recover: the cluster of `{found.cluster_name}` is healthy, and has the newest data",
             where=found.etcd.endpoint,
-            why=healthy,
+            why=_describe_health(health),
             next_step="if something does not work, run `sudo backstay doctor`; to return to older data, specify it with --from "
             "or --at",
         )
@@ -241,42 +254,51 @@ def _refuse_running(found: HostFacts, clock: Clock, choice: Choice | None) -> No
 
 
 def _why_healthy(etcd: Installation, data_directory: Path, clock: Clock) -> str:
-    """The reason why the cluster counts as healthy; "" if it does not.
+    """The reason why the cluster is or may be healthy; "" if it is not."""
+    return _describe_health(_health(etcd, data_directory, clock))
 
-    An etcd that runs but refuses our certificate counts as healthy, because it may be.
+
+def _describe_health(health: Maybe[bool]) -> str:
+    if isinstance(health, Unknown):
+        return f"etcd runs, but its health cannot be checked: {health.why}"
+    return "etcd answers reads and has no alarm" if health else ""
+
+
+def _health(etcd: Installation, data_directory: Path, clock: Clock) -> Maybe[bool]:
+    """Whether the etcd of this host answers reads and has no alarm. Unknown if it may serve, but refuses our credentials.
+
     An etcd that does not answer may still be starting, which takes minutes with much data. This function waits
     only for the single member of a cluster: in a larger cluster, etcd may be silent because the other members are down.
     """
     database = data_directory / "member" / "snap" / "db"
+    options = with_short_deadline([etcd.endpoint], etcd.credentials)
     is_alone = len(stored(data_directory).members) == 1
-    deadline = clock.monotonic() + (seconds_to_start(data_directory, STARTING_SECONDS) if is_alone else 0.0)
-
-    def is_there() -> bool:
-        return accepts(etcd.endpoint) or is_locked(database)
-
-    while is_there():
+    for _ in poll(clock, timeout=seconds_to_start(data_directory, STARTING_SECONDS) if is_alone else 0.0):
+        if not accepts(etcd.endpoint) and not is_locked(database):
+            break
         try:
-            (health,) = check_health(with_short_deadline([etcd.endpoint], etcd.credentials), clock=clock)
+            (health,) = check_health(options, clock=clock)
             problem = health.problem
         except BackstayError as own:
             problem = own
         if problem is None:
-            return "etcd answers reads and has no alarm" if health.is_healthy else ""
+            return health.is_healthy
+        if isinstance(problem, REFUSED_AND_ALIVE) and serves_reads(options, clock=clock) is False:
+            continue  # it refuses our user, but has no quorum either
         if isinstance(problem, _REFUSALS) and lasts(lambda: is_locked(database), clock):
-            return f"etcd runs, but its health cannot be checked: {problem}"
-        if clock.monotonic() >= deadline or not lasts(is_there, clock):
-            break
-    return ""
+            return Unknown(what="whether etcd is healthy", why=str(problem))
+    return False
 
 
 def _running(old: OldCluster, etcd: Installation, clock: Clock) -> tuple[RunningMember, ...]:
     """The other members that run. If they are a majority, this waits until they elect a leader: then no data is lost."""
-    deadline = clock.monotonic() + ELECTION_SECONDS
-    while True:
+    running: tuple[RunningMember, ...] = ()
+    for _ in poll(clock, timeout=ELECTION_SECONDS):
         running = who_runs(old.others, etcd, clock)
         is_majority = 2 * len(running) > len(old.others) + 1
-        if not is_majority or any(member.serves for member in running) or clock.monotonic() > deadline:
-            return running
+        if not is_majority or any(member.serves for member in running):
+            break
+    return running
 
 
 def look_again(facts: RecoverFacts, clock: Clock) -> RecoverFacts:
@@ -289,10 +311,10 @@ def look_again(facts: RecoverFacts, clock: Clock) -> RecoverFacts:
     )
 
 
-def _other_directories(data_directory: Path) -> tuple[Path, ...]:
+def _other_directories(data_directory: Path, host: Host) -> tuple[Path, ...]:
     """Directories beside the data directory that look like data directories: left by somebody's earlier attempt."""
     try:
-        beside = sorted(data_directory.parent.iterdir())
+        beside = sorted(path for path in data_directory.parent.iterdir() if not is_below(path, host.silent_mounts()))
     except OSError:
         return ()
     return tuple(

@@ -13,11 +13,12 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from urllib.parse import urlsplit
 
+from backstay.cluster.hash_check import REFUSED_AND_ALIVE
 from backstay.cluster.start_timeouts import lasts
 from backstay.errors import BackstayError
 from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions, Credentials, Endpoint
-from backstay.etcd.health import check_health
+from backstay.etcd.health import check_health, serves_reads
 from backstay.formats import membership
 from backstay.formats.membership import Member
 from backstay.host.control_plane import is_locked
@@ -184,16 +185,20 @@ def accepts(url: str) -> bool:
 
 def _how_it_runs(member: Member, etcd: Installation, clock: Clock, listening: frozenset[str]) -> RunningMember | None:
     url = client_url_of(member, etcd)
+    serves = False
     if url in listening:
         options = with_short_deadline([url], etcd.credentials)
         try:
             (health,) = check_health(options, clock=clock)
+            serves = health.problem is None
+            if isinstance(health.problem, REFUSED_AND_ALIVE):
+                serves = serves_reads(options, clock=clock) is True
             with Client(options, clock=clock) as client:
                 listed = client.cluster.members(linearizable=False).members
             header = health.status.header if health.status is not None else None
             return RunningMember(
                 member,
-                health.problem is None,
+                serves,
                 frozenset(survivor.member_id for survivor in listed),
                 header.cluster_id if header is not None else 0,
                 header.revision if header is not None else 0,
@@ -203,7 +208,7 @@ def _how_it_runs(member: Member, etcd: Installation, clock: Clock, listening: fr
             pass
     urls = listening & {url, *member.peer_urls}
     keeps_listening = bool(urls) and lasts(lambda: any(map(accepts, urls)), clock)
-    return RunningMember(member, serves=False) if keeps_listening else None
+    return RunningMember(member, serves=serves) if keeps_listening else None
 
 
 def present_store(etcd: Installation, data_directory: Path, clock: Clock) -> PresentStore:

@@ -6,16 +6,16 @@ measured rates.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from datetime import datetime
 from pathlib import Path
-from typing import Any
 
 from backstay import errors
 from backstay.cluster.etcd_binary import EtcdProgram
 from backstay.errors.suggest import OWN, suggest
 from backstay.host.control_plane import API_SERVER, CONTROLLERS, ETCD, Supervisor
+from backstay.host.member.data_dir_swap import DirectoryExchange
 from backstay.recover.bootstrap.facts import RecoverFacts, RecoverOptions
 from backstay.recover.bootstrap.old_cluster import (
     FIRST_REVISION,
@@ -25,7 +25,6 @@ from backstay.recover.bootstrap.old_cluster import (
     name_of,
 )
 from backstay.recover.host import new_host
-from backstay.recover.host.data_dir_swap import DirectoryExchange
 from backstay.recover.host.facts import HostFacts, of_host
 from backstay.recover.host.new_host import HostFile
 from backstay.recover.host.plan import (
@@ -33,9 +32,6 @@ from backstay.recover.host.plan import (
     HostPlan,
     Owner,
     PlannedStep,
-    host_from_json,
-    optional_path,
-    plan_to_json,
 )
 from backstay.recover.sources.candidate import LocalSource, MemberFiles
 from backstay.recover.sources.choice import Choice, SourceRow
@@ -44,7 +40,7 @@ from backstay.snapshot.restore import DEFAULT_BUMP, Changes, Fence, RestorePlan,
 from backstay.text.plural import counted
 from backstay.text.values import ClusterId, MemberId, hex_id, size_text
 
-__all__ = ["CHANGES", "LOG_BYTES", "Owner", "PlannedStep", "RecoverPlan", "make_plan", "plan_from_json", "plan_to_json"]
+__all__ = ["CHANGES", "LOG_BYTES", "Owner", "PlannedStep", "RecoverPlan", "make_plan"]
 
 CHANGES = Changes(bump=DEFAULT_BUMP, clear_alarms=True)
 """Alarms concern the old disk and the old file. If they were kept, the API server could not write."""
@@ -149,7 +145,11 @@ def make_plan(facts: RecoverFacts, options: RecoverOptions, began: datetime, hos
     earlier = max(0, round((facts.served_revision - facts.source.revision) / DEFAULT_BUMP))
     changes = replace(CHANGES, bump=DEFAULT_BUMP * (1 + earlier))
     restore = snapshot_restore.make_plan(
-        facts.source, changes, facts.cluster, (Target(facts.cluster.members[0].name, data_target, log_target),)
+        facts.source,
+        changes,
+        facts.cluster,
+        (Target(facts.cluster.members[0].name, data_target, log_target),),
+        offers_options=False,
     )
     why_offline = _why_offline(facts, options)
     program = None if why_offline else options.program
@@ -373,10 +373,7 @@ def _notices(facts: RecoverFacts, restore: RestorePlan, why_offline: str) -> lis
         notices.append(
             f"there are other data directories beside the one of etcd, which this recovery does not use: {listed}"
         )
-    # A recovery always clears the alarms and raises the revision, so the restore's notice about API servers does not apply.
-    # Neither does its hint at --lease, which is an option of `snapshot restore`.
-    applying = (notice for notice in restore.notices if "API servers before the start" not in notice)
-    notices += [notice.partition(" (--lease ")[0] for notice in applying]
+    notices += restore.notices
     return notices
 
 
@@ -403,26 +400,6 @@ def _of_others(facts: RecoverFacts) -> Iterator[str]:
         if not ignores_strangers(facts.etcd.version):
             why = f"etcd {facts.etcd.version or 'of an unknown release'} does not ignore messages for other members"
         yield f"never start etcd with the old data on {names}: it would not notice that it was removed from the cluster ({why})"
-
-
-def plan_from_json(fields: Mapping[str, Any]) -> RecoverPlan:
-    """The plan from the JSON fields in a journal. Raises `KeyError`, `TypeError` and `ValueError` for anything else."""
-    values = host_from_json(fields)
-    values["snapshot"] = Path(values["snapshot"])
-    values["snapshot_log"] = optional_path(values.get("snapshot_log"))  # the first release did not write it
-    for name in ("staging", "rolled_with"):
-        values[name] = optional_path(values.get(name))
-    values["sources"] = tuple(SourceRow(**row) for row in values.get("sources", ()))
-    values["files"] = tuple(HostFile(**file) for file in values.get("files", ()))
-    values.setdefault("source", str(values["snapshot"]))
-    if (program := values["program"]) is not None:
-        values["program"] = EtcdProgram(**{**program, "path": Path(program["path"])})
-    for name in ("changes", "fenced"):
-        values[name] = tuple(values.get(name, ()))
-    for name in ("others", "addresses"):
-        values[name] = tuple(OtherHost(**host) for host in values.get(name, ()))
-    values["given_up"] = tuple(values.get("given_up", ()))
-    return RecoverPlan(**values)
 
 
 def cluster_of(plan: RecoverPlan) -> snapshot_restore.NewCluster:

@@ -14,13 +14,14 @@ from backstay.cluster.etcd_search import find_again
 from backstay.durable import remove_leftovers
 from backstay.errors.suggest import OWN, suggest
 from backstay.host.control_plane import API_SERVER, ETCD, Supervisor
+from backstay.host.member.data_dir_swap import remove_tree
+from backstay.host.member.kubelet import Kubelet
 from backstay.recover.bootstrap import verify
 from backstay.recover.bootstrap.old_cluster import first_answering
 from backstay.recover.bootstrap.plan import CHANGES, RecoverPlan, cluster_of, needed_bytes
 from backstay.recover.bootstrap.verify import Prediction
 from backstay.recover.host import control_plane, new_host
 from backstay.recover.host.bootstrap_guard import install_guard, remove_guard, update_guard
-from backstay.recover.host.data_dir_swap import remove_tree
 from backstay.recover.journal import RecoveryJournal
 from backstay.recover.sources.choice import why_not_all
 from backstay.recover.sources.reader import reopened
@@ -100,7 +101,7 @@ def install_files(work: Work[RecoverPlan]) -> Result:
 def restart_kubelet(work: Work[RecoverPlan]) -> Result:
     """Let the kubelet of a new host run with the files that it has now."""
     work.progress.begin("restarting the kubelet", None)
-    new_host.restart_kubelet(work.host)
+    Kubelet(work.host, work.clock).restart()
     return {}
 
 
@@ -122,8 +123,9 @@ def prove(work: Work[RecoverPlan]) -> Result:
             ],
         }
     work.progress.begin(f"asking {program.title} in quarantine", None)
-    log_path = work.journal.path.with_name("quarantine.log")
-    proof = verify.prove_in_quarantine(work.plan, program, prediction(work.journal), log_path, work.disk, work.clock)
+    proof = verify.prove_in_quarantine(work, program, prediction(work.journal))
+    if not proof.comparisons:
+        return {"proof": "offline", **asdict(proof)}
     return {"proof": "quarantine", "proven_by": program.title, **asdict(proof)}
 
 
@@ -161,8 +163,8 @@ def start_etcd(work: Work[RecoverPlan]) -> Result:
     if component is not None:
         control_plane.start(work, component)
     work.progress.begin("waiting for etcd", None)
-    verify.wait_until_serving(work.plan, work.clock, work.deadlines.etcd)
-    return asdict(verify.compare(verify.client_options(work.plan), prediction(work.journal), work.clock))
+    verify.wait_until_serving(work)
+    return asdict(verify.compare(verify.client_options(work), prediction(work.journal), work.clock))
 
 
 ACTS: Mapping[str, Act] = {
@@ -192,7 +194,7 @@ def undo(work: Work[RecoverPlan]) -> tuple[str, ...]:
 
     This does not wait until the old state works, because it may never have worked.
     """
-    control_plane.put_old_data_back(work, made="restore")
+    control_plane.put_old_data_back(work, written_by="restore")
     _remove_leftovers(work)
     remove_staging(work)
     if work.journal.has_begun("files"):

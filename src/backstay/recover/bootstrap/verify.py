@@ -15,21 +15,22 @@ from backstay import errors
 from backstay.cluster.etcd_binary import EtcdProgram
 from backstay.cluster.quarantine import quarantined
 from backstay.cluster.start_timeouts import seconds_to_start
-from backstay.durable import Disk, translated
+from backstay.durable import translated
 from backstay.errors import BackstayError
 from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions
+from backstay.host.member.data_dir_swap import remove_tree
 from backstay.recover.bootstrap.plan import RecoverPlan
-from backstay.recover.host.data_dir_swap import remove_tree
 from backstay.recover.host.plan import HostPlan
+from backstay.recover.step_context import Work
 from backstay.restore.server_check import ServerAnswer, ask, count_by_resource
 from backstay.runtime.clock import Clock
+from backstay.runtime.wait import poll
 from backstay.snapshot.opened import open_file
 from backstay.snapshot.restore import RestoreResult
 from backstay.sources import Selection
 from backstay.sources.stored import StoredSource
 
-POLL_SECONDS = 0.1
 ANSWER_SECONDS = 2.0
 _WANTS_USER = (errors.PermissionDenied, errors.AuthenticationFailed)
 
@@ -56,16 +57,16 @@ def count_restored(database: Path) -> Mapping[str, int]:
         return count_by_resource(source.keys(Selection(), sizes=False))
 
 
-def prove_in_quarantine(
-    plan: RecoverPlan, program: EtcdProgram, prediction: Prediction, log_path: Path, disk: Disk, clock: Clock
-) -> RecoveryProof:
+def prove_in_quarantine(work: Work[RecoverPlan], program: EtcdProgram, prediction: Prediction) -> RecoveryProof:
     """Start `program` on a copy of the restored directory and compare.
 
     Raises `ETCD_DOES_NOT_START`, `RECOVERY_UNPROVEN`, and the errors of copying. The copy is always removed; if this process is
     killed, the next recovery removes it.
     """
+    plan = work.plan
+    log_path = work.journal.path.with_name("quarantine.log")
     copy = quarantine_directory(plan)
-    remove_tree(copy, disk)
+    remove_tree(copy, work.disk)
     try:
         with translated(copy):
             shutil.copytree(plan.data_target, copy)
@@ -74,10 +75,11 @@ def prove_in_quarantine(
             elif plan.log_target is not None:
                 inside = copy / plan.log_target.relative_to(plan.data_target)
                 (copy / "member" / "wal").symlink_to(inside)
-        with quarantined(program, copy, log_path, clock, name=plan.cluster_name) as etcd:
-            return compare(etcd.options, prediction, clock)
+        with quarantined(program, copy, log_path, work.clock, name=plan.cluster_name) as etcd:
+            login = replace(etcd.options.credentials, user=work.credentials.user, password=work.credentials.password)
+            return compare(replace(etcd.options, credentials=login), prediction, work.clock)
     finally:
-        remove_tree(copy, disk)
+        remove_tree(copy, work.disk)
 
 
 def quarantine_directory(plan: RecoverPlan) -> Path:
@@ -104,29 +106,33 @@ def compare(options: ConnectionOptions, prediction: Prediction, clock: Clock) ->
     return RecoveryProof(compared, ())
 
 
-def wait_until_serving(plan: HostPlan, clock: Clock, seconds: float) -> None:
+def wait_until_serving(work: Work[HostPlan]) -> None:
     """Wait until the real etcd answers a linearizable read. Raises `COMPONENT_STUCK`."""
-    seconds = seconds_to_start(plan.data_directory, seconds)
-    deadline = clock.monotonic() + seconds
-    options = replace(client_options(plan), command_timeout_seconds=ANSWER_SECONDS, dial_timeout_seconds=ANSWER_SECONDS)
+    timeout = seconds_to_start(work.plan.data_directory, work.deadlines.etcd)
+    options = replace(
+        client_options(work),
+        credentials=work.credentials.without_login(),
+        command_timeout_seconds=ANSWER_SECONDS,
+        dial_timeout_seconds=ANSWER_SECONDS,
+    )
     last_problem = ""
-    with Client(options, clock=clock) as client:
-        while clock.monotonic() < deadline:
+    with Client(options, clock=work.clock) as client:
+        for _ in poll(work.clock, timeout=timeout):
             try:
                 client.kv.range(b"health", keys_only=True)
                 return
+            except _WANTS_USER:
+                return  # etcd confirms its quorum before it checks permissions
             except BackstayError as problem:
-                if isinstance(problem, _WANTS_USER):
-                    return
                 last_problem = str(problem)
-                clock.sleep(POLL_SECONDS)
     raise errors.COMPONENT_STUCK.error(
-        f"etcd did not answer within {seconds:.0f} s after its start", where=plan.client_url, why=last_problem,
-        next_step="find the reason in etcd's log (`crictl logs` or `journalctl`) and correct it, then continue with "
-        "`sudo backstay recover --resume`, or undo the recovery with `sudo backstay recover --rollback`",
-    )  # fmt: skip
+        f"etcd did not answer within {timeout:.0f} s after its start",
+        where=work.plan.client_url,
+        why=last_problem,
+        next_step="find the reason in etcd's log (`crictl logs` or `journalctl`) and correct it",
+    )
 
 
-def client_options(plan: HostPlan) -> ConnectionOptions:
+def client_options(work: Work[HostPlan]) -> ConnectionOptions:
     """The connection to the real etcd."""
-    return ConnectionOptions.of([plan.client_url], plan.credentials)
+    return ConnectionOptions.of([work.plan.client_url], work.credentials)

@@ -31,10 +31,10 @@ def install_guard(work: Work[HostPlan], peer_urls: tuple[str, ...]) -> Result:
     try:
         if component.supervisor is Supervisor.UNIT:
             _guard_unit(work, component.place, peer_urls)
-        elif (waiting := _waiting(work.plan, component)).exists():
-            with translated(waiting):
-                before = _keep_original(work, _ORIGINAL, waiting).decode()
-                rewrite(work.disk, waiting, guarded_manifest(before, work.plan.cluster_name, peer_urls).encode())
+        elif (manifest := _parked_manifest(work.plan, component)).exists():
+            with translated(manifest):
+                before = _keep_original(work, _ORIGINAL, manifest).decode()
+                rewrite(work.disk, manifest, guarded_manifest(before, work.plan.cluster_name, peer_urls).encode())
     except (OSError, ValueError, errors.TargetUnwritable) as problem:  # a link may lead to a read-only place
         return {
             "notes": [
@@ -51,7 +51,7 @@ def remove_guard(work: Work[HostPlan]) -> None:
     if component is None:
         return
     if component.supervisor is not Supervisor.UNIT:
-        _put_back(work, _ORIGINAL, _waiting(work.plan, component))
+        _put_back(work, _ORIGINAL, _parked_manifest(work.plan, component))
         return
     try:
         guarded = _files_of_unit(work, component.place)
@@ -59,7 +59,7 @@ def remove_guard(work: Work[HostPlan]) -> None:
         return
     for name, path in guarded.items():
         _put_back(work, name, path)
-    _reload(work)
+    work.etcd.reload()
 
 
 def update_guard(work: Work[HostPlan], peer_urls: tuple[str, ...]) -> None:
@@ -81,7 +81,7 @@ def _guard_unit(work: Work[HostPlan], unit: str, peer_urls: tuple[str, ...]) -> 
     try:
         guard_unit(_files(work), unit, work.plan.cluster_name, peer_urls, work.disk)
     finally:
-        _reload(work)
+        work.etcd.reload()
 
 
 def _files_of_unit(work: Work[HostPlan], unit: str) -> dict[str, Path]:
@@ -91,16 +91,11 @@ def _files_of_unit(work: Work[HostPlan], unit: str) -> dict[str, Path]:
     return {name: path for name, path in found.items() if path is not None}
 
 
-def _reload(work: Work[HostPlan]) -> None:
-    if work.host.units is not None:
-        work.host.units.reload()
-
-
 def _files(work: Work[HostPlan]) -> HostFiles:
     return HostFiles(work.host.root)
 
 
-def _waiting(plan: HostPlan, component: Component) -> Path:
+def _parked_manifest(plan: HostPlan, component: Component) -> Path:
     return plan.aside / Path(component.place).name
 
 

@@ -11,7 +11,9 @@ from pathlib import Path
 from backstay import errors
 from backstay.errors import BackstayError
 from backstay.errors.suggest import fragment
+from backstay.host import Host
 from backstay.host.discovery import EtcdHost, Installation, InstallationKind, microk8s
+from backstay.host.silent_mounts import is_below
 
 OPENSHIFT_MANIFEST = "etcd-pod.yaml"
 KUBEADM_MANIFEST = "etcd.yaml"
@@ -56,6 +58,18 @@ def choose_etcd(found: EtcdHost, named: Path | None) -> Installation:
             + " or ".join(fragment("--data-dir {}", str(installation.data_dir)) for installation in with_data),
         )
     return (with_data or own)[0]
+
+
+def refuse_silent_mount(found: EtcdHost, host: Host, named: Path | None) -> None:
+    """Raise `INSTALLATION_UNCLEAR` if etcd's data is on a file system that does not answer. Any call there would hang."""
+    directories = [named] if named else [path for etcd in found.found for path in (etcd.data_dir, etcd.wal_dir) if path]
+    for directory in directories:
+        if is_below(directory, host.silent_mounts()):
+            raise errors.INSTALLATION_UNCLEAR.error(
+                "the state of etcd's data is unknown, because its file system does not answer",
+                where=str(directory),
+                next_step="start the server of this file system, or repair the network to it: the data may be intact",
+            )
 
 
 def refuse_unwritable(directory: Path) -> None:

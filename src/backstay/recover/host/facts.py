@@ -14,15 +14,16 @@ from pathlib import Path
 from typing import Any
 
 from backstay import errors
-from backstay.etcd.connection_options import Endpoint
+from backstay.etcd.connection_options import NO_CREDENTIALS, Credentials, Endpoint
 from backstay.host import DiskSpace, Host
 from backstay.host.accounts import ids_of
 from backstay.host.api_server_readiness import DEFAULT_PORT, LOOPBACK, address_of
-from backstay.host.control_plane import API_SERVER, Component, Supervisor, components_of
+from backstay.host.control_plane import API_SERVER, Component, Supervisor
 from backstay.host.discovery import EtcdHost, FilesOfStoppedHost, HostFiles, Installation, discover
 from backstay.host.discovery.static_pod import read_flags
+from backstay.host.member.find import find_components
 from backstay.host.ownership import label_of
-from backstay.recover.host.eligibility import choose_etcd, refuse_unmounted, refuse_unwritable
+from backstay.recover.host.eligibility import choose_etcd, refuse_silent_mount, refuse_unmounted, refuse_unwritable
 from backstay.recover.host.plan import ID_FORMAT, HostPlan, Owner
 from backstay.recover.host.preflight import refuse_obstacles
 from backstay.runtime.clock import Clock
@@ -82,26 +83,29 @@ def gather_host(
     shall_start: bool = True,
     skip_preflight: bool = False,
     new_files: HostFiles | None = None,
+    credentials: Credentials = NO_CREDENTIALS,
 ) -> HostFacts:
     """Gather the facts.
 
     `data_dir` selects one of several etcds. `stopped` is the plan that has stopped the control plane; None if the control plane
     runs. With `shall_start`, a host is refused if its control plane could not start again. `new_files` are the files that a new
-    host is about to get.
+    host is about to get. `credentials` take precedence over those of the installation.
 
     Raises `HOST_REFUSED` if this user lacks permissions, `NO_ETCD_FOUND`, `INSTALLATION_UNCLEAR`, `LAYOUT_UNSUPPORTED`,
     `START_PREVENTED`.
     """
     files = new_files or files_of(host, stopped)
     found = discover(host.root, files=files)
+    refuse_silent_mount(found, host, data_dir)
     etcd = choose_etcd(found, data_dir)
+    etcd = replace(etcd, credentials=credentials.with_defaults(etcd.credentials))
     refuse_unmounted(etcd)
     assert etcd.data_dir is not None
     data_directory = etcd.data_dir.resolve()
     refuse_unwritable(data_directory.parent)
     log_directory = _log_directory(etcd, data_directory)
     mount = host.disk(data_directory)
-    components = stopped.components if stopped is not None else components_of(host, found, etcd)
+    components = stopped.components if stopped is not None else find_components(host, found, etcd)
     warnings: tuple[str, ...] = ()
     if shall_start:
         warnings = refuse_obstacles(
@@ -160,14 +164,9 @@ def _urls(etcd: Installation, flag: str) -> list[str]:
 
 def files_of(host: Host, stopped: HostPlan | None) -> HostFiles:
     """The files of the host. If the plan `stopped` has moved manifests away, they appear at their usual places."""
-    pods = (
-        [component for component in stopped.components if component.supervisor is Supervisor.STATIC_POD]
-        if stopped
-        else []
-    )
-    if stopped is None or not pods:
+    if stopped is None or stopped.manifests is None:
         return HostFiles(host.root)
-    return FilesOfStoppedHost(host.root, Path(pods[0].place).parent, stopped.aside)
+    return FilesOfStoppedHost(host.root, stopped.manifests, stopped.aside)
 
 
 def _log_directory(etcd: Installation, data_directory: Path) -> Path | None:

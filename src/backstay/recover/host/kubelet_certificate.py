@@ -1,4 +1,4 @@
-"""Issues a client certificate for the kubelet of a new host, if the backup has none that is valid.
+"""Issues a client certificate for the kubelet with the CA of its cluster: on a new host, or after the old one has expired.
 
 kubeadm's `kubelet.conf` names a file that the kubelet renews by itself. Without that file, the kubelet does not start, and so it
 runs no static pod. Backups of earlier releases lack the file, and in an old backup it may have expired.
@@ -8,21 +8,22 @@ from __future__ import annotations
 
 import hashlib
 import os
-import re
 from datetime import datetime, timedelta
 from pathlib import PurePosixPath
 
 from cryptography import x509
+from cryptography.x509.oid import NameOID
 
+from backstay import errors
 from backstay.backup.companions.paths import PKI
 from backstay.cluster.certificates import generate
 from backstay.cluster.certificates.layout import CertificateKind
+from backstay.durable import Disk, translated, write_durable
 from backstay.host.discovery import HostFiles
+from backstay.host.member.kubelet import KUBECONFIG, ClientCertificate, certificate_path, expired_certificate
 from backstay.repository.points.companions import Companion, CompanionFile
 
-_KUBECONFIG = "/etc/kubernetes/kubelet.conf"
 _AUTHORITY = "/etc/kubernetes/pki/ca"
-_NAMED = re.compile(r"^\s*client-certificate:\s*(/\S+)\s*$", re.MULTILINE)
 _VALID = timedelta(days=30)
 """The kubelet asks the API server for its next certificate before this one expires."""
 
@@ -30,22 +31,69 @@ _VALID = timedelta(days=30)
 def missing_certificate(files: HostFiles, node: str, now: datetime) -> tuple[CompanionFile, ...]:
     """A certificate for the kubelet of `node`, and the link to it; nothing if `files` have a valid one, or no key to sign one."""
     try:
-        named = _NAMED.search(files.read(_KUBECONFIG))
-        if named is None or _is_valid(files, named[1], now):
-            return ()
-        authority = x509.load_pem_x509_certificate(files.read_bytes(f"{_AUTHORITY}.crt"))
-        issuer = generate.Issuer(authority, generate.read_key(files.read_bytes(f"{_AUTHORITY}.key")))
+        link = certificate_path(files)
     except (OSError, ValueError):
         return ()
+    issuer = _read_issuer(files)
+    if link is None or issuer is None or _is_valid(files, link, now):
+        return ()
+    content = _issue(f"system:node:{node}", issuer, generate.Validity(now - generate.BACKDATED, now + _VALID))
+    path = str(PurePosixPath(link).with_name(_file_name(now)))
+    return _file(path, content), _file(link, b"", link=path)
+
+
+def can_renew(files: HostFiles, expired: ClientCertificate) -> bool:
+    """Whether the kubelet rotates this certificate by a link, and this host has the key of the CA that has signed it."""
+    issuer = _read_issuer(files)
+    if issuer is None or issuer.certificate.subject != expired.certificate.issuer:
+        return False
+    return expired.path != KUBECONFIG and files.path(expired.path).is_symlink()
+
+
+def renew(files: HostFiles, now: datetime, disk: Disk) -> None:
+    """If the kubelet's certificate has expired, write a new one beside it and move the link, as the kubelet does.
+
+    The new one is valid from the same time as the old one, so it also works if the clock is wrong. Raises `REPAIR_REFUSED`.
+    """
+    expired = expired_certificate(files, now)
+    if expired is None:
+        return
+    issuer = _read_issuer(files)
+    if issuer is None or not can_renew(files, expired):
+        raise errors.REPAIR_REFUSED.error("this host cannot sign a certificate for the kubelet", where=expired.path)
+    (name,) = expired.certificate.subject.get_attributes_for_oid(NameOID.COMMON_NAME)
+    validity = generate.Validity(expired.certificate.not_valid_before_utc, now + _VALID)
+    link = files.path(expired.path)
+    file = link.with_name(_file_name(now))
+    new_link = link.with_name(f".{link.name}.new")
+    with translated(link):
+        if not file.exists():
+            write_durable(disk, file, _issue(str(name.value), issuer, validity), mode=0o600)
+        new_link.unlink(missing_ok=True)
+        new_link.symlink_to(file.name)
+        new_link.replace(link)
+        disk.sync_directory(link.parent)
+
+
+def _read_issuer(files: HostFiles) -> generate.Issuer | None:
+    try:
+        authority = x509.load_pem_x509_certificate(files.read_bytes(f"{_AUTHORITY}.crt"))
+        return generate.Issuer(authority, generate.read_key(files.read_bytes(f"{_AUTHORITY}.key")))
+    except (OSError, ValueError):
+        return None
+
+
+def _issue(common_name: str, issuer: generate.Issuer, validity: generate.Validity) -> bytes:
+    """A new certificate and its key, in one file."""
     key = generate.new_key(generate.Algorithm.ECDSA_P256)
-    kind = CertificateKind("kubelet", "", "", common_name=f"system:node:{node}", organization="system:nodes")
-    validity = generate.Validity(now - generate.BACKDATED, now + _VALID)
-    content = generate.certificate_pem(generate.issue(kind, key, (), validity, issuer, os.urandom)) + generate.key_pem(
-        key
-    )
-    # The kubelet renews its certificate only if the named file is a link.
-    path = str(PurePosixPath(named[1]).with_name(f"kubelet-client-{now:%Y-%m-%d-%H-%M-%S}.pem"))
-    return _file(path, content), _file(named[1], b"", link=path)
+    kind = CertificateKind("kubelet", "", "", common_name=common_name, organization="system:nodes")
+    certificate = generate.issue(kind, key, (), validity, issuer, os.urandom)
+    return generate.certificate_pem(certificate) + generate.key_pem(key)
+
+
+def _file_name(now: datetime) -> str:
+    """The kubelet renews its certificate only if the file in its kubeconfig is a link to another file, such as this one."""
+    return f"kubelet-client-{now:%Y-%m-%d-%H-%M-%S}.pem"
 
 
 def _is_valid(files: HostFiles, path: str, now: datetime) -> bool:

@@ -24,6 +24,7 @@ from backstay.etcd.connection_options import Endpoint
 from backstay.host import Host, UnitState
 from backstay.host.control_plane import KUBELET, Supervisor
 from backstay.host.discovery import EtcdHost, HostFiles, Installation
+from backstay.host.member.interface import Obstacle
 from backstay.recover.host.plan import HostPlan
 from backstay.repository.points.companions import CompanionFile
 from backstay.restore.companions import write_companions
@@ -80,20 +81,20 @@ def stage(companions: Sequence[CompanionFile], directory: Path, host: Host, disk
     return FilesOfNewHost(host.root, directory)
 
 
-def obstacles(host: Host, etcd: Installation) -> Iterator[tuple[str, str]]:
+def obstacles(host: Host, etcd: Installation) -> Iterator[Obstacle]:
     """Why the control plane of the backup could not run on this host, each with the remedy."""
     if missing := sorted(set(_listening(etcd)) - host.addresses()) if host.addresses() else []:
-        yield (
+        yield Obstacle(
             f"etcd listens on {', '.join(missing)}, and this host has no such address",
             "give this host the address of the lost host, because the certificates and the other nodes have that address too",
         )
     if etcd.manifest is None:
-        yield (
+        yield Obstacle(
             f"etcd ran as {etcd.unit or etcd.kind.value}, and on a new host backstay starts only static pods",
             "install etcd as it was; `backstay restore REPO --companions DIR` gets its settings and certificates",
         )
     elif host.units is not None and host.units.state(KUBELET) is UnitState.ABSENT:
-        yield "this host has no kubelet", "install the kubelet, in the release that the cluster had"
+        yield Obstacle("this host has no kubelet", "install the kubelet, in the release that the cluster had")
 
 
 def notices(files: FilesOfNewHost, etcd: Installation, now: datetime) -> Iterator[str]:
@@ -140,13 +141,6 @@ def uninstall(plan: HostPlan, files: Sequence[HostFile], beside_journal: Path, d
         elif not file.replaces:
             with translated(target):
                 target.unlink(missing_ok=True)
-
-
-def restart_kubelet(host: Host) -> None:
-    """Let the kubelet read its new settings. Without them, it fails again and again, or was never started."""
-    if host.units is not None:
-        host.units.reload()
-        host.units.restart(KUBELET)
 
 
 def _target(plan: HostPlan, file: HostFile) -> Path:

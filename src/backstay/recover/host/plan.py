@@ -1,20 +1,18 @@
 """The part of every plan that describes the host: its components, its directories, and the access to its etcd.
 
 Pure. `RecoverPlan`, `JoinPlan` and `StandByPlan` add their own fields. The journal contains the whole plan, so that another
-process can resume it; `*_to_json` and `*_from_json` convert a plan for the journal.
+process can resume it. So a new field needs a default, and no field may be renamed or removed.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from dataclasses import asdict, dataclass
+from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
 
 from backstay.etcd.connection_options import Credentials
 from backstay.host.api_server_readiness import LOOPBACK
 from backstay.host.control_plane import Component, Supervisor
-from backstay.recover.host.data_dir_swap import DirectoryExchange
+from backstay.host.member.data_dir_swap import DirectoryExchange
 
 ID_FORMAT = "%Y%m%dT%H%M%SZ"
 """The format of a plan's id, which is its start time."""
@@ -76,58 +74,15 @@ class HostPlan:
 
     @property
     def credentials(self) -> Credentials:
-        """The credentials for this host's etcd."""
-        return Credentials(self.authority, self.certificate, self.key)
+        """The certificates for this host's etcd. A plan never has a password."""
+        return Credentials(cacert=self.authority, cert=self.certificate, key=self.key)
+
+    @property
+    def manifests(self) -> Path | None:
+        """The kubelet's directory; None if no component is a static pod."""
+        pods = (component for component in self.components if component.supervisor is Supervisor.STATIC_POD)
+        return next((Path(pod.place).parent for pod in pods), None)
 
     def component(self, name: str) -> Component | None:
         """The component with this name; None if this host has no such component."""
         return next((component for component in self.components if component.name == name), None)
-
-
-def plan_to_json(plan: HostPlan) -> dict[str, Any]:
-    """The plan as the journal keeps it."""
-    return {name: _plain(value) for name, value in asdict(plan).items()}
-
-
-def host_from_json(fields: Mapping[str, Any]) -> dict[str, Any]:
-    """Convert the fields of `HostPlan` from JSON. Raises `KeyError`, `TypeError` and `ValueError` for invalid fields."""
-    values = dict(fields)
-    for name in ("host_root", "aside", "data_directory", "data_target"):
-        values[name] = Path(values[name])
-    for name in ("log_directory", "log_target"):
-        values[name] = optional_path(values[name])
-    values["components"] = tuple(
-        Component(
-            component["name"],
-            Supervisor(component["supervisor"]),
-            component["place"],
-            component["was_running"],
-            tuple(component["data_directories"]),
-        )
-        for component in values["components"]
-    )
-    values["exchanges"] = tuple(
-        DirectoryExchange(*(Path(exchange[name]) for name in ("live", "restored", "kept", "rejected")))
-        for exchange in values["exchanges"]
-    )
-    values["owner"] = Owner(**values["owner"])
-    values["steps"] = tuple(PlannedStep(**step) for step in values["steps"])
-    values["notices"] = tuple(values["notices"])
-    return values
-
-
-def optional_path(text: str | None) -> Path | None:
-    """The path in a field that may be empty."""
-    return Path(text) if text is not None else None
-
-
-def _plain(value: object) -> Any:
-    if isinstance(value, Path):
-        return str(value)
-    if isinstance(value, Supervisor):
-        return value.value
-    if isinstance(value, dict):
-        return {name: _plain(element) for name, element in value.items()}
-    if isinstance(value, list | tuple):
-        return [_plain(element) for element in value]
-    return value

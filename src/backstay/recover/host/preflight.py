@@ -1,7 +1,7 @@
 """Finds obstacles that would keep the control plane from starting again after a stop. Nothing has been stopped yet.
 
-Each check answers yes, no or unknown. Only "no" refuses, and --skip-preflight overrides it, because a check can be wrong and a
-recovery may be the only way forward. "Unknown" becomes a warning in the plan. Called by `facts`. Reads only.
+Each check answers yes, no or unknown. "No" refuses, and so does a systemd that gives no answer. --skip-preflight overrides both,
+because a check can be wrong and a recovery may be the only way forward. Any other "unknown" becomes a warning in the plan.
 """
 
 from __future__ import annotations
@@ -15,19 +15,20 @@ from pathlib import Path
 from backstay import errors
 from backstay.cluster.certificates import inspect as certificate_files
 from backstay.cluster.certificates.inspect import CertificatePaths
-from backstay.cluster.start_timeouts import lasts
+from backstay.errors.unknown import Unknown
 from backstay.etcd.connection_options import Endpoint
-from backstay.host import Host, UnitState
-from backstay.host.control_plane import API_SERVER, ETCD, KUBELET, STOP_ORDER, Component, Supervisor, processes_of
+from backstay.host import Host
+from backstay.host.control_plane import API_SERVER, ETCD, STOP_ORDER, Component, Supervisor
 from backstay.host.discovery import EtcdHost, HostFiles, Installation, etcd_flags
 from backstay.host.discovery.pod_manifest import read_pod
 from backstay.host.images import ImageState, check_images
+from backstay.host.member.find import Members
+from backstay.host.member.interface import Obstacle, obstacle_of
+from backstay.host.member.kubelet import Kubelet, runtime_obstacles
 from backstay.recover.host.new_host import obstacles as of_new_host
 from backstay.runtime.clock import Clock
 from backstay.text.values import size_text
 
-LEAST_ROOM_BYTES = 16 << 20
-"""With less room, a runtime cannot even record a new container."""
 _OF_API_SERVER = {
     "tls-cert-file": "the API server's certificate",
     "etcd-certfile": "the API server's client certificate",
@@ -53,17 +54,26 @@ def refuse_obstacles(
     """
     pods = [files.host_path(Path(part.place)) for part in components if part.supervisor is Supervisor.STATIC_POD]
     images = check_images(host, map(files.readable_path, pods)) if pods else None
-    obstacles = [
-        *(of_new_host(host, etcd) if is_new else _of_kubelet(host, components, clock)),
-        *_of_unit(host, etcd, components),
-        *(_of_runtime(images) if images is not None else ()),
-        *_of_other_programs(host, found, etcd, components),
-        *(() if is_new else _of_certificates(found, etcd, _of_api_server(files, components), clock.now())),
+    members = Members(host, clock=clock)
+    answers = [
+        members.of_component(part).start_obstacles() for part in components if part.supervisor is Supervisor.UNIT
     ]
+    if pods and not is_new:  # all pods have the same kubelet and runtime, so each of these is asked only once
+        answers.append(Kubelet(host, clock).obstacles())
+
+    obstacles = list(of_new_host(host, etcd)) if is_new else []
+    for answer in answers:
+        obstacles += [obstacle_of(answer)] if isinstance(answer, Unknown) else answer
+    obstacles += _of_unit(host, etcd, components)
+    if images is not None:
+        obstacles += runtime_obstacles(images)
+    obstacles += _of_other_programs(host, found, etcd, components)
+    if not is_new:
+        obstacles += _of_certificates(found, etcd, _of_api_server(files, components), clock.now())
     dangers = [*_of_flags(etcd), *_of_mounts(host, etcd)]
     if log_directory is not None and os.path.ismount(log_directory):
         dangers.append(
-            (
+            Obstacle(
                 f"etcd's log directory {log_directory} is a mount point, so backstay cannot move it aside",
                 f"set --wal-dir to a directory inside {log_directory}",
             )
@@ -81,26 +91,6 @@ def refuse_obstacles(
         *(_doubts(host, images) if images is not None else ()),
         *(_of_other_pods(host, found) if images is not None and images.answers else ()),
     )
-
-
-def _of_runtime(state: ImageState) -> Iterator[tuple[str, str]]:
-    """A runtime that is down or has no room, and missing images. We cannot know whether the kubelet could download them."""
-    if state.answers is False:
-        yield (
-            f"the container runtime at {state.endpoint} does not work: {state.why}",
-            "start the container runtime; if it fails, its journal has the reason",
-        )
-    if state.disk is not None and (state.disk.is_read_only or state.disk.available < LEAST_ROOM_BYTES):
-        condition = "is read-only" if state.disk.is_read_only else f"has only {size_text(state.disk.available)} free"
-        yield (
-            f"{state.disk.mount_point} {condition}, so the container runtime cannot create containers",
-            f"make room on {state.disk.mount_point}, or repair it, but keep the images of the control plane",
-        )
-    for image in state.missing:
-        yield (
-            f"this host does not have {image}, which {' and '.join(image.needed_by)} needs",
-            f"download it with `{state.pull_command(image)}`, or import it from another host",
-        )
 
 
 def _doubts(host: Host, state: ImageState) -> Iterator[str]:
@@ -133,30 +123,17 @@ def _of_other_pods(host: Host, found: EtcdHost) -> Iterator[str]:
                 )
 
 
-def _of_unit(host: Host, etcd: Installation, components: tuple[Component, ...]) -> Iterator[tuple[str, str]]:
+def _of_unit(host: Host, etcd: Installation, components: tuple[Component, ...]) -> Iterator[Obstacle]:
     if host.units is not None and etcd.unit and all(component.name != ETCD for component in components):
-        yield (
-            f"systemd does not report the unit {etcd.unit}, so backstay can neither stop nor start etcd",
-            "ask `systemctl status` about this unit: it may be masked or not loaded, or systemd may not answer",
-        )
-
-
-def _of_kubelet(host: Host, components: tuple[Component, ...], clock: Clock) -> Iterator[tuple[str, str]]:
-    units = host.units
-    if units is None or not any(component.supervisor is Supervisor.STATIC_POD for component in components):
-        return
-    if units.state(KUBELET) in (UnitState.INACTIVE, UnitState.FAILED):
-        yield "the kubelet does not run, so static pods cannot start", "start the kubelet: `systemctl start kubelet`"
-    elif lasts(lambda: units.state(KUBELET) is UnitState.CHANGING, clock):  # systemd waits before each restart
-        yield (
-            "the kubelet fails again and again, so static pods cannot start",
-            "find the reason with `journalctl -u kubelet`, and correct it",
+        yield Obstacle(
+            why=f"systemd does not report the unit {etcd.unit}, so backstay can neither stop nor start etcd",
+            remedy="ask `systemctl status` about this unit: it may be masked or not loaded, or systemd may not answer",
         )
 
 
 def _of_other_programs(
     host: Host, found: EtcdHost, etcd: Installation, components: tuple[Component, ...]
-) -> Iterator[tuple[str, str]]:
+) -> Iterator[Obstacle]:
     """Other programs with the port or the database of etcd.
 
     An etcd from a copy of the manifest is no obstacle: backstay moves the copy aside.
@@ -169,37 +146,39 @@ def _of_other_programs(
     ]
     lock = host.lock_holder(etcd.data_dir / "member" / "snap" / "db") if etcd.data_dir is not None else None
     # List the processes after the listeners. Then a listener that is etcd is in `own`, or it has crashed and is not in `names`.
-    own = {
-        process.pid for component in components if component.name == ETCD for process in processes_of(host, component)
-    }
-    names = {process.pid: process.name for process in host.processes()}
+    members = [Members(host).of_component(component) for component in components if component.name == ETCD]
+    processes = host.processes()
+    own = {process.pid for process in processes for member in members if member.owns(process) is not False}
+    names = {process.pid: process.name for process in processes}
     for listener in listeners:
         if listener.pid is not None and listener.pid not in own and listener.pid in names:
             who = f"process {listener.pid} ({names[listener.pid]})"
-            yield f"{who} listens on etcd's port {endpoint.port}", f"end process {listener.pid}"
+            yield Obstacle(why=f"{who} listens on etcd's port {endpoint.port}", remedy=f"end process {listener.pid}")
     if lock is not None and lock.pid not in {*own, os.getpid()} and names.get(lock.pid, ETCD) != ETCD:
-        yield f"process {lock.pid} ({names[lock.pid]}) has locked etcd's database", f"end process {lock.pid}"
+        yield Obstacle(
+            why=f"process {lock.pid} ({names[lock.pid]}) has locked etcd's database", remedy=f"end process {lock.pid}"
+        )
 
 
-def _of_mounts(host: Host, etcd: Installation) -> Iterator[tuple[str, str]]:
+def _of_mounts(host: Host, etcd: Installation) -> Iterator[Obstacle]:
     """A file system that is mounted inside the data directory. After the next boot, it would hide the new data."""
     assert etcd.data_dir is not None
     data = etcd.data_dir.resolve()
     for path in (data / "member", data / "member" / "snap", data / "member" / "wal"):
         disk = host.disk(path) if path.is_dir() else None
         if disk is not None and disk.mount_point == str(path):
-            yield (
-                f"a file system with the old data is mounted at {path}, and would hide the restored data after a reboot",
-                f"mount this file system at {data} instead, with `member` as a directory in it",
+            yield Obstacle(
+                why=f"a file system with the old data is mounted at {path}, and would hide the restored data after a reboot",
+                remedy=f"mount this file system at {data} instead, with `member` as a directory in it",
             )
 
 
-def _of_flags(etcd: Installation) -> Iterator[tuple[str, str]]:
+def _of_flags(etcd: Installation) -> Iterator[Obstacle]:
     """A flag that some guides recommend when the quorum is lost, and that people forget to remove."""
     if etcd.flags.get("force-new-cluster", "false") != "false":
-        yield (
-            "etcd runs with --force-new-cluster: each start removes all other members, and loses writes that only they have",
-            f"remove --force-new-cluster from {etcd.found_in}",
+        yield Obstacle(
+            why="etcd runs with --force-new-cluster: each start removes all other members, and loses writes that only they have",
+            remedy=f"remove --force-new-cluster from {etcd.found_in}",
         )
 
 
@@ -217,7 +196,7 @@ def _of_api_server(files: HostFiles, components: tuple[Component, ...]) -> Itera
 
 def _of_certificates(
     found: EtcdHost, etcd: Installation, others: Iterable[CertificatePaths], now: datetime
-) -> Iterator[tuple[str, str]]:
+) -> Iterator[Obstacle]:
     """Missing or expired certificates, without which etcd does not start or clients cannot connect."""
     certificate_paths = certificate_files.paths_from_flags(etcd.paths, frozenset())
     if etcd.credentials.cert:
@@ -232,6 +211,11 @@ def _of_certificates(
     for paths in certificate_paths:
         certificate = certificate_files.read(paths)
         if certificate.problem and not certificate.may_need_sudo:
-            yield f"{paths.what} {paths.certificate}: {certificate.problem}", f"repair or replace {paths.certificate}"
+            yield Obstacle(
+                why=f"{paths.what} {paths.certificate}: {certificate.problem}",
+                remedy=f"repair or replace {paths.certificate}",
+            )
         elif certificate.not_after is not None and certificate.not_after <= now:
-            yield f"{paths.what} {paths.certificate} expired on {certificate.not_after:%Y-%m-%d}", renew
+            yield Obstacle(
+                why=f"{paths.what} {paths.certificate} expired on {certificate.not_after:%Y-%m-%d}", remedy=renew
+            )

@@ -17,7 +17,7 @@ from backstay.cluster.start_timeouts import WITHOUT_LEADER, after_election
 from backstay.errors import BackstayError
 from backstay.errors.suggest import OWN, Command, fragment, suggest
 from backstay.etcd.client import Client
-from backstay.etcd.connection_options import ConnectionOptions, Credentials
+from backstay.etcd.connection_options import NO_CREDENTIALS, ConnectionOptions, Credentials
 from backstay.etcd.health import check_health
 from backstay.etcd.messages.results import Member
 from backstay.etcd.services.cluster import MemberList
@@ -45,6 +45,7 @@ class JoinOptions:
     data_dir: Path | None = None
     replaces: str = ""
     skip_preflight: bool = False
+    credentials: Credentials = NO_CREDENTIALS
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -67,15 +68,17 @@ def gather_join(
 
     Raises the errors of `gather_host`, `FOUNDER_UNKNOWN`, `JOIN_REFUSED`, `MEMBERS_DISAGREE`, and the errors of a connection.
     """
-    found = gather_host(options.data_dir, host, clock, stopped, skip_preflight=options.skip_preflight)
+    found = gather_host(
+        options.data_dir, host, clock, stopped, skip_preflight=options.skip_preflight, credentials=options.credentials
+    )
     progress.begin("asking the members", None)
     credentials = found.etcd.credentials
-    answer, release = _asked(options, credentials, clock)
+    answer, release = _ask_cluster(options, credentials, clock)
     waits = isinstance(stopped, StandByPlan) and not stopped.leaving
     _refuse_stranger(options, answer.members, waits=waits)
     _refuse_old_cluster(options, answer.members, host, found)
     old = find_old_cluster(found, (), (), clock)
-    replaced = _replaced(options, old, answer.members)
+    replaced = _member_to_replace(options, old, answer.members)
     others = tuple(
         member
         for member in answer.members
@@ -115,16 +118,16 @@ def refuse_healthy_member(facts: JoinFacts, cluster_name: str) -> None:
         )
 
 
-def _asked(options: JoinOptions, credentials: Credentials, clock: Clock) -> tuple[MemberList, str]:
+def _ask_cluster(options: JoinOptions, credentials: Credentials, clock: Clock) -> tuple[MemberList, str]:
     """Ask the cluster for its members (with a linearizable read) and for its release of etcd."""
     try:
         with Client(with_short_deadline([options.url], credentials), clock=clock) as client:
             return after_election(lambda: (client.cluster.members(), client.maintenance.status().version), clock)
     except BackstayError as problem:
-        raise _unanswered(options, problem) from problem
+        raise _no_answer_error(options, problem) from problem
 
 
-def _unanswered(options: JoinOptions, problem: BackstayError) -> BackstayError:
+def _no_answer_error(options: JoinOptions, problem: BackstayError) -> BackstayError:
     """The error if the cluster lists no members: it has no majority, or nobody answers."""
     if isinstance(problem, WITHOUT_LEADER):
         return errors.JOIN_REFUSED.error(
@@ -169,7 +172,7 @@ def _refuse_old_cluster(options: JoinOptions, members: Sequence[Member], host: H
         )
 
 
-def _replaced(options: JoinOptions, old: OldCluster, members: Sequence[Member]) -> Member | None:
+def _member_to_replace(options: JoinOptions, old: OldCluster, members: Sequence[Member]) -> Member | None:
     """The old member that this host replaces. None if there is no old member, or only a learner that was added for this host."""
     own_urls = set(old.own.peer_urls)
     own = next((member for member in members if own_urls & set(member.peer_urls)), None)
@@ -196,7 +199,7 @@ def _replaced(options: JoinOptions, old: OldCluster, members: Sequence[Member]) 
     return named
 
 
-def _leave(member: Member) -> Command:
+def _leave_command(member: Member) -> Command:
     return suggest(OWN, "sudo backstay recover --leave {}", member.name or hex_id(member.member_id))
 
 
@@ -215,7 +218,7 @@ def _refuse_halving(replaced: Member | None, others: Sequence[Member]) -> None:
             where=", ".join(replaced.peer_urls),
             why="the cluster has only two voting members. The join would stop the old member. The other member would then have no "
             "majority, and could not change the list of members",
-            next_step=f"remove the old member while both members run: `{_leave(replaced)}`; then let this host join again",
+            next_step=f"remove the old member while both members run: `{_leave_command(replaced)}`; then let this host join again",
         )
 
 
@@ -244,7 +247,7 @@ def _refuse_at_risk(others: Sequence[Member], credentials: Credentials, clock: C
             where=candidate.peer_urls[0],
             next_step="repeat this command when that member has joined: `backstay ctl member list` then shows it as started, "
             "and not as a learner. If its join was interrupted, finish the join on its host. If its host is lost, remove the "
-            f"member with `{_leave(candidate)}` on a healthy host",
+            f"member with `{_leave_command(candidate)}` on a healthy host",
         )
     options = with_short_deadline([other.client_urls[0] for other in others], credentials)
     healths = check_health(options, clock=clock)
@@ -257,8 +260,8 @@ def _refuse_at_risk(others: Sequence[Member], credentials: Credentials, clock: C
             f"the member {member.name} does not answer, so the cluster could lose its majority if this host joined now",
             where=member.client_urls[0],
             why=str(problem),
-            next_step=f"repair {member.name}, or remove that member for good with `{_leave(member)}` on a healthy host; then "
-            "let this host join again",
+            next_step=f"repair {member.name}, or remove that member for good with `{_leave_command(member)}` on a healthy "
+            "host; then let this host join again",
         )
     with contextlib.ExitStack() as opened:
         clients = {

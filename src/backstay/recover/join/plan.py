@@ -5,20 +5,19 @@ Pure. Ids are in hex, and seconds are estimates.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import datetime
 from pathlib import Path
-from typing import Any
 
 from backstay import errors
 from backstay.errors.suggest import OWN, suggest
 from backstay.host.control_plane import API_SERVER, CONTROLLERS, ETCD
+from backstay.host.member.data_dir_swap import DirectoryExchange
 from backstay.recover.bootstrap.old_cluster import name_of
 from backstay.recover.bootstrap.plan import LOG_BYTES, guard_step, target_directories
-from backstay.recover.host.data_dir_swap import DirectoryExchange
 from backstay.recover.host.facts import of_host
-from backstay.recover.host.plan import ID_FORMAT, HostPlan, PlannedStep, host_from_json
+from backstay.recover.host.plan import ID_FORMAT, HostPlan, PlannedStep
 from backstay.recover.join.facts import JoinFacts
 from backstay.text.values import hex_id
 
@@ -77,14 +76,6 @@ def plan_join(facts: JoinFacts, began: datetime, host_root: Path) -> JoinPlan:
         data_target=data_target,
         log_target=log_target,
     )
-
-
-def plan_from_json(fields: Mapping[str, Any]) -> JoinPlan:
-    """Read a plan from a journal. Raises `KeyError`, `TypeError` and `ValueError` if `fields` are not a valid plan."""
-    values = host_from_json(fields)
-    for name in ("peer_urls", "endpoints", "remaining"):
-        values[name] = tuple(values[name])
-    return JoinPlan(**values)
 
 
 def _steps(facts: JoinFacts, aside: Path, exchanges: tuple[DirectoryExchange, ...]) -> Iterator[PlannedStep]:

@@ -40,18 +40,16 @@ class JoinReport:
 def report(work: Work[JoinPlan]) -> JoinReport:
     """Make the report from the journal, so that it is the same after a resume."""
     plan, journal = work.plan, work.journal
-    compared, started = journal.result("compare") or {}, journal.result(ETCD) or {}
+    compared = journal.result("compare") or {}
     last = API_SERVER if plan.component(API_SERVER) is not None else ETCD
-    ready = journal.ended(last)
-    assert ready is not None
     notes = [note for step in ("seal", API_SERVER) for note in (journal.result(step) or {}).get("notes", ())]
     present = {member["name"] for member in compared["members"]}
     return JoinReport(
         id=plan.id,
         joined=plan.cluster_name,
         url=plan.url,
-        seconds_to_voter=round(journal.seconds_until(started["voter_at"]), 3),
-        seconds_to_ready=round((ready - journal.began).total_seconds(), 3),
+        seconds_to_voter=journal.seconds_until(ETCD),
+        seconds_to_ready=journal.seconds_until(last),
         seconds=journal.seconds(),
         members=tuple(compared["members"]),
         revision=compared["revision"],

@@ -12,10 +12,10 @@ Called by `recovery`.
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 
 from backstay import errors
-from backstay.cluster.hash_check import agreed
+from backstay.cluster.hash_check import REFUSED_AND_ALIVE, agreed
 from backstay.cluster.learner_directory import write_joining_directory
 from backstay.cluster.membership import Membership
 from backstay.cluster.start_timeouts import newest_write
@@ -23,18 +23,19 @@ from backstay.errors.suggest import OWN, suggest
 from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions
 from backstay.etcd.messages.results import Member
-from backstay.host import static_pods
-from backstay.host.control_plane import API_SERVER, ETCD, Component, Supervisor, processes_of
-from backstay.host.discovery import HostFiles
-from backstay.host.start_limits import lift_timeout, restore_timeout
+from backstay.host.control_plane import API_SERVER, ETCD
+from backstay.host.member.data_dir_swap import remove_tree
 from backstay.recover.bootstrap import verify
 from backstay.recover.bootstrap.old_cluster import with_short_deadline
 from backstay.recover.host import control_plane
 from backstay.recover.host.bootstrap_guard import install_guard, update_guard
-from backstay.recover.host.data_dir_swap import remove_tree
 from backstay.recover.join.plan import JoinPlan
 from backstay.recover.step_context import Act, Result, Work
 from backstay.text.values import ClusterId, MemberId, hex_id
+
+
+class LearnerRemoved(errors.MembershipStuck):
+    """Somebody has removed the joining member, so the join cannot be resumed."""
 
 
 def check(work: Work[JoinPlan]) -> Result:
@@ -91,7 +92,8 @@ def start_etcd(work: Work[JoinPlan]) -> Result:
     component = plan.component(ETCD)
     with _membership(work) as membership:
         if component is not None:
-            start_and_copy(work, component, membership, lambda: _refuse_removed(membership, plan))
+            work.progress.begin("starting etcd", None)
+            work.member(component).start_learner(lambda: _wait_copied(work, membership))
         work.progress.begin("waiting until etcd has caught up", None)
         membership.promote(
             plan.peer_urls,
@@ -99,10 +101,9 @@ def start_etcd(work: Work[JoinPlan]) -> Result:
             look=lambda: _refuse_removed(membership, plan),
             has_copied=lambda: newest_write(plan.data_directory),
         )
-        voter_at = work.clock.now().isoformat()
     work.progress.begin("waiting for etcd", None)
-    verify.wait_until_serving(plan, work.clock, work.deadlines.etcd)
-    return {"voter_at": voter_at}
+    verify.wait_until_serving(work)
+    return {}
 
 
 def start_api_server(work: Work[JoinPlan]) -> Result:
@@ -118,13 +119,13 @@ def compare(work: Work[JoinPlan]) -> Result:
         membership.settle()
         members = sorted(membership.members(), key=lambda member: member.name)
         clients = {
-            member.name: opened.enter_context(Client(_options(work.plan, member.client_urls[0]), clock=work.clock))
+            member.name: opened.enter_context(Client(_options(work, member.client_urls[0]), clock=work.clock))
             for member in members
             if member.client_urls
         }
         same = agreed(clients, work.clock, work.plan.url)
     return {
-        "members": [_described(member) for member in members],
+        "members": [_describe(member) for member in members],
         "revision": same.revision if same is not None else None,
         "hash": same.hash if same is not None else None,
     }
@@ -147,8 +148,8 @@ ACTS: Mapping[str, Act] = {
 
 def undo(work: Work[JoinPlan]) -> tuple[str, ...]:
     """Put this host back as it was. The cluster still lists the new member, and somebody has to remove it from the cluster."""
-    restore_limits(work)
-    control_plane.put_old_data_back(work, made="write")
+    work.etcd.restore_start_limits()
+    control_plane.put_old_data_back(work, written_by="write")
     remove_tree(work.plan.data_target, work.disk)
     if not work.journal.has_begun("stop"):
         return ()
@@ -162,7 +163,7 @@ def _refuse_removed(membership: Membership, plan: JoinPlan) -> None:
     if any(set(plan.peer_urls) & set(member.peer_urls) for member in members):
         return
     founder = plan.founder or hex_id(members[0].member_id)
-    raise errors.MEMBERSHIP_STUCK.error(
+    raise LearnerRemoved(
         f"somebody has removed {plan.cluster_name} from the cluster while this host was joining",
         where=plan.url,
         next_step="do not use `--resume`, which would wait forever; join again: `sudo backstay recover --stand-by`, then "
@@ -172,98 +173,38 @@ def _refuse_removed(membership: Membership, plan: JoinPlan) -> None:
 
 @contextlib.contextmanager
 def _membership(work: Work[JoinPlan]) -> Iterator[Membership]:
-    with Client(_options(work.plan, *work.plan.endpoints), clock=work.clock) as client:
+    with Client(_options(work, *work.plan.endpoints), clock=work.clock) as client:
         yield Membership(client, work.clock, work.plan.url, errors.MEMBERSHIP_STUCK)
 
 
-def _options(plan: JoinPlan, *urls: str) -> ConnectionOptions:
-    return ConnectionOptions.of(urls, plan.credentials)
+def _options(work: Work[JoinPlan], *urls: str) -> ConnectionOptions:
+    return ConnectionOptions.of(urls, work.credentials)
 
 
-def _described(member: Member) -> dict[str, str]:
+def _describe(member: Member) -> dict[str, str]:
     role = "learner" if member.is_learner else "voter"
     return {"name": member.name, "id": hex_id(member.member_id), "role": role, "url": ", ".join(member.client_urls)}
 
 
-# --- a start without time limits ---
-#
-# Starts the etcd of a joining member without time limits, and restores the limits when it has copied everything.
-#
-# In a static pod, etcd first runs from a copy of its manifest that has no probes. When etcd has copied everything,
-# the original manifest replaces this copy, and the kubelet restarts etcd. The restart does not put the quorum at risk, because the
-# new member has no vote yet. Each function may run again after any interruption.
-
-
-RESTART_SECONDS = 60.0
-"""The longest wait for the restart of etcd. The kubelet reads its manifests at least every twenty seconds."""
-_POLL_SECONDS = 0.2
-
-
-def start_and_copy(
-    work: Work[JoinPlan], component: Component, membership: Membership, look: Callable[[], None]
-) -> None:
-    """Start etcd, and return when it has copied everything and runs with its usual limits.
-
-    While etcd copies in a static pod, `look` is called repeatedly. It raises an error if waiting is useless.
-    """
-    if component.supervisor is Supervisor.UNIT:
-        _start_unit(work, component)
-        return
-    if not static_pods.run_without_probes(component, work.plan.aside, work.disk):
-        control_plane.start(work, component)
-        return
+def _wait_copied(work: Work[JoinPlan], membership: Membership) -> None:
+    """Wait until the learner has applied what the cluster had when the wait began."""
+    plan = work.plan
     work.progress.begin("waiting until etcd has copied everything", None)
-    _wait_copied(work, membership, look)
-    copying = processes_of(work.host, component)
-    before = {process.pid for process in copying}
-    control_plane.start(work, component)
-    if len(copying) == 1:
-        static_pods.end_old_pods(work.host, copying)
-    deadline = work.clock.monotonic() + RESTART_SECONDS
-    while (
-        before & {process.pid for process in processes_of(work.host, component)} and work.clock.monotonic() < deadline
-    ):
-        work.clock.sleep(_POLL_SECONDS)
-
-
-def restore_limits(work: Work[JoinPlan]) -> None:
-    """Restore the start timeout of the unit, for a join that is undone. `control_plane` puts manifests back."""
-    component = work.plan.component(ETCD)
-    if component is not None and component.supervisor is Supervisor.UNIT:
-        _restore_timeout(work, component)
-
-
-def _start_unit(work: Work[JoinPlan], component: Component) -> None:
-    """Start the unit without a timeout. systemd reports the start when etcd is ready, and then etcd has copied everything."""
-    lift_timeout(HostFiles(work.host.root), component.place, work.disk)
-    _reload(work)
-    try:
-        control_plane.start(work, component)
-    finally:
-        _restore_timeout(work, component)
-
-
-def _restore_timeout(work: Work[JoinPlan], component: Component) -> None:
-    if restore_timeout(HostFiles(work.host.root), component.place):
-        _reload(work)
-
-
-def _reload(work: Work[JoinPlan]) -> None:
-    if work.host.units is not None:
-        work.host.units.reload()
-
-
-def _wait_copied(work: Work[JoinPlan], membership: Membership, look: Callable[[], None]) -> None:
     wanted = membership.client.maintenance.status().raft_applied_index
 
     def has_copied() -> bool:
-        with Client(with_short_deadline([work.plan.client_url], work.plan.credentials), clock=work.clock) as client:
-            return client.maintenance.status().raft_applied_index >= wanted
+        # A learner refuses every login.
+        options = with_short_deadline([plan.client_url], work.credentials.without_login())
+        try:
+            with Client(options, clock=work.clock) as client:
+                return client.maintenance.status().raft_applied_index >= wanted
+        except REFUSED_AND_ALIVE:
+            return True  # it answers clients only after it has applied the entry with which it announces itself
 
-    def wait() -> None:
-        look()
+    def check_membership() -> None:
+        _refuse_removed(membership, plan)
         raise errors.CLUSTER_UNAVAILABLE.error("the new member has not copied all data yet")
 
     membership.until(
-        has_copied, wait, f"copying to {work.plan.cluster_name}", lambda: newest_write(work.plan.data_directory)
+        has_copied, check_membership, f"copying to {plan.cluster_name}", lambda: newest_write(plan.data_directory)
     )

@@ -104,8 +104,18 @@ class RestorePlan:
     """The names of the keys with which `backstay serve` has encrypted the values."""
 
 
-def make_plan(facts: SourceFacts, changes: Changes, cluster: NewCluster, targets: tuple[Target, ...]) -> RestorePlan:
-    """The plan. Raises `USAGE` for a bump after which the new cluster would run out of revisions."""
+def make_plan(
+    facts: SourceFacts,
+    changes: Changes,
+    cluster: NewCluster,
+    targets: tuple[Target, ...],
+    *,
+    offers_options: bool = True,
+) -> RestorePlan:
+    """The plan. With `offers_options`, its notices name options of `snapshot restore`.
+
+    Raises `USAGE` for a bump after which the new cluster would run out of revisions.
+    """
     bump = _bump(facts, changes)
     # etcd's tool adds the bump to the revision of the newest record, even if the compact revision is higher: docs/decisions/0002.
     after = Revision(facts.revision + bump + _deletions(facts, changes))
@@ -145,7 +155,7 @@ def make_plan(facts: SourceFacts, changes: Changes, cluster: NewCluster, targets
         cluster_token=cluster.token,
         members=members,
         changes=tuple(_changes(facts, changes, cluster, bump)),
-        notices=tuple(_notices(facts, changes, cluster, bump, targets)),
+        notices=tuple(_notices(facts, changes, cluster, bump, targets, offers_options)),
         steps=tuple(_steps(facts, targets)),
     )
 
@@ -211,7 +221,12 @@ def _changes(facts: SourceFacts, changes: Changes, cluster: NewCluster, bump: in
 
 
 def _notices(
-    facts: SourceFacts, changes: Changes, cluster: NewCluster, bump: int, targets: tuple[Target, ...]
+    facts: SourceFacts,
+    changes: Changes,
+    cluster: NewCluster,
+    bump: int,
+    targets: tuple[Target, ...],
+    offers_options: bool,
 ) -> list[str]:
     notices = [f"{finding}; {finding.remedy}" for finding in facts.findings if finding.code in _REPORTED]
     if facts.encrypted_with:
@@ -226,7 +241,7 @@ def _notices(
     if facts.lease_count and changes.leases in _WITH_LEASES:
         notices.append(
             f"the TTL of {counted(facts.lease_count, 'lease')} runs again as soon as etcd starts; when it ends, the attached keys "
-            "are deleted (--lease drop keeps them forever)"
+            "are deleted" + (" (--lease drop keeps them forever)" if offers_options else "")
         )
     if facts.trailer is Trailer.NOT_COMPARED:
         notices.append("the SHA-256 of the snapshot was not compared (--skip-hash-check)")

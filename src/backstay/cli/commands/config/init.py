@@ -185,6 +185,11 @@ def command(
         write_durable(LocalDisk(), file, text.encode(), mode=0o644)  # other users may read it: it has no secret
         if alert.strip():
             send_test(read_receiver(alert), cluster or _CLUSTER, environment, call.reporting)
+    if settings.user:
+        call.reporting.note(
+            f"{file} does not contain the password of {settings.user}. Put it in the variable BACKSTAY_PASSWORD for the next "
+            "command (`sudo` keeps it with --preserve-env=BACKSTAY_PASSWORD); `deploy systemd` saves it for all later backups"
+        )
     for finding in lacking:
         if finding.severity is Severity.NOTE:
             call.reporting.note(f"{finding.sentence}; {finding.remedy}")

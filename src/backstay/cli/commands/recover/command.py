@@ -12,6 +12,7 @@ from pathlib import Path
 import click
 
 from backstay import errors
+from backstay.cli import invocation
 from backstay.cli.commands.recover.distributions import prepare_file, prepare_join
 from backstay.cli.commands.recover.prompts import Conversation
 from backstay.cli.commands.recover.reports import source_text
@@ -21,14 +22,18 @@ from backstay.cli.options.sources import source_options
 from backstay.cli.output.result import show_text
 from backstay.cluster.etcd_search import find_etcd_on
 from backstay.durable import LocalDisk
+from backstay.etcd.connection_options import Credentials
 from backstay.host import LocalHost
 from backstay.host.discovery import discover
 from backstay.recover import JoinOptions, RecoverOptions, Recovery, RecoveryTools, gather_host, look, parse_survivor
 from backstay.recover.bootstrap.survivors import RUNNING
 from backstay.recover.distributions import Distribution, distribution_of
+from backstay.recover.host.facts import files_of
 from backstay.recover.votes import Answers
-from backstay.resolve.clusters import host_root
+from backstay.resolve.clusters import given_credentials, host_root
+from backstay.resolve.login import with_configured_login
 from backstay.resolve.recovery_choice import SourceRequest
+from backstay.resolve.repositories import SYSTEM_STATE
 from backstay.resolve.sources import Sources
 
 _PATH = click.Path(path_type=Path, readable=False)
@@ -202,10 +207,14 @@ def command(
     call.dry_run = call.dry_run or plan_only
     environment = call.environment
     host, clock = LocalHost(host_root(environment)), call.clock
+    if not call.dry_run and not looks:
+        invocation.current().log.keep(host.path(SYSTEM_STATE), "recover")
     progress = call.reporting.watch()
     unpacking = sources.access.unpacking(progress, adopt_log=sources.adopt_log, source_wal_dir=sources.source_wal_dir)
-    recovery = Recovery(RecoveryTools(host, LocalDisk(), clock, progress, unpacking=unpacking))
-    conversation = Conversation(call, recovery, host, progress, cluster_name)
+    tools = RecoveryTools(host, LocalDisk(), clock, progress, unpacking=unpacking, skip_preflight=skip_preflight)
+    credentials = _credentials(sources, tools)
+    recovery = Recovery(replace(tools, credentials=credentials))
+    conversation = Conversation(call, recovery, host, progress, cluster_name, credentials)
     distribution = (
         _distribution(whom) if whom and source else distribution_of(discover(host.root)) if founds or join else None
     )
@@ -213,7 +222,14 @@ def command(
     answers = Answers(survivors, gone)
     request = SourceRequest(source or "", sources, roll_forward)
     options = RecoverOptions(
-        Path(source or ""), data_dir, None, skip_hash_check, unpacking, gone, survivors, skip_preflight
+        snapshot=Path(source or ""),
+        data_dir=data_dir,
+        skip_hash_check=skip_hash_check,
+        unpacking=unpacking,
+        gone=gone,
+        seen=survivors,
+        skip_preflight=skip_preflight,
+        credentials=credentials,
     )
     try:
         if distribution is not None and join is not None:
@@ -241,12 +257,34 @@ def command(
         elif stand_by or leave_name:
             conversation.stand_by(data_dir, leave_name or "", whom or "", answers)
         elif join is not None:
-            conversation.join(JoinOptions(join, founder, data_dir, replaces, skip_preflight))
+            conversation.join(
+                JoinOptions(
+                    url=join,
+                    founder=founder,
+                    data_dir=data_dir,
+                    replaces=replaces,
+                    skip_preflight=skip_preflight,
+                    credentials=credentials,
+                )
+            )
         else:
-            conversation.found(replace(options, program=find_etcd_on(host, etcd, environment.get("PATH", ""))), request)
+            conversation.bootstrap(
+                replace(options, program=find_etcd_on(host, etcd, environment.get("PATH", ""))), request
+            )
     finally:
         progress.finish()
     return None
+
+
+def _credentials(sources: Sources, tools: RecoveryTools) -> Credentials:
+    """The credentials for every request to etcd. The certificates of the installation complete them."""
+    host = tools.host
+    etcd = discover(host.root, files=files_of(host, Recovery(tools).stopped())).chosen
+    urls = etcd.client_urls if etcd is not None else ()
+    connection = with_configured_login(
+        sources.connection, urls, sources.access.environment, config=sources.access.config
+    )
+    return given_credentials(sources.complete(connection))
 
 
 def _prepare(

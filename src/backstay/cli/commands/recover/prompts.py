@@ -15,6 +15,7 @@ from backstay.cli.commands.recover import reports as texts
 from backstay.cli.context import Call
 from backstay.cli.output.result import show_text
 from backstay.errors import BackstayError
+from backstay.etcd.connection_options import NO_CREDENTIALS, Credentials
 from backstay.host import LocalHost
 from backstay.recover import (
     JoinOptions,
@@ -53,8 +54,9 @@ class Conversation:
     host: LocalHost
     progress: Progress
     cluster_name: str
+    credentials: Credentials = NO_CREDENTIALS
 
-    def found(self, options: RecoverOptions, request: SourceRequest) -> None:
+    def bootstrap(self, options: RecoverOptions, request: SourceRequest) -> None:
         """Start a new cluster on this host from the source that `request` names, or from the best one."""
         # The time is taken first, so that any later recovery makes this plan invalid.
         began = later_than(options.seen, self.recovery.moment())
@@ -122,7 +124,14 @@ class Conversation:
         `leaving` is a member to remove from the cluster first. If this member is on another host, nothing is stopped on this host.
         """
         began = later_than(answers.seen, self.recovery.moment())
-        facts = gather_host(data_dir, self.host, self.call.clock, self.recovery.stopped(), shall_start=False)
+        facts = gather_host(
+            data_dir,
+            self.host,
+            self.call.clock,
+            self.recovery.stopped(),
+            shall_start=False,
+            credentials=self.credentials,
+        )
         leave_plan = plan_leave(facts, leaving, self.call.clock) if leaving else None
         if leave_plan is not None and not leave_plan.is_here:
             if self._planned(leave_plan, lambda: texts.leave_plan_text(leave_plan)):

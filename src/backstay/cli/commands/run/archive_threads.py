@@ -23,6 +23,7 @@ from backstay.etcd.connection_options import ConnectionOptions
 from backstay.resolve.clusters import host_root, reach
 from backstay.resolve.connection_options import ConnectionSettings
 from backstay.resolve.destinations import ConfiguredCopy
+from backstay.resolve.login import with_saved_password
 from backstay.resolve.repositories import Access
 from backstay.resolve.repository_names import connection_to
 from backstay.runtime.clock import Clock
@@ -37,8 +38,10 @@ _ALERT_SECONDS = 10.0
 
 def reached_options(cluster: Cluster, connection: ConnectionSettings, access: Access) -> ConnectionOptions:
     """How to reach a cluster of the configuration. Flags of the command take precedence."""
-    settings = ask_password(connection_to(cluster, connection))
-    return reach(settings, root=host_root(access.environment)).options
+    settings = connection_to(cluster, connection)
+    if not connection.names_etcd:
+        settings = with_saved_password(settings, cluster, access.environment)
+    return reach(ask_password(settings), root=host_root(access.environment)).options
 
 
 class Archives(Closing):

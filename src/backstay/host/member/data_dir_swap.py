@@ -22,6 +22,10 @@ from backstay.durable import Disk
 from backstay.durable.rename import move
 
 
+class RestoredDataLost(errors.SourceNotFound):
+    """Somebody has removed the new directory, so the exchange cannot be finished."""
+
+
 @dataclass(frozen=True, slots=True)
 class DirectoryExchange:
     """The paths for replacing one directory, all on the same file system."""
@@ -36,10 +40,10 @@ class DirectoryExchange:
         """The paths for replacing `live`. If `restored` is None, the restored directory is beside `live`."""
         name = live.name
         return cls(
-            live,
-            restored or live.with_name(f"{name}.recover-{identifier}"),
-            live.with_name(f"{name}.before-recover-{identifier}"),
-            live.with_name(f"{name}.recovered-{identifier}"),
+            live=live,
+            restored=restored or live.with_name(f"{name}.recover-{identifier}"),
+            kept=live.with_name(f"{name}.before-recover-{identifier}"),
+            rejected=live.with_name(f"{name}.recovered-{identifier}"),
         )
 
     @property
@@ -57,13 +61,13 @@ def put_in_place(exchange: DirectoryExchange, disk: Disk) -> None:
     """Move the old directory aside, if there is one. Then move the restored directory into its place."""
     if exchange.is_done:
         if not exchange.live.exists():
-            raise errors.SOURCE_NOT_FOUND.error(
+            raise RestoredDataLost(
                 "the restored data has disappeared: it is neither in its temporary directory nor in etcd's data directory",
                 where=f"{exchange.restored}, {exchange.live}",
                 next_step="undo this recovery with `backstay recover --rollback`, then begin a new one",
             )
         return
-    _clear(exchange, disk)
+    _move_boot_directory_aside(exchange, disk)
     if os.path.lexists(exchange.live):
         move(exchange.live, exchange.kept, disk)
     move(exchange.restored, exchange.live, disk)
@@ -77,14 +81,14 @@ def take_out(exchange: DirectoryExchange, disk: Disk) -> None:
     """
     if exchange.is_done and not os.path.lexists(exchange.rejected) and os.path.lexists(exchange.live):
         move(exchange.live, exchange.rejected, disk)
-    _clear(exchange, disk)
+    _move_boot_directory_aside(exchange, disk)
     if os.path.lexists(exchange.kept):
         move(exchange.kept, exchange.live, disk)
     if not exchange.is_done:
         move(exchange.restored, exchange.rejected, disk)
 
 
-def _clear(exchange: DirectoryExchange, disk: Disk) -> None:
+def _move_boot_directory_aside(exchange: DirectoryExchange, disk: Disk) -> None:
     """If etcd has created a directory at the path `live` after the old directory was moved away, move the new one aside."""
     if not (os.path.lexists(exchange.kept) and os.path.lexists(exchange.live)):
         return

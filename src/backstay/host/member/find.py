@@ -1,0 +1,123 @@
+"""Finds the members of a host. Only this module chooses between the implementations of `HostMember`."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from pathlib import Path
+
+from backstay.durable import Disk, LocalDisk
+from backstay.errors.unknown import Unknown
+from backstay.host import Host, UnitState
+from backstay.host.control_plane import ETCD, STOP_ORDER, Component, Supervisor
+from backstay.host.discovery import EtcdHost, HostFiles, Installation, InstallationKind, systemd, systemd_unit
+from backstay.host.discovery.kubelet import USUAL_DIRECTORY
+from backstay.host.member.interface import HostMember
+from backstay.host.member.kubelet import Kubelet
+from backstay.host.member.static_pod import ETCD_LOGS, StaticPodMember
+from backstay.host.member.unit import UnitMember
+from backstay.host.member.unmanaged import UnmanagedMember
+from backstay.runtime.clock import Clock, SystemClock
+
+
+class Members:
+    """The members of one host. Static pods that are stopped keep their manifests in the directory `aside`."""
+
+    def __init__(
+        self, host: Host, *, disk: Disk | None = None, clock: Clock | None = None, aside: Path | None = None
+    ) -> None:
+        self._host = host
+        self._disk = disk or LocalDisk()
+        self._clock = clock or SystemClock()
+        self._aside = aside
+        self._kubelet = Kubelet(host, self._clock)
+
+    def of_installation(self, etcd: Installation) -> HostMember:
+        """The etcd that discovery has found."""
+        directories = data_directories_of(etcd)
+        if etcd.kind in ETCD_LOGS:
+            return self.static_pod(ETCD, etcd.manifest or self._host.path(f"{USUAL_DIRECTORY}/etcd.yaml"), directories)
+        if etcd.unit or etcd.kind is InstallationKind.SETTINGS_FILE:
+            return self.unit(ETCD, etcd.unit or systemd.UNIT, directories)
+        return self.unmanaged(directories)
+
+    def of_component(self, component: Component) -> HostMember:
+        """The program that a plan has recorded."""
+        if component.supervisor is Supervisor.STATIC_POD:
+            return self.static_pod(component.name, Path(component.place), component.data_directories)
+        return self.unit(component.name, component.place, component.data_directories)
+
+    def static_pod(self, program: str, manifest: Path, data_directories: tuple[str, ...] = ()) -> StaticPodMember:
+        """The pod of `manifest`."""
+        return StaticPodMember(
+            host=self._host,
+            disk=self._disk,
+            clock=self._clock,
+            program=program,
+            data_directories=data_directories,
+            kubelet=self._kubelet,
+            manifest=manifest,
+            aside=self._aside,
+        )
+
+    def unit(self, program: str, unit: str, data_directories: tuple[str, ...] = ()) -> UnitMember:
+        """The service `unit`."""
+        return UnitMember(
+            host=self._host,
+            disk=self._disk,
+            clock=self._clock,
+            program=program,
+            data_directories=data_directories,
+            unit=unit,
+        )
+
+    def unmanaged(self, data_directories: tuple[str, ...]) -> UnmanagedMember:
+        """An etcd of which only the data directory is known."""
+        return UnmanagedMember(host=self._host, disk=self._disk, clock=self._clock, data_directories=data_directories)
+
+
+def data_directories_of(etcd: Installation) -> tuple[str, ...]:
+    """The names of etcd's data directory, for `HostMember.data_directories`."""
+    names = (etcd.flags.get("data-dir"), str(etcd.data_dir or ""))
+    return tuple(dict.fromkeys(name for name in names if name))
+
+
+def find_components(host: Host, discovery: EtcdHost, etcd: Installation) -> tuple[Component, ...]:
+    """The programs of the control plane that exist on this host, in the order of `STOP_ORDER`."""
+    components = []
+    for name in STOP_ORDER:
+        if name == ETCD:
+            component = _component(host, name, etcd.manifest, etcd.unit or systemd.UNIT, data_directories_of(etcd))
+        else:
+            manifest = next((pod.path for pod in discovery.pods_running(name)), None)
+            component = _component(host, name, manifest, f"{name}.service", ())
+        if component is not None:
+            may_be_running = Members(host).of_component(component).is_running() is not False
+            components.append(replace(component, was_running=may_be_running))
+    return tuple(components)
+
+
+def _component(
+    host: Host, name: str, manifest: Path | None, unit: str, directories: tuple[str, ...]
+) -> Component | None:
+    if manifest is not None:
+        return Component(
+            name=name,
+            supervisor=Supervisor.STATIC_POD,
+            place=str(manifest),
+            was_running=False,
+            data_directories=directories,
+        )
+    if _has_unit(host, unit):
+        return Component(
+            name=name, supervisor=Supervisor.UNIT, place=unit, was_running=False, data_directories=directories
+        )
+    return None
+
+
+def _has_unit(host: Host, unit: str) -> bool:
+    if host.units is None:
+        return False
+    state = host.units.state(unit)
+    if isinstance(state, Unknown):
+        return systemd_unit.find_unit(HostFiles(host.root), unit) is not None
+    return state is not UnitState.ABSENT

@@ -1,0 +1,166 @@
+"""The kubelet and its container runtime: whether they can start a static pod, and how the kubelet is made to notice a change."""
+
+from __future__ import annotations
+
+import base64
+import contextlib
+import logging
+import re
+from collections.abc import Iterator
+from datetime import datetime
+from typing import NamedTuple
+
+from cryptography import x509
+
+from backstay.errors.unknown import Maybe, Unknown
+from backstay.host import Host, UnitControl, UnitState
+from backstay.host.control_plane import KUBELET
+from backstay.host.discovery import HostFiles
+from backstay.host.images import ImageState
+from backstay.host.member.interface import Obstacle
+from backstay.host.member.processes import runs_program
+from backstay.runtime.clock import Clock
+from backstay.runtime.wait import wait_until
+from backstay.text.values import size_text
+
+_log = logging.getLogger(__name__)
+
+KUBECONFIG = "/etc/kubernetes/kubelet.conf"
+ACTIVATING_SECONDS = 3.0
+"""A kubelet whose unit is activating for longer has failed, and systemd waits before it tries again."""
+STARTUP_SECONDS = 10.0
+"""A kubelet that refuses its settings is active for a moment too. So a new kubelet is watched until it has this age."""
+LEAST_ROOM_BYTES = 16 << 20
+"""With less room, a runtime cannot even record a new container."""
+
+_BOOTSTRAP_KUBECONFIG = "/etc/kubernetes/bootstrap-kubelet.conf"
+_CERTIFICATE_FILE = re.compile(r"^\s*client-certificate:\s*(/\S+)\s*$", re.MULTILINE)
+_CERTIFICATE_DATA = re.compile(r"^\s*client-certificate-data:\s*(\S+)\s*$", re.MULTILINE)
+
+
+class ClientCertificate(NamedTuple):
+    """The certificate with which the kubelet logs in at the API server. `path` is as the host sees it."""
+
+    path: str
+    certificate: x509.Certificate
+
+
+class Kubelet:
+    """The kubelet of a host. Pods that stop together share one object, so that the kubelet restarts only once."""
+
+    def __init__(self, host: Host, clock: Clock) -> None:
+        self._host = host
+        self._clock = clock
+        self._has_restarted = False
+
+    def obstacles(self) -> Maybe[tuple[Obstacle, ...]]:
+        """Why the kubelet would not start a pod."""
+        if obstacles := certificate_obstacles(self._host, self._clock.now()):
+            return obstacles
+        if self._host.units is None:
+            return ()
+        state = self._settled_state(self._host.units)
+        if isinstance(state, Unknown):
+            return state
+        if state in (UnitState.INACTIVE, UnitState.FAILED):
+            why = "the kubelet does not run, so static pods cannot start"
+            return (Obstacle(why=why, remedy="start the kubelet: `systemctl start kubelet`"),)
+        if state is UnitState.CHANGING:
+            why = "the kubelet fails again and again, so static pods cannot start"
+            return (Obstacle(why=why, remedy="find the reason with `journalctl -u kubelet`, and correct it"),)
+        return ()
+
+    def restart(self) -> None:
+        """Let the kubelet start with new settings or a new certificate, whether it runs or not. Raises `HOST_REFUSED`."""
+        if self._host.units is not None:
+            self._host.units.reload()
+            self._host.units.restart(KUBELET)
+
+    def note_change(self) -> None:
+        """Record that a manifest was removed or changed."""
+        self._has_restarted = False
+
+    def forget_old_pods(self) -> bool:
+        """Restart the kubelet, once after each change. Returns False if it cannot be restarted. Containers continue to run.
+
+        A kubelet that has not reached an API server since its start deletes no pod, because it has not heard from all its sources.
+        Until it is restarted, it does not start the successor of such a pod either. That is the state of every dead control plane
+        after a reboot. A restart also ends the kubelet's pauses between the starts of a failing container.
+        """
+        if self._has_restarted:
+            return True
+        units = self._host.units
+        if units is None or units.state(KUBELET) is not UnitState.ACTIVE:
+            return False
+        if certificate_obstacles(self._host, self._clock.now()):
+            _log.info("not restarting the kubelet, because its certificate has expired")
+            return False
+        units.restart(KUBELET)
+        self._has_restarted = True
+        return True
+
+    def _settled_state(self, units: UnitControl) -> Maybe[UnitState]:
+        wait_until(lambda: units.state(KUBELET) is not UnitState.CHANGING, self._clock, timeout=ACTIVATING_SECONDS)
+        ages = [process.started_seconds_ago for process in self._host.processes() if runs_program(process, "kubelet")]
+        age = min((age for age in ages if age is not None), default=STARTUP_SECONDS)
+        wait_until(
+            lambda: units.state(KUBELET) is not UnitState.ACTIVE,
+            self._clock,
+            timeout=STARTUP_SECONDS - age,
+            interval=0.5,
+        )
+        return units.state(KUBELET)
+
+
+def certificate_path(files: HostFiles) -> str | None:
+    """The file that the kubelet's kubeconfig names as its certificate; None if it names none. Raises as `HostFiles.read` does."""
+    named = _CERTIFICATE_FILE.search(files.read(KUBECONFIG))
+    return named[1] if named else None
+
+
+def expired_certificate(files: HostFiles, now: datetime) -> ClientCertificate | None:
+    """The kubelet's certificate, if it has expired and the kubelet cannot get a new one. Such a kubelet exits when it starts."""
+    if files.is_present(_BOOTSTRAP_KUBECONFIG):
+        return None
+    with contextlib.suppress(OSError, ValueError):
+        if path := certificate_path(files):
+            content = files.read_bytes(path)
+        elif embedded := _CERTIFICATE_DATA.search(files.read(KUBECONFIG)):
+            path = KUBECONFIG
+            content = base64.b64decode(embedded[1])
+        else:
+            return None
+        certificate = x509.load_pem_x509_certificate(content)
+        if certificate.not_valid_after_utc <= now:
+            return ClientCertificate(path=path, certificate=certificate)
+    return None
+
+
+def certificate_obstacles(host: Host, now: datetime) -> tuple[Obstacle, ...]:
+    """An expired certificate of the kubelet. A kubelet that still runs with it exits within minutes."""
+    expired = expired_certificate(HostFiles(host.root), now)
+    if expired is None:
+        return ()
+    day = f"{expired.certificate.not_valid_after_utc:%Y-%m-%d}"
+    why = f"the kubelet's certificate {expired.path} expired on {day}, so the kubelet cannot start"
+    return (Obstacle(why=why, remedy="renew the kubelet's certificate: `sudo backstay doctor` shows how"),)
+
+
+def runtime_obstacles(state: ImageState) -> Iterator[Obstacle]:
+    """A runtime that is down or has no room, and missing images. We cannot know whether the kubelet could download them."""
+    if state.answers is False:
+        yield Obstacle(
+            why=f"the container runtime at {state.endpoint} does not work: {state.why}",
+            remedy="start the container runtime; if it fails, its journal has the reason",
+        )
+    if state.disk is not None and (state.disk.is_read_only or state.disk.available < LEAST_ROOM_BYTES):
+        condition = "is read-only" if state.disk.is_read_only else f"has only {size_text(state.disk.available)} free"
+        yield Obstacle(
+            why=f"{state.disk.mount_point} {condition}, so the container runtime cannot create containers",
+            remedy=f"make room on {state.disk.mount_point}, or repair it, but keep the images of the control plane",
+        )
+    for image in state.missing:
+        yield Obstacle(
+            why=f"this host does not have {image}, which {' and '.join(image.needed_by)} needs",
+            remedy=f"download it with `{state.pull_command(image)}`, or import it from another host",
+        )

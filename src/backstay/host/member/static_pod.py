@@ -1,0 +1,258 @@
+"""A member that the kubelet runs. It stops when its manifest is moved out of the kubelet's directory, and starts when it is back.
+
+The kubelet runs every file in that directory, including copies and backups. So a stopped manifest waits beside the directory, and
+its copies are moved first: otherwise the kubelet would start a copy as soon as the manifest is gone. A move is one rename.
+"""
+
+from __future__ import annotations
+
+import logging
+import os
+import signal
+from collections.abc import Callable, Collection, Iterator, Sequence
+from dataclasses import dataclass
+from functools import cached_property
+from pathlib import Path
+
+from backstay import errors
+from backstay.durable import rewrite, translated
+from backstay.durable.rename import move
+from backstay.errors.unknown import Maybe, Unknown
+from backstay.host import Container, Process
+from backstay.host.control_plane import ETCD
+from backstay.host.discovery import FilesOfStoppedHost, HostFiles, Installation, InstallationKind, discover
+from backstay.host.discovery.kubelet import manifests_in, static_pods
+from backstay.host.images import check_images
+from backstay.host.member.interface import HostMember, LogTail, Obstacle, last_lines
+from backstay.host.member.kubelet import Kubelet, runtime_obstacles
+from backstay.host.member.processes import runs_program, unknown_owner
+from backstay.host.start_limits import is_without_probes, without_probes
+from backstay.runtime.wait import wait_until
+
+_log = logging.getLogger(__name__)
+
+GRACE_SECONDS = 30
+"""The time that the kubelet gives a pod to end."""
+REPLACE_SECONDS = 90.0
+"""For the kubelet to end a pod by itself. It may need 20 seconds to notice a changed manifest, before the grace period begins."""
+
+POD_LOGS = "/var/log/pods"
+"""It has a directory NAMESPACE_NAME-NODE_UID for each pod, and below that a file for each start of a container."""
+ETCD_LOGS = {
+    InstallationKind.OPENSHIFT: "openshift-etcd_etcd-*/etcd/*.log",
+    InstallationKind.STATIC_POD: "*_*etcd-*/etcd/*.log",
+    InstallationKind.RKE2: "*_etcd-*/etcd/*.log",
+    InstallationKind.KUBEADM_FILES: "*_etcd-*/etcd/*.log",
+}
+
+
+@dataclass(frozen=True, kw_only=True)
+class StaticPodMember(HostMember):
+    """While the pod is stopped, its `manifest` is in the directory `aside`. Without `aside`, the pod can only be restarted."""
+
+    kubelet: Kubelet
+    manifest: Path
+    aside: Path | None = None
+
+    def is_running(self) -> Maybe[bool]:
+        has_process = super().is_running()
+        if has_process is not True and self._containers():
+            return True
+        return has_process
+
+    def start_obstacles(self) -> Maybe[tuple[Obstacle, ...]]:
+        of_kubelet = self.kubelet.obstacles()
+        if isinstance(of_kubelet, Unknown):
+            return of_kubelet
+        manifest = self._files.readable_path(self._files.host_path(self.manifest))
+        return (*of_kubelet, *runtime_obstacles(check_images(self.host, [manifest])))
+
+    def stop(self) -> None:
+        """Raises `MANIFEST_LOST`."""
+        parked = self._parked_manifest
+        if not parked.parent.exists():
+            with translated(parked.parent):
+                self.disk.make_directory(parked.parent, 0o700)
+                self.disk.sync_directory(parked.parent.parent)
+        for copy in discover(self.host.root).rivals_of(self.manifest, self.program):
+            move(copy.path, parked.with_name(copy.path.name))
+        if parked.exists() and is_without_probes(self.manifest):
+            self.manifest.unlink()
+        if self.manifest.exists() and parked.exists():
+            raise self._two_manifests()
+        if self.manifest.exists():
+            move(self.manifest, parked)
+        elif not parked.exists():
+            raise errors.MANIFEST_LOST.error(f"the manifest of {self.program} is missing", where=str(self.manifest))
+        self.kubelet.note_change()
+
+    def terminate(self) -> bool:
+        return self._terminate_old_pod(self.processes())
+
+    def start(self) -> None:
+        """Raises `MANIFEST_LOST`."""
+        parked = self._parked_manifest
+        if not parked.exists():
+            if not self.manifest.exists():
+                raise errors.MANIFEST_LOST.error(f"the manifest of {self.program} is missing", where=str(parked))
+        elif not self.manifest.exists():
+            move(parked, self.manifest)
+        elif is_without_probes(self.manifest):
+            os.replace(parked, self.manifest)  # in one step, so that the kubelet always finds exactly one manifest
+            self.disk.sync_directory(self.manifest.parent)
+        elif parked.read_bytes() == self.manifest.read_bytes():
+            parked.unlink()  # somebody has put an identical copy back
+        else:
+            raise self._two_manifests()
+        self.kubelet.note_change()
+
+    def start_learner(self, wait_until_copied: Callable[[], None]) -> None:
+        """etcd first runs from a manifest without probes. The restart at the end is harmless, because a learner has no vote."""
+        if not self._start_without_probes():
+            self.start()
+            return
+        wait_until_copied()
+        old = self.processes()
+        self.start()
+        if old:
+            self._terminate_old_pod(old)
+        self._wait_for_exit(old, REPLACE_SECONDS)
+
+    def restart(self, *, is_changed: bool = False) -> None:
+        old = self._started_before_manifest() if is_changed else self.processes()
+        if old:
+            self.require_restartable()
+        if old and not is_changed:
+            self._signal(old, signal.SIGTERM)
+        else:
+            self.kubelet.note_change()
+            if not self._terminate_old_pod(old):
+                self._wait_for_exit(old, REPLACE_SECONDS)
+                return
+        if not self._wait_for_exit(old, GRACE_SECONDS):
+            self._signal(old, signal.SIGKILL)
+
+    def _supervises(self, process: Process) -> Maybe[bool]:
+        if process.static_pod:
+            logs = next(self.host.path(POD_LOGS).glob(f"*_*_{process.static_pod}"), None)
+            if logs is not None:
+                return self._is_own_pod(logs.name.split("_")[1])
+            if self.program != ETCD and os.path.isdir(self.host.path(f"/var/lib/kubelet/pods/{process.static_pod}")):
+                return True
+            return unknown_owner(process, "the kubelet of this host has no logs of its pod")
+        cgroups = self.host.path("/sys/fs/cgroup")
+        if any(
+            os.path.isdir(cgroups / name)
+            for name in ("kubepods.slice", "kubepods", "cpu/kubepods.slice", "cpu/kubepods")
+        ):
+            return False
+        # This kubelet gives its pods no control groups. Only etcd can prove itself in another way: by its data.
+        namesakes = [other for other in self.host.processes() if runs_program(other, self.program)]
+        if self.program != ETCD and len(namesakes) == 1:
+            return True
+        return unknown_owner(process, "its control group names no pod")
+
+    def _is_own_pod(self, name: str) -> bool:
+        """Whether the pod NAME-NODE is this member's, unless it comes from another manifest, such as that of `etcd-events`."""
+        directory = self._files.host_path(self.manifest.parent)
+        pods = list(static_pods(self._files, manifests_in(self._files, directory)))
+        own = {pod.name for pod in pods if pod.path == self.manifest or not pod.path.exists()}
+        matching = [pod.name for pod in pods if name.startswith(f"{pod.name}-")]
+        if not matching:
+            return name.startswith(f"{self.program}-")  # its manifest is gone, or cannot be read
+        return max(matching, key=len) in own
+
+    def _supervisor_logs(self, etcd: Installation) -> Iterator[LogTail]:
+        """An etcd that has just restarted has written little, so the log before its own counts too."""
+        paths = sorted(self.host.path(POD_LOGS).glob(ETCD_LOGS[etcd.kind]), key=_modified)[-2:]
+        if paths:
+            yield LogTail(str(paths[-1]), [line for path in paths for line in last_lines(path)])
+
+    def _force_stop(self, *, kill: bool) -> None:
+        if self.host.containers is not None:
+            for container in self._containers():
+                self.host.containers.stop(container, 0 if kill else GRACE_SECONDS)
+        elif kill:
+            self._signal(self.processes(), signal.SIGKILL)
+
+    def _why_not_stopped(self) -> Obstacle:
+        return Obstacle(
+            why="its manifest was moved away, but the kubelet has not stopped its container",
+            remedy="start the kubelet if it does not run (`systemctl status kubelet`), or end the process yourself",
+        )
+
+    @property
+    def _parked_manifest(self) -> Path:
+        assert self.aside is not None, "whoever stops a pod names a place for its manifest"
+        return self.aside / self.manifest.name
+
+    @cached_property
+    def _files(self) -> HostFiles:
+        if self.aside is None:
+            return HostFiles(self.host.root)
+        return FilesOfStoppedHost(self.host.root, self.manifest.parent, self.aside)
+
+    def _containers(self) -> list[Container]:
+        if self.host.containers is None:
+            return []
+        containers = self.host.containers.list(self.program)
+        return [container for container in containers if container.is_running and self._is_own_pod(container.pod)]
+
+    def _started_before_manifest(self) -> tuple[Process, ...]:
+        if not self.manifest.exists():
+            return self.processes()
+        manifest_age = self.clock.now().timestamp() - self.manifest.stat().st_mtime
+        return tuple(process for process in self.processes() if (process.started_seconds_ago or 0.0) > manifest_age)
+
+    def _start_without_probes(self) -> bool:
+        """Returns False, and changes nothing, if the stopped manifest has no probes."""
+        if is_without_probes(self.manifest):
+            return True
+        parked = self._parked_manifest
+        text = without_probes(parked.read_text(encoding="utf-8")) if parked.exists() else ""
+        if not text:
+            return False
+        copy = parked.with_name(f".{parked.name}.lent")
+        rewrite(self.disk, copy, text.encode(), mode=0o600)
+        move(copy, self.manifest, self.disk)
+        return True
+
+    def _terminate_old_pod(self, processes: Sequence[Process]) -> bool:
+        if not self.kubelet.forget_old_pods():
+            return False
+        self._signal(processes, signal.SIGTERM)
+        return True
+
+    def _signal(self, processes: Sequence[Process], number: signal.Signals) -> None:
+        for process in processes:
+            if self.host.is_running(process.pid):
+                _log.info("sending %s to %s, process %d", number.name, self.program, process.pid)
+                self.host.signal(process.pid, number)
+
+    def _wait_for_exit(self, processes: Sequence[Process], timeout: float) -> bool:
+        return wait_until(
+            lambda: not any(self.host.is_running(process.pid) for process in processes), self.clock, timeout=timeout
+        )
+
+    def _two_manifests(self) -> errors.BackstayError:
+        return errors.MANIFEST_LOST.error(
+            f"there are two manifests of {self.program}",
+            where=f"{self.manifest}, {self._parked_manifest}",
+            why=f"the recovery had moved the manifest to {self._parked_manifest}; after that, somebody created {self.manifest}",
+            next_step="delete the manifest that you do not want to keep",
+        )
+
+
+def put_copies_back(aside: Path, manifests: Path, *, exclude: Collection[str] = ()) -> None:
+    """Move the files that are still in `aside` back into the kubelet's directory, except those with a name in `exclude`."""
+    if aside.is_dir():
+        for path in sorted(aside.iterdir()):
+            if path.name not in exclude:
+                move(path, manifests / path.name)
+
+
+def _modified(path: Path) -> int:
+    try:
+        return path.stat().st_mtime_ns
+    except OSError:
+        return 0  # the kubelet has just deleted it

@@ -1,0 +1,176 @@
+"""A member that systemd runs.
+
+A stopped unit starts again when the host boots. The etcd of a host that stands by must not start then, because another host may
+have recovered the cluster in the meantime. So a drop-in holds the unit until backstay starts it.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import threading
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from pathlib import Path
+
+from backstay import errors
+from backstay.durable import rewrite
+from backstay.errors.suggest import READ_ONLY, suggest
+from backstay.errors.unknown import Maybe, Unknown
+from backstay.host import Process, UnitControl, UnitState
+from backstay.host.discovery import HostFiles, Installation, InstallationKind, systemd_unit
+from backstay.host.journald import KLOG
+from backstay.host.member.interface import HostMember, LogTail, Obstacle, last_lines
+from backstay.host.member.processes import unknown_owner
+from backstay.host.start_limits import lift_timeout, restore_timeout
+
+HELD = "held-by-backstay.conf"
+_HOLDS = """\
+# Written by `backstay recover --stand-by`: this etcd must not start before its host founds or joins the recovered cluster.
+# `backstay recover` removes this file; `backstay recover --rollback` starts etcd as it was.
+[Unit]
+AssertPathExists=!/
+"""
+_BACKGROUND_START_SECONDS = 10.0
+_USUAL_LOGS = {InstallationKind.K3S: "/var/log/k3s.log", InstallationKind.SYSTEMD: "/var/log/etcd.log"}
+
+
+@dataclass(frozen=True, kw_only=True)
+class UnitMember(HostMember):
+    """The methods that call systemd raise `HOST_REFUSED` if it fails or does not run."""
+
+    unit: str
+
+    def is_running(self) -> Maybe[bool]:
+        """A unit that systemd is about to start again counts as running."""
+        state = self._state()
+        if state in (UnitState.ACTIVE, UnitState.CHANGING):
+            return True
+        has_process = super().is_running()
+        if has_process is False and isinstance(state, Unknown):
+            return state
+        return has_process
+
+    def start_obstacles(self) -> Maybe[tuple[Obstacle, ...]]:
+        state = self._state()
+        if isinstance(state, Unknown):
+            return state
+        if state is UnitState.ACTIVE and (program := self._missing_program()):
+            return (
+                Obstacle(
+                    why=f"{self.unit} runs {program}, which is missing or not executable",
+                    remedy=f"install {program} again",
+                ),
+            )
+        return ()
+
+    def stop(self) -> None:
+        """A failed unit is stopped too: systemd may be about to start it again."""
+        if self._systemd.state(self.unit) is not UnitState.INACTIVE:
+            self._systemd.stop(self.unit)
+
+    def hold(self) -> None:
+        systemd = self._systemd
+        if not self._hold_file.exists():
+            rewrite(self.disk, self._hold_file, _HOLDS.encode())
+        systemd.reload()
+
+    def release(self) -> None:
+        if self._hold_file.exists():
+            self._hold_file.unlink()
+            self._systemd.reload()
+
+    def start(self) -> None:
+        """Waits until systemd reports success."""
+        self.release()
+        if self._systemd.state(self.unit) is not UnitState.ACTIVE:
+            self._systemd.start(self.unit)
+
+    def start_in_background(self) -> None:
+        """Start the unit, but wait only briefly: systemctl waits until etcd has a quorum, which may never come."""
+        systemd = self._systemd
+
+        def start() -> None:
+            with contextlib.suppress(errors.BackstayError):  # the caller examines the member afterwards
+                systemd.start(self.unit)
+
+        thread = threading.Thread(target=start, daemon=True)
+        thread.start()
+        thread.join(_BACKGROUND_START_SECONDS)
+
+    def start_learner(self, wait_until_copied: Callable[[], None]) -> None:
+        """systemd does the waiting: etcd reports its start only when it has copied everything."""
+        lift_timeout(self._files, self.unit, self.disk)
+        self.reload()
+        try:
+            self.start()
+        finally:
+            self.restore_start_limits()
+
+    def restore_start_limits(self) -> None:
+        if restore_timeout(self._files, self.unit):
+            self.reload()
+
+    def restart(self, *, is_changed: bool = False) -> None:
+        """Does nothing if systemd does not run, or does not have the unit."""
+        self.reload()
+        if self._state() is UnitState.ABSENT:
+            return
+        self.require_restartable()
+        self.stop()
+        self.start_in_background()
+
+    def reload(self) -> None:
+        if self.host.units is not None:
+            self.host.units.reload()
+
+    def _supervises(self, process: Process) -> Maybe[bool]:
+        if process.unit == self.unit:
+            return True
+        if process.static_pod:
+            return False
+        return unknown_owner(process, f"it runs outside {self.unit}, which may have started it in a container")
+
+    def _supervisor_logs(self, etcd: Installation) -> Iterator[LogTail]:
+        command = suggest(READ_ONLY, "journalctl -u {}", self.unit.removesuffix(".service"))
+        yield LogTail(command, list(filter(self._is_from_etcd, self.host.journal(self.unit))))
+        if file := _USUAL_LOGS.get(etcd.kind):
+            yield LogTail(file, list(filter(self._is_from_etcd, last_lines(self.host.path(file)))))
+
+    def _is_from_etcd(self, line: str) -> bool:
+        """k0s and k3s write the logs of several programs into one journal. k0s also writes its own last message."""
+        if self.unit.startswith("k3s"):
+            return KLOG.search(line) is None
+        if self.unit.startswith("k0s"):
+            return "component=etcd" in line or "Error: failed to start " in line
+        return True
+
+    def _state(self) -> Maybe[UnitState]:
+        return UnitState.ABSENT if self.host.units is None else self.host.units.state(self.unit)
+
+    def _missing_program(self) -> str:
+        """The program in ExecStart=, if somebody has removed it since the unit has started; otherwise ""."""
+        with contextlib.suppress(OSError, ValueError):
+            file = systemd_unit.find_unit(self._files, self.unit)
+            words = systemd_unit.read_service(self._files, file).words if file else ()
+            if words and words[0].startswith("/") and not os.access(self._files.path(words[0]), os.X_OK):
+                return words[0]
+        return ""
+
+    @property
+    def _files(self) -> HostFiles:
+        return HostFiles(self.host.root)
+
+    @property
+    def _hold_file(self) -> Path:
+        return self._files.path(f"{systemd_unit.DIRECTORIES[0]}/{self.unit}.d/{HELD}")
+
+    @property
+    def _systemd(self) -> UnitControl:
+        if self.host.units is None:
+            raise errors.HOST_REFUSED.error(
+                f"cannot start or stop {self.unit}",
+                why="systemd does not run on this host",
+                next_step="run the command on the host itself, not in a container",
+            )
+        return self.host.units

@@ -1,0 +1,45 @@
+"""A member that neither the kubelet nor systemd runs, such as a container of docker. A person must stop and start it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+
+from backstay import errors
+from backstay.errors.unknown import Maybe
+from backstay.host import Process
+from backstay.host.discovery import Installation
+from backstay.host.member.interface import HostMember, LogTail, Obstacle
+from backstay.host.member.processes import unknown_owner
+
+_WHY = "neither the kubelet nor systemd runs this etcd"
+
+
+@dataclass(frozen=True, kw_only=True)
+class UnmanagedMember(HostMember):
+    """It can be inspected, and its data can be exchanged. Stopping and starting raise `LAYOUT_UNSUPPORTED`."""
+
+    def start_obstacles(self) -> Maybe[tuple[Obstacle, ...]]:
+        return (Obstacle(why=_WHY, remedy="stop and start etcd yourself"),)
+
+    def stop(self) -> None:
+        raise _unsupported("stop")
+
+    def start(self) -> None:
+        raise _unsupported("start")
+
+    def start_learner(self, wait_until_copied: Callable[[], None]) -> None:
+        raise _unsupported("start")
+
+    def restart(self, *, is_changed: bool = False) -> None:
+        raise _unsupported("restart")
+
+    def _supervises(self, process: Process) -> Maybe[bool]:
+        return unknown_owner(process, _WHY)
+
+    def _supervisor_logs(self, etcd: Installation) -> Iterator[LogTail]:
+        return iter(())
+
+
+def _unsupported(verb: str) -> errors.BackstayError:
+    return errors.LAYOUT_UNSUPPORTED.error(f"cannot {verb} etcd", why=_WHY, next_step=f"{verb} etcd yourself")

@@ -1,0 +1,89 @@
+"""Converts dataclasses to JSON values and back, by the types of their fields. The journals store their plans in this way.
+
+A field that a later release adds needs a default, so that older journals stay readable. An unknown field is refused, because it
+comes from a later release, whose plan this release might carry out wrongly.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+import typing
+from collections.abc import Mapping
+from enum import Enum
+from pathlib import Path
+from types import NoneType, UnionType
+from typing import Any, TypeVar
+
+T = TypeVar("T")
+
+
+def to_json(value: object) -> Any:
+    """`value` as dictionaries, lists, strings and numbers."""
+    if dataclasses.is_dataclass(value):
+        return {field.name: to_json(getattr(value, field.name)) for field in dataclasses.fields(value)}
+    if isinstance(value, Mapping):
+        return {name: to_json(item) for name, item in value.items()}
+    if isinstance(value, list | tuple):
+        return [to_json(item) for item in value]
+    if isinstance(value, Enum):
+        return value.value
+    if isinstance(value, Path):
+        return str(value)
+    return value
+
+
+def from_json(kind: type[T], value: object) -> T:
+    """The reverse of `to_json`. Raises `ValueError`, with the name of the field, if `value` does not fit `kind`."""
+    result: T = _decode(kind, value, kind.__name__)
+    return result
+
+
+def _decode(kind: Any, value: Any, where: str) -> Any:
+    origin = typing.get_origin(kind)
+    arguments = typing.get_args(kind)
+    if isinstance(kind, typing.NewType):
+        return _decode(kind.__supertype__, value, where)
+    if origin in (UnionType, typing.Union):
+        (present,) = set(arguments) - {NoneType}
+        return None if value is None else _decode(present, value, where)
+    if origin is tuple:
+        return _decode_tuple(arguments, value, where)
+    if origin in (dict, Mapping):
+        return {name: _decode(arguments[1], item, where) for name, item in _expect(dict, value, where).items()}
+    if hasattr(kind, "__dataclass_fields__"):
+        return _decode_dataclass(kind, _expect(dict, value, where), where)
+    if issubclass(kind, tuple):  # a NamedTuple
+        return kind(*_decode_tuple(tuple(typing.get_type_hints(kind).values()), value, where))
+    if issubclass(kind, Enum):
+        return kind(value)
+    if kind is Path:
+        return Path(_expect(str, value, where))
+    if kind is float and isinstance(value, int):
+        return float(value)
+    return _expect(kind, value, where)
+
+
+def _decode_tuple(kinds: tuple[Any, ...], value: Any, where: str) -> tuple[Any, ...]:
+    items = _expect(list, value, where)
+    if kinds[-1] is Ellipsis:
+        return tuple(_decode(kinds[0], item, where) for item in items)
+    if len(items) != len(kinds):
+        raise ValueError(f"{where} must have {len(kinds)} items")
+    return tuple(_decode(kind, item, where) for kind, item in zip(kinds, items, strict=True))
+
+
+def _decode_dataclass(kind: Any, values: dict[str, Any], where: str) -> Any:
+    if unknown := values.keys() - {field.name for field in dataclasses.fields(kind)}:
+        raise ValueError(f"{where} has the unknown field {min(unknown)}")
+    kinds = typing.get_type_hints(kind)
+    fields = {name: _decode(kinds[name], value, f"{where}.{name}") for name, value in values.items()}
+    try:
+        return kind(**fields)
+    except TypeError as problem:
+        raise ValueError(f"{where} lacks a field: {problem}") from problem
+
+
+def _expect(kind: type[T], value: object, where: str) -> T:
+    if not isinstance(value, kind):
+        raise ValueError(f"{where} must be of type {kind.__name__}, not {type(value).__name__}")
+    return value
