@@ -36,10 +36,11 @@ class Administrator:
 
     def visit(self, first: Host, *, asks_doctor: bool = True) -> None:
         """Work until the advice ends, beginning on the host `first`."""
+        earlier_faults = len(self._referee.faults)
         if not asks_doctor:
             self._follow(first, "backstay recover")
         for _ in range(_MOST_ROUNDS):
-            if self._referee.faults:
+            if len(self._referee.faults) > earlier_faults:
                 return
             hosts = sorted(self._cluster.hosts, key=lambda host: (self._is_in_service(host), host is not first))
             if not any(map(self._ask_doctor, hosts)) and not any(map(self._try_recover, hosts)):
