@@ -379,7 +379,8 @@ def test_a_restore_that_would_fail_after_stopping_etcd_is_refused(
     status = recover(tmp_path / "new", "--from", snapshot, "--for", "k0s" if case == "k0s" else "openshift")
     said = capsys.readouterr()
     assert (status, said.out, "companions-missing" in said.err) == (ExitStatus.NOT_RESTORABLE, "", True)
-    assert sorted(tmp_path.rglob("*")) == before
+    log = tmp_path / "new/var/lib/backstay/log/recover.log"
+    assert set(tmp_path.rglob("*")) == {*before, log, *log.parents[:5]}
 
 
 def test_talos_looks_at_the_volume_of_etcd_and_keeps_its_data_before_it_wipes(

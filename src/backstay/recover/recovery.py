@@ -41,7 +41,7 @@ from backstay.recover.rollback import (
     refuse_going_back_alone,
     what_remains,
 )
-from backstay.recover.standby import StandByPlan, StandByReport, voted
+from backstay.recover.standby import StandByPlan, StandByReport, line_with_vote
 from backstay.recover.states import (
     IN_ROLLBACK,
     ON_STANDBY,
@@ -53,7 +53,7 @@ from backstay.recover.states import (
 from backstay.recover.step_context import Deadlines, Work
 from backstay.recover.step_errors import FINISH_ROLLBACK, record_failure
 from backstay.recover.tasks import PROCEDURES, leave_standby
-from backstay.recover.votes import NO_ANSWERS, Answers, answering, refuse_waiting, voter_of
+from backstay.recover.votes import NO_ANSWERS, Answers, line_with_answer, refuse_waiting, voter_of
 from backstay.runtime.clock import Clock
 from backstay.runtime.wait import poll
 from backstay.snapshot.opened import Unpacking
@@ -63,7 +63,7 @@ from backstay.telemetry import Progress
 _ONE_SECOND = timedelta(seconds=1)
 
 
-def _nothing(kind: str, step: str) -> None:
+def _ignore_line(kind: str, step: str) -> None:
     return None
 
 
@@ -76,7 +76,7 @@ class RecoveryTools:
     clock: Clock
     progress: Progress
     deadlines: Deadlines = field(default_factory=Deadlines)
-    after_line: Callable[[str, str], None] = _nothing
+    after_line: Callable[[str, str], None] = _ignore_line
     unpacking: Unpacking | None = None
     """How to open a packed or encrypted snapshot."""
     credentials: Credentials = NO_CREDENTIALS
@@ -155,10 +155,10 @@ class Recovery:
         if journal is not None and journal.state is State.STANDING_BY:
             assert isinstance(journal.plan, StandByPlan)
             if journal.plan.founder != journal.plan.cluster_name:
-                return voted(survivor, journal.plan)
+                return line_with_vote(survivor, journal.plan)
         if self.is_founding():
             return survivor
-        return answering(survivor, self.voter(survivor.name))
+        return line_with_answer(survivor, self.voter(survivor.name))
 
     def refuse_founding(self) -> None:
         """Raise `RECOVERY_UNFINISHED` if this host has begun to found a cluster: then it cannot vote for another host."""

@@ -65,21 +65,21 @@ def plan_leave(facts: HostFacts, name: str, clock: Clock) -> LeavePlan:
         known = ", ".join(member.name or hex_id(member.member_id) for member in members)
         raise errors.USAGE.error(f"the cluster has no member `{name}`", where="--leave", why=f"its members are {known}")
     others = [member for member in members if member is not leaving]
-    serving = _serving(others, credentials, clock)
+    serving = _serving_members(others, credentials, clock)
     voters = [member for member in others if not member.is_learner]
-    if len([member for member in serving if not member.is_learner]) <= len(voters) // 2:
-        silent = ", ".join(voter.name or hex_id(voter.member_id) for voter in voters if voter not in serving)
+    if not voters:
         raise errors.LEAVE_REFUSED.error(
-            f"cannot remove {name}: the healthy members would not be a majority"
-            if voters
-            else f"cannot remove {name}, the last member",
+            f"cannot remove {name}, the last member",
             where=facts.etcd.endpoint,
-            why=f"{silent} {'does' if ',' not in silent else 'do'} not answer"
-            if silent
-            else "a cluster needs at least one member",
-            next_step=""
-            if voters
-            else "let another host join the cluster first: run `sudo backstay recover --join URL` on that host",
+            why="a cluster needs at least one member",
+            next_step="let another host join the cluster first: run `sudo backstay recover --join URL` on that host",
+        )
+    silent = [voter.name or hex_id(voter.member_id) for voter in voters if voter not in serving]
+    if 2 * len(silent) >= len(voters):
+        raise errors.LEAVE_REFUSED.error(
+            f"cannot remove {name}: the healthy members would not be a majority",
+            where=facts.etcd.endpoint,
+            why=f"{', '.join(silent)} {'does' if len(silent) == 1 else 'do'} not answer",
         )
     return LeavePlan(
         member=hex_id(leaving.member_id),
@@ -94,18 +94,18 @@ def plan_leave(facts: HostFacts, name: str, clock: Clock) -> LeavePlan:
 def leave(plan: LeavePlan, credentials: Credentials, clock: Clock) -> LeaveReport:
     """Carry out the plan."""
     remove(plan.member, plan.name, plan.endpoints, credentials, clock)
-    return LeaveReport(plan.member, plan.name, plan.remaining)
+    return LeaveReport(member=plan.member, name=plan.name, remaining=plan.remaining)
 
 
 def remove(member: str, name: str, endpoints: tuple[str, ...], credentials: Credentials, clock: Clock) -> None:
     """Remove a member by its id. Does nothing if the member was already removed. Raises `MEMBERSHIP_STUCK`."""
     with Client(ConnectionOptions.of(endpoints, credentials), clock=clock) as client:
-        membership = Membership(client, clock, endpoints[0], errors.MEMBERSHIP_STUCK)
+        membership = Membership(client=client, clock=clock, where=endpoints[0], refusal=errors.MEMBERSHIP_STUCK)
         membership.remove(MemberId(int(member, 16)), name)
         membership.settle()
 
 
-def _serving(members: list[Member], credentials: Credentials, clock: Clock) -> list[Member]:
+def _serving_members(members: list[Member], credentials: Credentials, clock: Clock) -> list[Member]:
     started = [member for member in members if member.client_urls]
     if not started:
         return []

@@ -70,7 +70,8 @@ def plan_stand_by(
     `recovered` is the id of the recovery that has made this host a member, "" for none. `founder` and `is_founding` mean the same
     as in `StandByPlan`.
     """
-    host, names = of_host(facts, began, host_root, aside), ", ".join(component.name for component in facts.components)
+    host = of_host(facts, began, host_root, aside)
+    names = ", ".join(component.name for component in facts.components)
     return StandByPlan(
         **host,
         cluster_name=facts.cluster_name,
@@ -78,11 +79,17 @@ def plan_stand_by(
         log_target=None,
         exchanges=(),
         steps=(
-            *([PlannedStep("remove", f"remove {leaving.name} from the cluster", 1.0)] if leaving else ()),
-            PlannedStep(
-                "stop", f"stop {names} (manifests wait in {host['aside']}), and wait until they are gone", 30.0
+            *(
+                [PlannedStep(name="remove", title=f"remove {leaving.name} from the cluster", seconds=1.0)]
+                if leaving
+                else ()
             ),
-            PlannedStep("look", "examine the data of this host", 2.0),
+            PlannedStep(
+                name="stop",
+                title=f"stop {names} (manifests wait in {host['aside']}), and wait until they are gone",
+                seconds=30.0,
+            ),
+            PlannedStep(name="look", title="examine the data of this host", seconds=2.0),
         ),
         notices=leaving.notices if leaving is not None else (_rollback_notice(recovered, founder),),
         founder=founder,
@@ -114,9 +121,14 @@ def _rollback_notice(recovered: str, founder: str) -> str:
     )
 
 
-def voted(survivor: Survivor, plan: StandByPlan) -> Survivor:
+def line_with_vote(survivor: Survivor, plan: StandByPlan) -> Survivor:
     """The line of a host that stands by, with its vote."""
-    state = RECOVERING if plan.is_founding else BOUND if plan.founder else STANDING_BY
+    if plan.is_founding:
+        state = RECOVERING
+    elif plan.founder:
+        state = BOUND
+    else:
+        state = STANDING_BY
     return replace(survivor, state=state, founder=plan.founder, at=plan.id)
 
 
@@ -140,4 +152,11 @@ def refuse_unknown_founder(founder: str, facts: HostFacts) -> None:
 
 def report_of(plan: StandByPlan, survivor: str, journal: Path) -> StandByReport:
     """The report, with the line for the host that founds the cluster."""
-    return StandByReport(plan.id, plan.cluster_name, survivor, str(plan.aside), str(journal), plan.founder)
+    return StandByReport(
+        id=plan.id,
+        host=plan.cluster_name,
+        survivor=survivor,
+        aside=str(plan.aside),
+        journal=str(journal),
+        founder=plan.founder,
+    )

@@ -20,7 +20,7 @@ from backstay.recover.remove_member import remove
 from backstay.recover.standby import StandByPlan
 from backstay.recover.states import Task
 from backstay.recover.step_context import Act, Result, Work
-from backstay.recover.votes import answering, voter_of
+from backstay.recover.votes import line_with_answer, voter_of
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,10 +40,11 @@ def _leave(work: Work[StandByPlan]) -> Result:
 
 
 def _look(work: Work[StandByPlan]) -> Result:
-    plan, found = work.plan, look(work.plan, stands_by=True, progress=work.progress)
+    plan = work.plan
+    survivor = look(work.plan, stands_by=True, progress=work.progress)
     if plan.founder == plan.cluster_name:
-        return {"survivor": str(answering(found, voter_of(work.host, plan.cluster_name)))}
-    return {"survivor": str(standby.voted(found, plan))}
+        return {"survivor": str(line_with_answer(survivor, voter_of(work.host, plan.cluster_name)))}
+    return {"survivor": str(standby.line_with_vote(survivor, plan))}
 
 
 def _report_standby(work: Work[StandByPlan]) -> standby.StandByReport:

@@ -64,7 +64,7 @@ def refuse_waiting(host: Host, name: str, data_directory: Path, answers: Answers
     refuse_bound(voter_of(host, name), votes, answers.gone, int(clock.now().timestamp()))
 
 
-def answering(survivor: Survivor, voter: Voter) -> Survivor:
+def line_with_answer(survivor: Survivor, voter: Voter) -> Survivor:
     """Add to the line of this host the time at which it gave up all votes that it had received.
 
     The line does not change if this host votes for another host, or has never voted.
@@ -82,10 +82,10 @@ def votes_of(survivors: Iterable[Survivor], known: Mapping[str, MemberId]) -> tu
     """
     return tuple(
         Vote(
-            survivor.name,
-            survivor.founder,
-            seconds_of(survivor.at) if survivor.at else RELEASED,
-            _has_founded(survivor, known),
+            host=survivor.name,
+            founder=survivor.founder,
+            at=seconds_of(survivor.at) if survivor.at else RELEASED,
+            has_founded=_has_founded(survivor, known),
         )
         for survivor in survivors
         if survivor.stands_by or (survivor.at and survivor.founder == survivor.name)
@@ -128,7 +128,8 @@ def _after(voter: Voter, lines: Sequence[Mapping[str, Any]]) -> Voter:
     """The voter after the vote or the recovery whose journal has these `lines`."""
     plan = lines[0]["plan"]
     state = state_of(lines)
-    at, steps = seconds_of(plan["id"]), {(line["kind"], line.get("step")) for line in lines}
+    at = seconds_of(plan["id"])
+    steps = {(line["kind"], line.get("step")) for line in lines}
     if task_of(lines) is Task.STAND_BY:
         if ("done", "look") not in steps:  # the host has not printed its vote, so no other host can use it
             return voter

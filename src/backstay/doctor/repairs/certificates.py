@@ -6,7 +6,7 @@ kubeadm, cfssl, easy-rsa, etcdadm and kubespray leave that key beside the certif
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from datetime import datetime, timedelta
 from ipaddress import ip_address
 from pathlib import Path
@@ -33,63 +33,89 @@ def sign_again(paths: CertificatePaths, member: str, now: datetime) -> tuple[Wri
 
     The private key stays if it fits. If the certificate is missing, the new one is for `member`.
     """
-    if paths.authority is None or paths.key is None or (issuer := _issuer(paths.authority)) is None:
+    if paths.authority is None or paths.key is None or (issuer := _read_issuer(paths.authority)) is None:
         return ()
-    old, old_key = _certificate(paths.certificate), _key(paths.key)
-    fits = old_key is not None and (old is None or generate.is_key_of(old_key, old))
-    key = old_key if old_key is not None and fits else generate.new_key(Algorithm.RSA_2048)
-    subject = old.subject if old is not None else x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, member)])
-    extensions = list(old.extensions) if old is not None else []
-    names = [
-        name for found in extensions if isinstance(found.value, x509.SubjectAlternativeName) for name in found.value
-    ]
-    wanted = sorted(paths.wanted_names | (set() if old is not None else {member, "localhost", "127.0.0.1"}))
-    names += [x509.IPAddress(ip_address(name)) if is_address(name) else x509.DNSName(name) for name in wanted]
+    old = _read_certificate(paths.certificate)
+    key = _read_key(paths.key)
+    steps = []
+    if key is None or (old is not None and not generate.is_key_of(key, old)):
+        key = generate.new_key(Algorithm.RSA_2048)
+        steps.append(WriteFile.of("create a key", paths.key, generate.key_pem(key).decode(), mode=0o600))
 
-    builder = _builder(subject, key, issuer, now, YEAR)
-    for extension in (found for found in extensions if not isinstance(found.value, _REPLACED)):
-        is_for_servers = (
-            isinstance(extension.value, x509.ExtendedKeyUsage) and ExtendedKeyUsageOID.SERVER_AUTH in extension.value
-        )
-        builder = builder.add_extension(_BOTH_USAGES if is_for_servers else extension.value, extension.critical)
     if old is None:
-        builder = builder.add_extension(_BOTH_USAGES, critical=False)
+        subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, member)])
+        builder = _builder(subject, key, issuer, now, YEAR).add_extension(_BOTH_USAGES, critical=False)
+        names = _general_names(paths.wanted_names | {member, "localhost", "127.0.0.1"})
+    else:
+        builder = _copy_extensions(old, _builder(old.subject, key, issuer, now, YEAR))
+        names = [*_alternative_names(old), *_general_names(paths.wanted_names)]
     if names:
         builder = builder.add_extension(x509.SubjectAlternativeName(dict.fromkeys(names)), critical=False)
-    signed = _write(paths.certificate, builder.sign(issuer.key, hashes.SHA256()))
-    return (
-        (signed,) if fits else (WriteFile.of("create a key", paths.key, generate.key_pem(key).decode(), 0o600), signed)
-    )
+    steps.append(_write_step(paths.certificate, builder.sign(issuer.key, hashes.SHA256())))
+    return tuple(steps)
 
 
 def sign_authority_again(path: Path, now: datetime) -> tuple[WriteFile, ...]:
     """The certificate of a root CA for ten more years. Its key stays, so all certificates that it has signed stay valid."""
-    issuer = _issuer(path)
+    issuer = _read_issuer(path)
     if issuer is None or issuer.certificate.issuer != issuer.certificate.subject or path.read_text().count("BEGIN") > 1:
         return ()
     builder = _builder(issuer.certificate.subject, issuer.key, issuer, now, AUTHORITY_YEARS * YEAR)
     for extension in issuer.certificate.extensions:
         builder = builder.add_extension(extension.value, extension.critical)
-    return (_write(path, builder.sign(issuer.key, hashes.SHA256())),)
+    return (_write_step(path, builder.sign(issuer.key, hashes.SHA256())),)
 
 
 def _builder(
     subject: x509.Name, key: PrivateKey, issuer: Issuer, now: datetime, life: timedelta
 ) -> x509.CertificateBuilder:
-    begin, serial = now - generate.BACKDATED, x509.random_serial_number()
-    return x509.CertificateBuilder(issuer.certificate.subject, subject, key.public_key(), serial, begin, now + life)
+    begin = now - generate.BACKDATED
+    serial = x509.random_serial_number()
+    return x509.CertificateBuilder(
+        issuer_name=issuer.certificate.subject,
+        subject_name=subject,
+        public_key=key.public_key(),
+        serial_number=serial,
+        not_valid_before=begin,
+        not_valid_after=now + life,
+    )
 
 
-def _write(path: Path, certificate: x509.Certificate) -> WriteFile:
+def _copy_extensions(old: x509.Certificate, builder: x509.CertificateBuilder) -> x509.CertificateBuilder:
+    """A certificate for a server also becomes valid for a client, because each member of etcd is both."""
+    for extension in old.extensions:
+        value = extension.value
+        if isinstance(value, x509.ExtendedKeyUsage) and ExtendedKeyUsageOID.SERVER_AUTH in value:
+            value = _BOTH_USAGES
+        if not isinstance(value, _REPLACED):
+            builder = builder.add_extension(value, extension.critical)
+    return builder
+
+
+def _alternative_names(certificate: x509.Certificate) -> list[x509.GeneralName]:
+    try:
+        return list(certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value)
+    except x509.ExtensionNotFound:
+        return []
+
+
+def _general_names(hosts: Iterable[str]) -> list[x509.GeneralName]:
+    return [x509.IPAddress(ip_address(host)) if is_address(host) else x509.DNSName(host) for host in sorted(hosts)]
+
+
+def _write_step(path: Path, certificate: x509.Certificate) -> WriteFile:
     return WriteFile.of("sign a new certificate", path, generate.certificate_pem(certificate).decode())
 
 
-def _issuer(authority: Path) -> Issuer | None:
-    certificate = _certificate(authority)
-    keys = (key for path in _keys_near(authority) if (key := _key(path)) is not None)
-    return next(
-        (Issuer(certificate, key) for key in keys if certificate and generate.is_key_of(key, certificate)), None
-    )
+def _read_issuer(authority: Path) -> Issuer | None:
+    certificate = _read_certificate(authority)
+    if certificate is None:
+        return None
+    for path in _keys_near(authority):
+        key = _read_key(path)
+        if key is not None and generate.is_key_of(key, certificate):
+            return Issuer(certificate, key)
+    return None
 
 
 def _keys_near(authority: Path) -> Iterator[Path]:
@@ -99,13 +125,13 @@ def _keys_near(authority: Path) -> Iterator[Path]:
         yield authority.parent / file_name
 
 
-def _certificate(path: Path) -> x509.Certificate | None:
+def _read_certificate(path: Path) -> x509.Certificate | None:
     with contextlib.suppress(OSError, ValueError):
         return x509.load_pem_x509_certificate(path.read_bytes())
     return None
 
 
-def _key(path: Path) -> PrivateKey | None:
+def _read_key(path: Path) -> PrivateKey | None:
     with contextlib.suppress(OSError, ValueError):
         return generate.read_key(path.read_bytes())
     return None

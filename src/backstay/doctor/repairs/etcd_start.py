@@ -31,7 +31,7 @@ def is_in_vain(facts: Facts, diagnosis: Diagnosis, since: datetime, *, has_serve
     """Whether there is evidence that etcd will not serve. The repair has ended at `since`; etcd `has_served` before it."""
     if facts.serves or facts.blocked is not None:
         return False
-    log = facts.log if isinstance(facts.log, Log) else Log("", (), ())
+    log = facts.log if isinstance(facts.log, Log) else Log(place="", lines=(), times=())
     new_lines = [line for line, time in zip(log.lines, log.times, strict=True) if time is not None and time >= since]
     if not facts.etcd_processes and (any(map(is_error, new_lines)) or not _may_be_started(facts)):
         return True

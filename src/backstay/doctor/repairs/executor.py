@@ -49,7 +49,8 @@ _log = logging.getLogger(__name__)
 
 START_SECONDS = 240.0
 """For etcd and the API server to start. The kubelet's startup probes allow them as long."""
-FIRST_PAUSE_SECONDS, LONGEST_PAUSE_SECONDS = 5.0, 30.0
+FIRST_PAUSE_SECONDS = 5.0
+LONGEST_PAUSE_SECONDS = 30.0
 """Between two examinations. In between, etcd is only asked whether it serves. A failure counts if two in a row show it."""
 
 _POLL_SECONDS = 0.5
@@ -193,7 +194,8 @@ class Executor:
 
     def _save_snapshot(self, journal: RepairJournal) -> None:
         """A safe repair goes on without the snapshot, because it keeps every key, and the disk may have no space for one."""
-        path, machine = journal.path.with_name("before.db"), self.machine
+        path = journal.path.with_name("before.db")
+        machine = self.machine
         if not (journal.served and journal.repair.affects_etcd) or journal.has_step("done", _SNAPSHOT):
             return
         try:
@@ -322,8 +324,9 @@ def _keys_in(database: Path) -> KnownKeys | None:
 
 
 def _keys_of(source: Source, revision: int) -> KnownKeys:
-    digest, count = hashlib.sha256(), 0
+    digest = hashlib.sha256()
+    count = 0
     for entry in source.keys(Selection(), Revision(revision), sizes=False):
         digest.update(b"%d %d %b" % (entry.mod_revision, len(entry.key), entry.key))
         count += 1
-    return KnownKeys(revision, count, digest.hexdigest())
+    return KnownKeys(revision=revision, keys=count, digest=digest.hexdigest())

@@ -33,7 +33,7 @@ class Draft(HostFiles):
     def __init__(self, root: Path, etcd: Installation, read: Reader | None = None) -> None:
         super().__init__(root)
         self.etcd = etcd
-        self._read = read or self._discovered
+        self._read = read or self._discover
         self._texts: dict[Path, str] = {}
         self._titles: dict[Path, list[str]] = {}
         # docker compose and Podman's Quadlet make the real settings from the file, so an edit of it cannot be read back.
@@ -50,14 +50,15 @@ class Draft(HostFiles):
 
     def substitute(self, title: str, pattern: str, new: str, is_right: Callable[[Installation], bool]) -> bool:
         """Replace a regular expression in one file with settings, if the result `is_right`."""
-        return self._try(title, self._substitutions(pattern, new), is_right)
+        return self._keep_first_right_edit(title, self._substitutions(pattern, new), is_right)
 
     def add_drop_in(self, name: str, *lines: str) -> bool:
         """Add settings to etcd's unit. Returns False if etcd has no unit."""
         if self.etcd.kind is not InstallationKind.SYSTEMD:
             return False
         path, text = self._drop_in(name, lines)
-        self._texts[path], self._titles[path] = text, [f"set {lines[0]}"]
+        self._texts[path] = text
+        self._titles[path] = [f"set {lines[0]}"]
         self.etcd = self._read(self) or self.etcd
         return True
 
@@ -73,21 +74,26 @@ class Draft(HostFiles):
         return self.path(host_path) in self._texts or super().is_file(host_path)
 
     def _change(self, name: str, new: str | None) -> bool:
-        old, was = self.etcd.flags.get(name), self.etcd
-        wanted = {flag: value for flag, value in {**was.flags, name: new}.items() if value is not None}
+        old = self.etcd.flags.get(name)
+        before = self.etcd
+        wanted = {flag: value for flag, value in {**before.flags, name: new}.items() if value is not None}
         if new is None:
-            title, edits = f"delete --{name}", self._deletions(name, old or "")
+            title = f"delete --{name}"
+            edits = self._deletions(name, old or "")
         elif old is None:
-            title, edits = f"add --{name}={new}", self._additions(name, new)
+            title = f"add --{name}={new}"
+            edits = self._additions(name, new)
         else:
             title = f"set --{name}={new}"
-            edits = self._substitutions(f"({_named(name)}[\"' :=]+){re.escape(old)}", rf"\g<1>{_literal(new)}")
-        return old == new or self._try(
-            title, edits, lambda etcd: (etcd.flags, etcd.strays, etcd.set_twice) == (wanted, was.strays, was.set_twice)
+            edits = self._substitutions(f"({_name_pattern(name)}[\"' :=]+){re.escape(old)}", rf"\g<1>{_literal(new)}")
+        return old == new or self._keep_first_right_edit(
+            title,
+            edits,
+            lambda etcd: (etcd.flags, etcd.strays, etcd.set_twice) == (wanted, before.strays, before.set_twice),
         )
 
     def _deletions(self, name: str, old: str) -> Iterator[Edit]:
-        setting = rf"{_named(name)}(?:[\"' :=]+{re.escape(old)})?(?![\w-])"
+        setting = rf"{_name_pattern(name)}(?:[\"' :=]+{re.escape(old)})?(?![\w-])"
         yield from self._substitutions(rf"{_LINE_START}{setting}[\"']?,?[ \t]*\\?\r?\n", "")
         yield from self._substitutions(f" ?{setting}", "")
         yield from self._substitutions(f" ?{setting}[\"']", "")
@@ -112,12 +118,14 @@ class Draft(HostFiles):
             matches = list(compiled.finditer(text))
             if len(matches) == 1 or not self._is_template:
                 yield from (
-                    (path, text[: found.start()] + found.expand(new) + text[found.end() :]) for found in matches
+                    (path, text[: match.start()] + match.expand(new) + text[match.end() :]) for match in matches
                 )
             if len(matches) > 1 and not self._is_template:
                 yield path, compiled.sub(new, text)
 
-    def _try(self, title: str, edits: Iterable[Edit], is_right: Callable[[Installation], bool]) -> bool:
+    def _keep_first_right_edit(
+        self, title: str, edits: Iterable[Edit], is_right: Callable[[Installation], bool]
+    ) -> bool:
         before = self._texts
         for path, text in edits:
             self._texts = {**before, path: text}
@@ -134,7 +142,7 @@ class Draft(HostFiles):
         path = self.path(f"{systemd_unit.DIRECTORIES[0]}/{self.etcd.unit}.d/repaired-by-backstay-{name}.conf")
         return path, "".join(f"{line}\n" for line in ("[Service]", *lines))
 
-    def _discovered(self, files: HostFiles) -> Installation | None:
+    def _discover(self, files: HostFiles) -> Installation | None:
         return next(
             (etcd for etcd in discover(self.root, files=files).found if etcd.found_in == self.etcd.found_in), None
         )
@@ -155,7 +163,7 @@ def whole_path(path: str) -> str:
     return rf"{re.escape(path)}(?![\w.-])"
 
 
-def _named(name: str) -> str:
+def _name_pattern(name: str) -> str:
     return rf"(?<![\w-])(?:--?|ETCD_)?{re.escape(name).replace(re.escape('-'), '[-_]')}"
 
 

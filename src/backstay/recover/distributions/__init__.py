@@ -13,16 +13,16 @@ talos       a snapshot
 tar_gz      writes the archives
 """
 
-from backstay.recover.distributions.prepare import distribution_of, joining, prepare, stop_command
-from backstay.recover.distributions.procedure import Distribution, DistributionProcedure, Joining, Step
+from backstay.recover.distributions.prepare import distribution_of, plan_join, prepare, stop_command
+from backstay.recover.distributions.procedure import Distribution, DistributionProcedure, JoinProcedure, Step
 
 __all__ = [
     "Distribution",
     "DistributionProcedure",
-    "Joining",
+    "JoinProcedure",
     "Step",
     "distribution_of",
-    "joining",
+    "plan_join",
     "prepare",
     "stop_command",
 ]

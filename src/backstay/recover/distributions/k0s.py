@@ -22,14 +22,25 @@ from backstay.durable import Disk, translated
 from backstay.errors.suggest import OWN, ROUTINE, fragment, suggest
 from backstay.host.discovery import HostFiles, K0sController, etcd_flags
 from backstay.host.discovery.k0s_snap import USUAL_CONTROLLER
-from backstay.recover.distributions.procedure import STATE, Joining, Prepared, Reset, Step, flags, in_url, move_aside
+from backstay.recover.distributions.procedure import (
+    STATE,
+    JoinProcedure,
+    Reset,
+    RestoreProcedure,
+    Step,
+    flags,
+    in_url,
+    move_aside_command,
+)
 from backstay.recover.distributions.tar_gz import Archive, names_in, new_archive
 from backstay.repository.points.companions import CompanionFile
 
 STOP = suggest(ROUTINE, "sudo k0s stop")
 
 _START = suggest(ROUTINE, "sudo k0s start")
-_SNAPSHOT, _SETTINGS, _AUTHORITY = "etcd-snapshot.db", "k0s.yaml", "pki/ca.key"
+_SNAPSHOT = "etcd-snapshot.db"
+_SETTINGS = "k0s.yaml"
+_AUTHORITY = "pki/ca.key"
 _DIRECTORIES = ("pki/", "manifests/", "helmhome/")
 _DIRECTORY_MODE = 0o751
 """k0s runs each program as another user, who must reach its own key."""
@@ -39,9 +50,9 @@ _TOKEN_FILE = "/etc/k0s/join-token"
 _NOT_FOR_JOIN = re.compile("token-file")
 
 
-def plan(reset: Reset) -> Prepared:
+def plan(reset: Reset) -> RestoreProcedure:
     """The archive, with the files of k0s's own archive, of the backup, or else of this host. Raises `COMPANIONS_MISSING`."""
-    controller = reset.found.k0s or USUAL_CONTROLLER
+    controller = reset.discovery.k0s or USUAL_CONTROLLER
     target = reset.files.path(f"{STATE}/k0s_backup_{reset.id}.tar.gz")
     notes = reset.absent_encryption("/pki/")
     is_own_archive = _AUTHORITY in (names_in(reset.source) or ())
@@ -74,10 +85,15 @@ def plan(reset: Reset) -> Prepared:
             if is_own_archive:
                 _copy_others(reset.source, archive)
 
-    return Prepared(target, write, list(_steps(reset, controller, target, has_settings=has_settings)), notes)
+    return RestoreProcedure(
+        target=target,
+        write=write,
+        steps=list(_steps(reset, controller, target, has_settings=has_settings)),
+        notes=notes,
+    )
 
 
-def joining(controller: K0sController, url: str, files: HostFiles) -> Joining:
+def plan_join(controller: K0sController, url: str, files: HostFiles) -> JoinProcedure:
     """The commands with which this controller copies all data from the controller at `url`."""
     there = urlsplit(url).hostname or url
     leave = suggest(ROUTINE, "sudo k0s etcd leave --peer-address {}", controller.peer_address or "IP")
@@ -85,47 +101,73 @@ def joining(controller: K0sController, url: str, files: HostFiles) -> Joining:
     same = flags(etcd_flags.without(controller.arguments, _NOT_FOR_JOIN))
     install = suggest(ROUTINE, "sudo k0s install controller --force --token-file {}{}", _TOKEN_FILE, same)
     steps = [
-        Step("here", STOP, "its etcd must end first"),
+        Step(where="here", command=STOP, what="its etcd must end first"),
         Step(
-            there, leave, "only if `sudo k0s etcd member-list` there still has this host; after a restore, it does not"
+            where=there,
+            command=leave,
+            what="only if `sudo k0s etcd member-list` there still has this host; after a restore, it does not",
         ),
-        Step(there, token, f"save the output on this host, as {_TOKEN_FILE}"),
+        Step(where=there, command=token, what=f"save the output on this host, as {_TOKEN_FILE}"),
     ]
     if files.may_exist(data := f"{controller.data_dir}/etcd"):
-        steps.append(Step("here", move_aside(data), "keeps the old data; a controller with data does not join"))
+        steps.append(
+            Step(
+                where="here",
+                command=move_aside_command(data),
+                what="keeps the old data; a controller with data does not join",
+            )
+        )
     steps += [
-        Step("here", install, "the same service as before, with the token"),
-        Step("here", _START, "wait until `sudo k0s etcd member-list` has this host, before the next one joins"),
+        Step(where="here", command=install, what="the same service as before, with the token"),
+        Step(
+            where="here",
+            command=_START,
+            what="wait until `sudo k0s etcd member-list` has this host, before the next one joins",
+        ),
     ]
-    return Joining(tuple(steps))
+    return JoinProcedure(tuple(steps))
 
 
 def _steps(reset: Reset, controller: K0sController, archive: Path, *, has_settings: bool) -> Iterator[Step]:
     (first, address), *others = reset.nodes
     for name, _ in others:
-        yield Step(name, STOP, "on all controllers that still exist: an old member would disturb the new cluster")
+        yield Step(
+            where=name,
+            command=STOP,
+            what="on all controllers that still exist: an old member would disturb the new cluster",
+        )
     if reset.is_on_node:
-        yield Step(first, STOP, "the restore refuses a controller that runs")
+        yield Step(where=first, command=STOP, what="the restore refuses a controller that runs")
     for name in ("etcd", "pki", "manifests"):
         if reset.files.may_exist(path := f"{controller.data_dir}/{name}"):
-            yield Step(first, move_aside(path), "keeps the old files; the restore needs a data directory without them")
+            yield Step(
+                where=first,
+                command=move_aside_command(path),
+                what="keeps the old files; the restore needs a data directory without them",
+            )
     is_usual = controller.data_dir == USUAL_CONTROLLER.data_dir
     more = fragment("") if is_usual else fragment(" --data-dir={}", controller.data_dir)
     if not has_settings:
         yield Step(
-            first, suggest(ROUTINE, "sudo mkdir -p {}", posixpath.dirname(controller.configuration)), "for k0s.yaml"
+            where=first,
+            command=suggest(ROUTINE, "sudo mkdir -p {}", posixpath.dirname(controller.configuration)),
+            what="for k0s.yaml",
         )
         more = fragment("{} --config-out={}", more, controller.configuration)
     yield Step(
-        first, suggest(ROUTINE, "sudo k0s restore{} {}", more, archive), "writes etcd's data and the certificates"
+        where=first,
+        command=suggest(ROUTINE, "sudo k0s restore{} {}", more, archive),
+        what="writes etcd's data and the certificates",
     )
     if not reset.is_on_node:
         install = suggest(ROUTINE, "sudo k0s install controller -c {}", controller.configuration)
-        yield Step(first, install, "add the flags of the old installation, such as --enable-worker")
-    yield Step(first, _START, "its API server is ready when `sudo k0s kubectl get nodes` answers")
+        yield Step(where=first, command=install, what="add the flags of the old installation, such as --enable-worker")
+    yield Step(where=first, command=_START, what="its API server is ready when `sudo k0s kubectl get nodes` answers")
     for name, _ in others:
         join = suggest(OWN, "sudo backstay recover --join {}", f"https://{in_url(address)}:9443")
-        yield Step(name, join, "changes nothing, and shows the commands with which this controller joins")
+        yield Step(
+            where=name, command=join, what="changes nothing, and shows the commands with which this controller joins"
+        )
 
 
 def _in_data_directory(companions: Sequence[CompanionFile]) -> Mapping[str, CompanionFile]:

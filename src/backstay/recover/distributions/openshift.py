@@ -19,7 +19,15 @@ from backstay import errors
 from backstay.backup.companions.places import STATIC_POD_RESOURCES
 from backstay.durable import Disk, durable_directory
 from backstay.errors.suggest import READ_ONLY, ROUTINE, suggest
-from backstay.recover.distributions.procedure import STATE, Node, Prepared, Reset, Step, copy_file, move_aside
+from backstay.recover.distributions.procedure import (
+    STATE,
+    Node,
+    Reset,
+    RestoreProcedure,
+    Step,
+    copy_file,
+    move_aside_command,
+)
 from backstay.recover.distributions.tar_gz import names_in, new_archive
 from backstay.repository.points.companions import CompanionFile
 from backstay.snapshot.opened.folder import snapshot_of
@@ -34,7 +42,7 @@ _OVERRIDE = '{"spec":{"unsupportedConfigOverrides":%s}}'
 _PATCH = "oc patch etcd/cluster --type=merge -p {}"
 
 
-def plan(reset: Reset) -> Prepared:
+def plan(reset: Reset) -> RestoreProcedure:
     """The folder, with the archive that belongs to the snapshot, or else one of this host. Raises `COMPANIONS_MISSING`."""
     name = f"reset-{reset.id}"
     target = reset.files.path(f"{STATE}/{name}") if reset.is_on_node else Path.cwd() / name
@@ -60,31 +68,33 @@ def plan(reset: Reset) -> Prepared:
                 for inside, file in companions.items():
                     archive.add_companion(inside, file)
 
-    return Prepared(target, write, list(_steps(reset.nodes, target)), notes)
+    return RestoreProcedure(target=target, write=write, steps=list(_steps(reset.nodes, target)), notes=notes)
 
 
 def _steps(nodes: Sequence[Node], folder: Path) -> Iterator[Step]:
     first = nodes[0].name
     for name, address in nodes:
         why = "open a session to every control-plane host now, and keep it"
-        yield Step(name, suggest(READ_ONLY, "ssh core@{}", address), why)
+        yield Step(where=name, command=suggest(READ_ONLY, "ssh core@{}", address), what=why)
     for name, _ in nodes:
-        yield Step(name, STOP, "stops etcd there")
+        yield Step(where=name, command=STOP, what="stops etcd there")
     template = "sudo test ! -e {} || {} && sudo -E /usr/local/bin/cluster-restore.sh {}"
     yield Step(
-        first,
-        suggest(ROUTINE, template, _OLD_DATA, move_aside(_OLD_DATA), folder),
-        "the first part keeps the data of an earlier restore; if only the quorum is lost and a host has good data, run "
+        where=first,
+        command=suggest(ROUTINE, template, _OLD_DATA, move_aside_command(_OLD_DATA), folder),
+        what="the first part keeps the data of an earlier restore; if only the quorum is lost and a host has good data, run "
         "quorum-restore.sh instead, on the host with the highest index",
     )
     yield Step(
-        first,
-        suggest(ROUTINE, _PATCH, _OVERRIDE % '{"useUnsupportedUnsafeNonHANonProductionUnstableEtcd":true}'),
-        "when the API answers; clusters of two nodes with fencing skip this command and the last one",
+        where=first,
+        command=suggest(ROUTINE, _PATCH, _OVERRIDE % '{"useUnsupportedUnsafeNonHANonProductionUnstableEtcd":true}'),
+        what="when the API answers; clusters of two nodes with fencing skip this command and the last one",
     )
-    yield Step(first, suggest(READ_ONLY, "oc adm wait-for-stable-cluster"), "until all members are back")
+    yield Step(
+        where=first, command=suggest(READ_ONLY, "oc adm wait-for-stable-cluster"), what="until all members are back"
+    )
     why = "removes this override; then approve pending certificates: oc get csr"
-    yield Step(first, suggest(ROUTINE, _PATCH, _OVERRIDE % "null"), why)
+    yield Step(where=first, command=suggest(ROUTINE, _PATCH, _OVERRIDE % "null"), what=why)
 
 
 def _resources(companions: Sequence[CompanionFile]) -> Mapping[str, CompanionFile]:

@@ -25,10 +25,10 @@ from backstay.recover.distributions import k0s, openshift, rancher, talos
 from backstay.recover.distributions.procedure import (
     Distribution,
     DistributionProcedure,
-    Joining,
+    JoinProcedure,
     Node,
-    Prepared,
     Reset,
+    RestoreProcedure,
 )
 from backstay.recover.host.eligibility import OPENSHIFT_MANIFEST
 from backstay.recover.sources.candidate import unpacking_for
@@ -37,7 +37,7 @@ from backstay.snapshot import restore as snapshot_restore
 from backstay.snapshot.restore import Target
 from backstay.telemetry import Progress
 
-_PLANS: Mapping[Distribution, Callable[[Reset], Prepared]] = {
+_PLANS: Mapping[Distribution, Callable[[Reset], RestoreProcedure]] = {
     Distribution.K3S: rancher.plan,
     Distribution.RKE2: rancher.plan,
     Distribution.K0S: k0s.plan,
@@ -48,15 +48,17 @@ _WITHOUT_BUMP = replace(CHANGES, bump=None, keep_revision=True)
 """OpenShift raises the revision itself."""
 
 
-def distribution_of(found: EtcdHost) -> Distribution | None:
+def distribution_of(discovery: EtcdHost) -> Distribution | None:
     """The distribution of this host; None if etcd does not belong to one of these distributions."""
-    if found.server is not None and found.server.has_etcd:
-        return Distribution(found.server.program)
-    if found.k0s is not None and found.k0s.has_etcd:
+    if discovery.server is not None and discovery.server.has_etcd:
+        return Distribution(discovery.server.program)
+    if discovery.k0s is not None and discovery.k0s.has_etcd:
         return Distribution.K0S
-    resources = found.manifests.parent / Path(STATIC_POD_RESOURCES).name  # they stay when the manifest is moved away
-    is_openshift = any(installation.kind is InstallationKind.OPENSHIFT for installation in found.found)
-    marks = (found.manifests / OPENSHIFT_MANIFEST, resources / "etcd-certs")
+    resources = (
+        discovery.manifests.parent / Path(STATIC_POD_RESOURCES).name
+    )  # they stay when the manifest is moved away
+    is_openshift = any(installation.kind is InstallationKind.OPENSHIFT for installation in discovery.found)
+    marks = (discovery.manifests / OPENSHIFT_MANIFEST, resources / "etcd-certs")
     return Distribution.OPENSHIFT if is_openshift or any(map(os.path.exists, marks)) else None
 
 
@@ -81,18 +83,31 @@ def prepare(
 
     Raises `COMPANIONS_MISSING`, and the errors of reading the source and of writing, such as `TARGET_EXISTS`.
     """
-    files, found, source = HostFiles(root), discover(root), options.snapshot
+    files = HostFiles(root)
+    discovery = discover(root)
+    source = options.snapshot
     unpacking = unpacking_for(options.unpacking, adopts_log=(source / "member").is_dir())
     with snapshot_restore.open_source(source, skip_hash_check=options.skip_hash_check, unpacking=unpacking) as store:
         facts = snapshot_restore.examine(store, skip_hash_check=options.skip_hash_check, progress=progress)
-        is_on_node = distribution_of(found) is distribution
+        is_on_node = distribution_of(discovery) is distribution
         is_remote = not is_on_node and distribution in (Distribution.OPENSHIFT, Distribution.TALOS)
-        nodes = _nodes(facts.members, None if is_remote else _this_node(found, files))
+        nodes = _nodes(facts.members, None if is_remote else _this_node(discovery, files))
         original = options.choice.local.path if options.choice is not None else source  # before rolling forward
-        reset = Reset(distribution, identifier, original, companions, nodes, files, found, is_on_node)
-        prepared, cluster = _PLANS[distribution](reset), snapshot_restore.new_cluster()
+        reset = Reset(
+            distribution=distribution,
+            id=identifier,
+            source=original,
+            companions=companions,
+            nodes=nodes,
+            files=files,
+            discovery=discovery,
+            is_on_node=is_on_node,
+        )
+        prepared = _PLANS[distribution](reset)
+        cluster = snapshot_restore.new_cluster()
         changes = _WITHOUT_BUMP if distribution is Distribution.OPENSHIFT else CHANGES
-        plan, keys = snapshot_restore.make_plan(facts, changes, cluster, ()), 0
+        plan = snapshot_restore.make_plan(facts, changes, cluster, ())
+        keys = 0
         if disk is not None:
             with translated(prepared.target):
                 make_directories(disk, prepared.target.parent, 0o700)
@@ -100,41 +115,42 @@ def prepare(
                 member = Target(cluster.members[0].name, scratch / "data")
                 done = snapshot_restore.restore(store, plan, cluster, (member,), disk=disk, progress=progress)
                 keys = done.live_key_count
-                prepared.write(_with_digest(member.directory / "member" / "snap" / "db"), disk)
+                prepared.write(_append_digest(member.directory / "member" / "snap" / "db"), disk)
     return DistributionProcedure(
-        distribution.value,
-        str(prepared.target),
-        plan.revision_before,
-        plan.revision_after,
-        keys,
-        tuple(prepared.steps),
-        tuple(prepared.notes),
+        distribution=distribution.value,
+        file=str(prepared.target),
+        revision_before=plan.revision_before,
+        revision_after=plan.revision_after,
+        keys=keys,
+        steps=tuple(prepared.steps),
+        notes=tuple(prepared.notes),
     )
 
 
-def joining(distribution: Distribution, url: str, root: Path) -> Joining:
+def plan_join(distribution: Distribution, url: str, root: Path) -> JoinProcedure:
     """How the host below `root` joins the cluster at `url`. Raises `LAYOUT_UNSUPPORTED`, `INSTALLATION_UNCLEAR`."""
-    files, found = HostFiles(root), discover(root)
+    files = HostFiles(root)
+    discovery = discover(root)
     if distribution in (Distribution.K3S, Distribution.RKE2):
-        return rancher.joining(distribution, url, files, _this_node(found, files).name)
-    if distribution is Distribution.K0S and found.k0s is not None:
-        return k0s.joining(found.k0s, url, files)
+        return rancher.plan_join(distribution, url, files, _this_node(discovery, files).name)
+    if distribution is Distribution.K0S and discovery.k0s is not None:
+        return k0s.plan_join(discovery.k0s, url, files)
     raise errors.LAYOUT_UNSUPPORTED.error(
         f"--join does not work with {distribution.title}",
         next_step="after a restore, members join by themselves; to replace one broken member, follow the distribution's manual",
     )
 
 
-def _with_digest(database: Path) -> Path:
+def _append_digest(database: Path) -> Path:
     """Turn a temporary database into a snapshot, as etcd's tools write it: the database, followed by its SHA-256."""
     with translated(database), database.open("r+b") as file:
         file.write(hashlib.file_digest(file, "sha256").digest())
     return database
 
 
-def _this_node(found: EtcdHost, files: HostFiles) -> Node:
+def _this_node(discovery: EtcdHost, files: HostFiles) -> Node:
     """This host, with the name of its member or else its own name. The name is empty if both are unknown."""
-    name = found.chosen.name if found.chosen is not None and found.chosen.name != DEFAULT_NAME else ""
+    name = discovery.chosen.name if discovery.chosen is not None and discovery.chosen.name != DEFAULT_NAME else ""
     with contextlib.suppress(OSError, ValueError):
         name = name or files.read("/etc/hostname").strip()
     return Node(name, own_address(files) or "IP")

@@ -59,7 +59,7 @@ class DistributionProcedure:
 
 
 @dataclass(frozen=True, slots=True)
-class Joining:
+class JoinProcedure:
     """The commands with which this host joins a cluster. First, `settings` must get the `content` with the new `lines`."""
 
     steps: tuple[Step, ...]
@@ -90,7 +90,7 @@ class Reset:
     companions: Sequence[CompanionFile]
     nodes: Sequence[Node]
     files: HostFiles
-    found: EtcdHost
+    discovery: EtcdHost
     is_on_node: bool
 
     def companions_of_host(self) -> Sequence[CompanionFile]:
@@ -119,7 +119,7 @@ class Reset:
 
 
 @dataclass(frozen=True, slots=True)
-class Prepared:
+class RestoreProcedure:
     """The plan of a distribution. `write` creates `target` from a finished snapshot file."""
 
     target: Path
@@ -135,7 +135,7 @@ def copy_file(source: Path, target: Path, disk: Disk) -> None:
             file.write([chunk])
 
 
-def move_aside(path: str) -> Command:
+def move_aside_command(path: str) -> Command:
     """The command that renames a directory which a guide tells people to delete."""
     return suggest(ROUTINE, "sudo mv {} {}.before-recover-$(date +%s)", path, path)
 

@@ -22,14 +22,14 @@ from backstay.host.service_commands import control, manager_of
 from backstay.recover.distributions.procedure import (
     STATE,
     Distribution,
-    Joining,
-    Prepared,
+    JoinProcedure,
     Reset,
+    RestoreProcedure,
     Step,
     copy_file,
     flags,
     in_url,
-    move_aside,
+    move_aside_command,
 )
 
 _PUT_ASIDE = """sudo sed -E -i "s/^[\\"']?server[\\"']?:/# before the reset: &/" {}"""
@@ -42,13 +42,15 @@ _FLAGS_OF_VARIABLES = {"config-file": "config", "node-name": "node-name", "token
 _TOKENS = frozenset({"token", "t", "token-file"})
 
 
-def plan(reset: Reset) -> Prepared:
+def plan(reset: Reset) -> RestoreProcedure:
     """The snapshot with the raised revision and, if this host does not have it, the token of the backup."""
     server = _server_of(reset.distribution, reset.files)
     target = reset.files.path(f"{STATE}/reset-{reset.id}.db")
-    token_file, notes = target.with_suffix(".token"), reset.absent_encryption("/server/cred/")
+    token_file = target.with_suffix(".token")
+    notes = reset.absent_encryption("/server/cred/")
     saved = next((file.content for file in reset.companions if file.listed.path.endswith("/server/token")), b"")
-    own, configured = _own_token(server, reset.files), server.settings.get("token", "").encode()
+    own = _own_token(server, reset.files)
+    configured = server.settings.get("token", "").encode()
     token = fragment("")
     if saved and {_password(own), _password(configured or own)} != {_password(saved)}:
         token = fragment(' --token="$(sudo cat {})"', token_file)
@@ -68,16 +70,19 @@ def plan(reset: Reset) -> Prepared:
             write_durable(disk, token_file, saved)
         copy_file(snapshot, target, disk)
 
-    return Prepared(target, write, list(_steps(reset, server, target, token)), notes)
+    return RestoreProcedure(target=target, write=write, steps=list(_steps(reset, server, target, token)), notes=notes)
 
 
-def joining(distribution: Distribution, url: str, files: HostFiles, member: str) -> Joining:
+def plan_join(distribution: Distribution, url: str, files: HostFiles, member: str) -> JoinProcedure:
     """The settings and commands with which this server copies all data from the server at `url`.
 
     Without the setting `server`, a host with an empty disk starts a new cluster. Without a token, it does not start.
     """
-    server, services = _server_of(distribution, files), manager_of(files.root)
-    settings, added, notes = files.path(server.sources[0]), {}, []
+    server = _server_of(distribution, files)
+    services = manager_of(files.root)
+    settings = files.path(server.sources[0])
+    added = {}
+    notes = []
     if not server.joins:
         port = "9345" if distribution is Distribution.RKE2 else server.settings.get("https-listen-port", "6443")
         added["server"] = f"https://{in_url(urlsplit(url).hostname or url)}:{port}"
@@ -93,12 +98,24 @@ def joining(distribution: Distribution, url: str, files: HostFiles, member: str)
         "if the cluster was not reset, it still has the old member of this server, and the start fails with `duplicate node name "
         f"found`; only then, run `{suggest(ROUTINE, 'kubectl delete node {}', node)}` on a server that runs"
     )
-    steps = [Step("here", stop_command(distribution, files), "its etcd must end first")]
+    steps = [Step(where="here", command=stop_command(distribution, files), what="its etcd must end first")]
     if files.may_exist(data := f"{server.directory}/db"):
-        steps.append(Step("here", move_aside(data), "keeps the old data, because it contains local snapshots"))
-    steps.append(Step("here", control(services, "start", _service(server)), f"it copies everything from {url}"))
+        steps.append(
+            Step(
+                where="here",
+                command=move_aside_command(data),
+                what="keeps the old data, because it contains local snapshots",
+            )
+        )
+    steps.append(
+        Step(
+            where="here", command=control(services, "start", _service(server)), what=f"it copies everything from {url}"
+        )
+    )
     lines = tuple(f"{name}: {_in_yaml(value)}" for name, value in added.items())
-    return Joining(tuple(steps), tuple(notes), settings, lines, _with_lines(settings, lines))
+    return JoinProcedure(
+        steps=tuple(steps), notes=tuple(notes), settings=settings, lines=lines, content=_with_lines(settings, lines)
+    )
 
 
 def stop_command(distribution: Distribution, files: HostFiles) -> Command:
@@ -114,23 +131,34 @@ def stop_command(distribution: Distribution, files: HostFiles) -> Command:
 
 def _steps(reset: Reset, server: Server, file: Path, token: Command) -> Iterator[Step]:
     (first, address), *others = reset.nodes
-    services, service = manager_of(reset.files.root), _service(server)
+    services = manager_of(reset.files.root)
+    service = _service(server)
     for name, _ in others:
         why = "on all servers that still exist, before anything else: an old member would disturb the new cluster"
-        yield Step(name, stop_command(reset.distribution, reset.files), why)
-    yield Step(first, control(services, "stop", service), "the reset itself ends processes that still run")
+        yield Step(where=name, command=stop_command(reset.distribution, reset.files), what=why)
+    yield Step(
+        where=first, command=control(services, "stop", service), what="the reset itself ends processes that still run"
+    )
     for path in server.joined_in:
-        yield Step(first, suggest(ROUTINE, _PUT_ASIDE, path), "the reset does not start while `server:` is set")
+        yield Step(
+            where=first,
+            command=suggest(ROUTINE, _PUT_ASIDE, path),
+            what="the reset does not start while `server:` is set",
+        )
     template = "sudo {} server --cluster-reset --cluster-reset-restore-path={}{}{}"
     command = suggest(ROUTINE, template, server.distribution.program, file, token, _flags_of_reset(server))
-    yield Step(first, command, "wait until it says that it can be restarted without the flag")
-    yield Step(first, control(services, "start", service), "its API server is ready when `kubectl get nodes` answers")
+    yield Step(where=first, command=command, what="wait until it says that it can be restarted without the flag")
+    yield Step(
+        where=first,
+        command=control(services, "start", service),
+        what="its API server is ready when `kubectl get nodes` answers",
+    )
     for name, _ in others:
         join = suggest(OWN, "sudo backstay recover --join {}", f"https://{in_url(address)}:2379")
-        yield Step(name, join, "writes `server:` and shows the next commands")
+        yield Step(where=name, command=join, what="writes `server:` and shows the next commands")
     for path in server.joined_in:
         why = "when the others have joined: without `server:` etcd creates an empty cluster on an empty disk"
-        yield Step(first, suggest(ROUTINE, _PUT_BACK, path), why)
+        yield Step(where=first, command=suggest(ROUTINE, _PUT_BACK, path), what=why)
 
 
 def _flags_of_reset(server: Server) -> Command:

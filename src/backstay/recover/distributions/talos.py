@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from backstay.errors.suggest import READ_ONLY, ROUTINE, suggest
-from backstay.recover.distributions.procedure import Prepared, Reset, Step, copy_file
+from backstay.recover.distributions.procedure import Reset, RestoreProcedure, Step, copy_file
 
 _HERE = "your machine"
 _NOTES = (
@@ -14,11 +14,14 @@ _NOTES = (
 )
 
 
-def plan(reset: Reset) -> Prepared:
+def plan(reset: Reset) -> RestoreProcedure:
     """The snapshot with the raised revision, in the current directory."""
     target = Path.cwd() / f"reset-{reset.id}.db"
-    return Prepared(
-        target, lambda snapshot, disk: copy_file(snapshot, target, disk), list(_steps(reset, target)), _NOTES
+    return RestoreProcedure(
+        target=target,
+        write=lambda snapshot, disk: copy_file(snapshot, target, disk),
+        steps=list(_steps(reset, target)),
+        notes=_NOTES,
     )
 
 
@@ -55,4 +58,4 @@ def _steps(reset: Reset, file: Path) -> Iterator[Step]:
             "on this one alone; the others join by themselves",
         ),
     ):
-        yield Step(_HERE, command, what)
+        yield Step(where=_HERE, command=command, what=what)

@@ -21,7 +21,9 @@ class Archive:
     """An archive that is being written. Its first `skipped` levels of directories get no entry, so they keep their modes."""
 
     def __init__(self, archive: tarfile.TarFile, directory_mode: int, skipped: int, time: int) -> None:
-        self._archive, self._directory_mode, self._skipped = archive, directory_mode, skipped
+        self._archive = archive
+        self._directory_mode = directory_mode
+        self._skipped = skipped
         self._time = time
         self._directories: set[PurePosixPath] = set()
 
@@ -34,9 +36,12 @@ class Archive:
     def add_companion(self, name: str, file: CompanionFile) -> None:
         """Add a file or link with its mode and owner."""
         entry = self._entry(name, file.listed.mode & 0o777)
-        entry.uid, entry.gid, entry.size = file.listed.uid, file.listed.gid, len(file.content)
+        entry.uid = file.listed.uid
+        entry.gid = file.listed.gid
+        entry.size = len(file.content)
         if file.listed.link:
-            entry.type, entry.linkname = tarfile.SYMTYPE, file.listed.link
+            entry.type = tarfile.SYMTYPE
+            entry.linkname = file.listed.link
         self._archive.addfile(entry, io.BytesIO(file.content))
 
     def _entry(self, name: str, mode: int) -> tarfile.TarInfo:
@@ -44,10 +49,13 @@ class Archive:
             if len(parent.parts) > self._skipped and parent not in self._directories:
                 self._directories.add(parent)
                 directory = tarfile.TarInfo(str(parent))
-                directory.type, directory.mode, directory.mtime = tarfile.DIRTYPE, self._directory_mode, self._time
+                directory.type = tarfile.DIRTYPE
+                directory.mode = self._directory_mode
+                directory.mtime = self._time
                 self._archive.addfile(directory)
         entry = tarfile.TarInfo(name)
-        entry.mode, entry.mtime = mode, self._time
+        entry.mode = mode
+        entry.mtime = self._time
         return entry
 
 

@@ -19,7 +19,8 @@ from backstay.host.discovery import HostFiles
 from backstay.recover.host.plan import HostPlan
 from backstay.recover.step_context import Result, Work
 
-_ORIGINAL, _ORIGINAL_ENVIRONMENT = "etcd.yaml.before", "etcd.env.before"
+_ORIGINAL = "etcd.yaml.before"
+_ORIGINAL_ENVIRONMENT = "etcd.env.before"
 """The names of the originals. An empty original stands for a file that did not exist."""
 
 
@@ -87,8 +88,8 @@ def _guard_unit(work: Work[HostPlan], unit: str, peer_urls: tuple[str, ...]) -> 
 def _files_of_unit(work: Work[HostPlan], unit: str) -> dict[str, Path]:
     """The files that the guard of `unit` may change, by the names of their originals."""
     files = _files(work)
-    found = {_ORIGINAL: guard_file(files, unit), _ORIGINAL_ENVIRONMENT: environment_file(files, unit)}
-    return {name: path for name, path in found.items() if path is not None}
+    paths = {_ORIGINAL: guard_file(files, unit), _ORIGINAL_ENVIRONMENT: environment_file(files, unit)}
+    return {name: path for name, path in paths.items() if path is not None}
 
 
 def _files(work: Work[HostPlan]) -> HostFiles:
@@ -101,7 +102,8 @@ def _parked_manifest(plan: HostPlan, component: Component) -> Path:
 
 def _keep_original(work: Work[HostPlan], name: str, path: Path) -> bytes:
     """The content of `path`, empty if it does not exist. The first call saves this content beside the journal."""
-    before, original = path.read_bytes() if path.exists() else b"", work.journal.path.with_name(name)
+    before = path.read_bytes() if path.exists() else b""
+    original = work.journal.path.with_name(name)
     if not original.exists():
         write_durable(work.disk, original, before)
     return before

@@ -26,24 +26,24 @@ _OWN_WAYS = {
 _PREPARE = "run `sudo backstay recover --from FILE`, which prepares the recovery and shows the commands to type"
 
 
-def choose_etcd(found: EtcdHost, named: Path | None) -> Installation:
+def choose_etcd(discovery: EtcdHost, named: Path | None) -> Installation:
     """Choose the etcd to recover. `named` is its data directory, if the user gave one.
 
     Raises `HOST_REFUSED` if this user lacks permissions, `NO_ETCD_FOUND`, `INSTALLATION_UNCLEAR` and `LAYOUT_UNSUPPORTED`.
     """
-    _refuse_foreign(found)
-    if found.manifests.is_dir():
-        refuse_unwritable(found.manifests)
-    _refuse_unreadable_manifests(found)
+    _refuse_foreign(discovery)
+    if discovery.manifests.is_dir():
+        refuse_unwritable(discovery.manifests)
+    _refuse_unreadable_manifests(discovery)
     own = [
         installation
-        for installation in found.found
+        for installation in discovery.found
         if installation.kind in _RECOVERABLE and installation.data_dir is not None
     ]
     if named is not None:
         return _with_directory(own, named)
     if not own:
-        raise _nothing_recoverable(found)
+        raise _nothing_recoverable(discovery)
     with_data = [
         installation
         for installation in own
@@ -60,9 +60,11 @@ def choose_etcd(found: EtcdHost, named: Path | None) -> Installation:
     return (with_data or own)[0]
 
 
-def refuse_silent_mount(found: EtcdHost, host: Host, named: Path | None) -> None:
+def refuse_silent_mount(discovery: EtcdHost, host: Host, named: Path | None) -> None:
     """Raise `INSTALLATION_UNCLEAR` if etcd's data is on a file system that does not answer. Any call there would hang."""
-    directories = [named] if named else [path for etcd in found.found for path in (etcd.data_dir, etcd.wal_dir) if path]
+    directories = (
+        [named] if named else [path for etcd in discovery.found for path in (etcd.data_dir, etcd.wal_dir) if path]
+    )
     for directory in directories:
         if is_below(directory, host.silent_mounts()):
             raise errors.INSTALLATION_UNCLEAR.error(
@@ -90,7 +92,8 @@ def refuse_unmounted(etcd: Installation) -> None:
     """Raise `INSTALLATION_UNCLEAR` if etcd keeps its data inside its container, where restored data would not reach it."""
     lost = [name for name in ("data-dir", "wal-dir") if name in etcd.unmounted]
     if lost:
-        flag, path = lost[0], etcd.flags[lost[0]]
+        flag = lost[0]
+        path = etcd.flags[lost[0]]
         raise errors.INSTALLATION_UNCLEAR.error(
             f"etcd would not find the restored data, because the directory in --{flag} is not on a mounted volume",
             where=str(etcd.manifest),
@@ -113,8 +116,8 @@ def _with_directory(own: list[Installation], named: Path) -> Installation:
     )
 
 
-def _refuse_unreadable_manifests(found: EtcdHost) -> None:
-    unreadable = [finding for finding in found.findings if finding.subject.startswith(f"{found.manifests}/")]
+def _refuse_unreadable_manifests(discovery: EtcdHost) -> None:
+    unreadable = [finding for finding in discovery.findings if finding.subject.startswith(f"{discovery.manifests}/")]
     if unreadable:
         raise errors.INSTALLATION_UNCLEAR.error(
             "a manifest of the control plane cannot be read",
@@ -126,9 +129,9 @@ def _refuse_unreadable_manifests(found: EtcdHost) -> None:
         )
 
 
-def _refuse_foreign(found: EtcdHost) -> None:
+def _refuse_foreign(discovery: EtcdHost) -> None:
     """Raise `LAYOUT_UNSUPPORTED` for the distributions that manage etcd themselves."""
-    for installation in found.found:
+    for installation in discovery.found:
         if installation.kind in _OWN_WAYS:
             raise errors.LAYOUT_UNSUPPORTED.error(
                 f"on a host with {installation.kind.value}, backstay can only prepare a recovery",
@@ -136,14 +139,14 @@ def _refuse_foreign(found: EtcdHost) -> None:
                 why=_OWN_WAYS[installation.kind],
                 next_step=_PREPARE,
             )
-    if found.k0s is not None and found.k0s.has_etcd:
+    if discovery.k0s is not None and discovery.k0s.has_etcd:
         raise errors.LAYOUT_UNSUPPORTED.error(
             "on a host with k0s, backstay can only prepare a recovery",
-            where=found.k0s.data_dir,
+            where=discovery.k0s.data_dir,
             why="k0s manages its etcd itself, and has its own command to restore it",
             next_step=_PREPARE,
         )
-    openshift = found.manifests / OPENSHIFT_MANIFEST
+    openshift = discovery.manifests / OPENSHIFT_MANIFEST
     if openshift.exists():
         raise errors.LAYOUT_UNSUPPORTED.error(
             "on a host with OpenShift, backstay can only prepare a recovery",
@@ -153,40 +156,42 @@ def _refuse_foreign(found: EtcdHost) -> None:
         )
 
 
-def _nothing_recoverable(found: EtcdHost) -> BackstayError:
-    kinds = {installation.kind for installation in found.found}
+def _nothing_recoverable(discovery: EtcdHost) -> BackstayError:
+    kinds = {installation.kind for installation in discovery.found}
     if InstallationKind.EXTERNAL in kinds and InstallationKind.KUBEADM_FILES not in kinds:
-        external = next(installation for installation in found.found if installation.kind is InstallationKind.EXTERNAL)
+        external = next(
+            installation for installation in discovery.found if installation.kind is InstallationKind.EXTERNAL
+        )
         return errors.NO_ETCD_FOUND.error(
             "etcd does not run on this host",
             where=str(external.found_in),
             why=f"the API server of this host uses the etcd at {', '.join(external.client_urls)}",
-            next_step=f"stop the API server of this host (move its manifest out of {found.manifests}), then run the command on "
+            next_step=f"stop the API server of this host (move its manifest out of {discovery.manifests}), then run the command on "
             "the host where etcd runs",
         )
-    if found.has_dqlite:
+    if discovery.has_dqlite:
         return errors.NO_ETCD_FOUND.error(
             "etcd does not run on this host", why=microk8s.WHY, next_step=microk8s.NEXT_STEP
         )
-    if found.server is not None and not found.server.has_etcd:
+    if discovery.server is not None and not discovery.server.has_etcd:
         return errors.NO_ETCD_FOUND.error(
             "this host does not use etcd",
-            where=str(found.server.directory),
-            why=f"{found.server.program} stores the Kubernetes objects in another database: {found.server.datastore}",
+            where=str(discovery.server.directory),
+            why=f"{discovery.server.program} stores the Kubernetes objects in another database: {discovery.server.datastore}",
             next_step="restore that database from its own backup, with its own tools",
         )
     if kinds:
-        manifest = found.manifests / KUBEADM_MANIFEST
+        manifest = discovery.manifests / KUBEADM_MANIFEST
         return errors.INSTALLATION_UNCLEAR.error(
             "cannot find out how etcd runs on this host",
             where=str(manifest),
-            why=f"this host has {'; '.join(map(str, found.found))}, but neither the manifest nor the systemd unit of etcd",
+            why=f"this host has {'; '.join(map(str, discovery.found))}, but neither the manifest nor the systemd unit of etcd",
             next_step=f"move etcd's manifest back to {manifest} (somebody may have moved it to a directory nearby), then run "
             "the same command again",
         )
     return errors.NO_ETCD_FOUND.error(
         "no etcd was found on this host",
-        details=f"looked for it in {', '.join(found.looked_at)}",
+        details=f"looked for it in {', '.join(discovery.looked_at)}",
         next_step="run the command on a control-plane host; to rebuild a lost host here, run `sudo backstay recover --from "
         "REPO --identity KEYFILE`, where REPO is the repository with the lost host's backups; to restore only the data, use "
         "`backstay snapshot restore FILE --data-dir DIR`",

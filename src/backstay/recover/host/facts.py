@@ -95,9 +95,9 @@ def gather_host(
     `START_PREVENTED`.
     """
     files = new_files or files_of(host, stopped)
-    found = discover(host.root, files=files)
-    refuse_silent_mount(found, host, data_dir)
-    etcd = choose_etcd(found, data_dir)
+    discovery = discover(host.root, files=files)
+    refuse_silent_mount(discovery, host, data_dir)
+    etcd = choose_etcd(discovery, data_dir)
     etcd = replace(etcd, credentials=credentials.with_defaults(etcd.credentials))
     refuse_unmounted(etcd)
     assert etcd.data_dir is not None
@@ -105,13 +105,13 @@ def gather_host(
     refuse_unwritable(data_directory.parent)
     log_directory = _log_directory(etcd, data_directory)
     mount = host.disk(data_directory)
-    components = stopped.components if stopped is not None else find_components(host, found, etcd)
+    components = stopped.components if stopped is not None else find_components(host, discovery, etcd)
     warnings: tuple[str, ...] = ()
     if shall_start:
         warnings = refuse_obstacles(
             host,
             files,
-            found,
+            discovery,
             etcd,
             components,
             log_directory,
@@ -130,8 +130,8 @@ def gather_host(
         disk=mount,
         api_server_port=api_server_port,
         api_server_address=api_server_address,
-        manifests=found.manifests,
-        rivals=tuple(_rivals(found, components)),
+        manifests=discovery.manifests,
+        rivals=tuple(_rivals(discovery, components)),
         aside=stopped.aside if stopped is not None else None,
         warnings=warnings,
     )
@@ -139,7 +139,8 @@ def gather_host(
 
 def of_host(facts: HostFacts, began: datetime, host_root: Path, aside: Path | None = None) -> dict[str, Any]:
     """The fields of `HostPlan`. Manifests are moved to `aside`, or stay where an earlier plan has moved them."""
-    identifier, credentials = began.strftime(ID_FORMAT), facts.etcd.credentials
+    identifier = began.strftime(ID_FORMAT)
+    credentials = facts.etcd.credentials
     return {
         "id": identifier,
         "began": began.isoformat(),
@@ -187,15 +188,14 @@ def _owner(host: Host, etcd: Installation, data_directory: Path) -> Owner:
         status = data_directory.stat()
     except OSError:
         uid, gid = etcd_user or (os.geteuid(), os.getegid())
-        return Owner(uid, gid, DATA_MODE)
-    uid, gid = (
-        etcd_user
-        if etcd_user is not None and etcd_user[0] not in (0, status.st_uid)
-        else (status.st_uid, status.st_gid)
-    )
+        return Owner(uid=uid, gid=gid, mode=DATA_MODE)
+    uid = status.st_uid
+    gid = status.st_gid
+    if etcd_user is not None and etcd_user[0] not in (0, uid):
+        uid, gid = etcd_user
     # The kubelet creates a missing directory with the mode 0755, which nobody has chosen.
     mode = DATA_MODE if status.st_mode & 0o007 else status.st_mode & 0o7777
-    return Owner(uid, gid, mode, label_of(data_directory))
+    return Owner(uid=uid, gid=gid, mode=mode, label=label_of(data_directory))
 
 
 def _api_server(files: HostFiles, components: tuple[Component, ...]) -> tuple[int | None, str]:
@@ -219,7 +219,7 @@ def _api_server(files: HostFiles, components: tuple[Component, ...]) -> tuple[in
     return int(port) if port.isdigit() else DEFAULT_PORT, address_of(flags)
 
 
-def _rivals(found: EtcdHost, components: tuple[Component, ...]) -> Iterator[Path]:
+def _rivals(discovery: EtcdHost, components: tuple[Component, ...]) -> Iterator[Path]:
     for component in components:
         if component.supervisor is Supervisor.STATIC_POD:
-            yield from (rival.path for rival in found.rivals_of(Path(component.place), component.name))
+            yield from (rival.path for rival in discovery.rivals_of(Path(component.place), component.name))

@@ -86,7 +86,7 @@ def _read_issuer(files: HostFiles) -> generate.Issuer | None:
 def _issue(common_name: str, issuer: generate.Issuer, validity: generate.Validity) -> bytes:
     """A new certificate and its key, in one file."""
     key = generate.new_key(generate.Algorithm.ECDSA_P256)
-    kind = CertificateKind("kubelet", "", "", common_name=common_name, organization="system:nodes")
+    kind = CertificateKind(name="kubelet", place="", purpose="", common_name=common_name, organization="system:nodes")
     certificate = generate.issue(kind, key, (), validity, issuer, os.urandom)
     return generate.certificate_pem(certificate) + generate.key_pem(key)
 
@@ -105,4 +105,18 @@ def _is_valid(files: HostFiles, path: str, now: datetime) -> bool:
 
 def _file(path: str, content: bytes, link: str = "") -> CompanionFile:
     digest = hashlib.sha256(content).hexdigest()
-    return CompanionFile(Companion(path, PKI, 0o600, 0, 0, "root", "root", len(content), digest, link), content)
+    return CompanionFile(
+        Companion(
+            path=path,
+            kind=PKI,
+            mode=0o600,
+            uid=0,
+            gid=0,
+            owner="root",
+            group="root",
+            size=len(content),
+            sha256=digest,
+            link=link,
+        ),
+        content,
+    )

@@ -61,8 +61,8 @@ class FilesOfNewHost(HostFiles):
 
     def to_install(self) -> tuple[HostFile, ...]:
         """The companions that the host does not have yet."""
-        found = (path for path in self.staged.root.rglob("*") if path.is_symlink() or not path.is_dir())
-        pairs = ((path, self.path(self.staged.host_path(path))) for path in sorted(found))
+        staged_files = (path for path in self.staged.root.rglob("*") if path.is_symlink() or not path.is_dir())
+        pairs = ((path, self.path(self.staged.host_path(path))) for path in sorted(staged_files))
         return tuple(
             HostFile(self.host_path(target), os.path.lexists(target))
             for path, target in pairs
@@ -70,9 +70,9 @@ class FilesOfNewHost(HostFiles):
         )
 
 
-def is_new(found: EtcdHost) -> bool:
+def is_new(discovery: EtcdHost) -> bool:
     """Whether a host has no trace of a control plane. A host with some of its files needs a person's decision instead."""
-    return not found.found and found.server is None and found.unread_manifest is None
+    return not discovery.found and discovery.server is None and discovery.unread_manifest is None
 
 
 def stage(companions: Sequence[CompanionFile], directory: Path, host: Host, disk: Disk) -> FilesOfNewHost:
@@ -83,7 +83,7 @@ def stage(companions: Sequence[CompanionFile], directory: Path, host: Host, disk
 
 def obstacles(host: Host, etcd: Installation) -> Iterator[Obstacle]:
     """Why the control plane of the backup could not run on this host, each with the remedy."""
-    if missing := sorted(set(_listening(etcd)) - host.addresses()) if host.addresses() else []:
+    if missing := sorted(set(_listen_addresses(etcd)) - host.addresses()) if host.addresses() else []:
         yield Obstacle(
             f"etcd listens on {', '.join(missing)}, and this host has no such address",
             "give this host the address of the lost host, because the certificates and the other nodes have that address too",
@@ -120,7 +120,8 @@ def notices(files: FilesOfNewHost, etcd: Installation, now: datetime) -> Iterato
 def install(plan: HostPlan, files: Sequence[HostFile], staged: Path, beside_journal: Path, disk: Disk) -> None:
     """Install `files` from the directory `staged`. May run again after an interruption."""
     for file in files:
-        source, target = HostFiles(staged).path(file.path), _target(plan, file)
+        source = HostFiles(staged).path(file.path)
+        target = _target(plan, file)
         kept = HostFiles(beside_journal / _REPLACED).path(file.path)
         if _is_same(source, target):
             continue
@@ -135,7 +136,8 @@ def install(plan: HostPlan, files: Sequence[HostFile], staged: Path, beside_jour
 def uninstall(plan: HostPlan, files: Sequence[HostFile], beside_journal: Path, disk: Disk) -> None:
     """Remove the installed `files`, of which the backup still has copies, and put the replaced files back."""
     for file in files:
-        target, kept = _target(plan, file), HostFiles(beside_journal / _REPLACED).path(file.path)
+        target = _target(plan, file)
+        kept = HostFiles(beside_journal / _REPLACED).path(file.path)
         if os.path.lexists(kept):
             _copy(kept, target, disk)
         elif not file.replaces:
@@ -170,7 +172,7 @@ def _is_same(one: Path, other: Path) -> bool:
     return other.is_file() and one.read_bytes() == other.read_bytes()
 
 
-def _listening(etcd: Installation) -> Iterator[str]:
+def _listen_addresses(etcd: Installation) -> Iterator[str]:
     """The addresses that etcd needs on its host."""
     urls = ",".join(etcd.flags.get(flag, "") for flag in ("listen-client-urls", "listen-peer-urls"))
     for url in filter(None, map(str.strip, urls.split(","))):

@@ -25,7 +25,7 @@ from backstay.host.images import ImageState, check_images
 from backstay.host.member.find import Members
 from backstay.host.member.interface import Obstacle, obstacle_of
 from backstay.host.member.kubelet import Kubelet, runtime_obstacles
-from backstay.recover.host.new_host import obstacles as of_new_host
+from backstay.recover.host.new_host import obstacles as new_host_obstacles
 from backstay.runtime.clock import Clock
 from backstay.text.values import size_text
 
@@ -38,7 +38,7 @@ _OF_API_SERVER = {
 def refuse_obstacles(
     host: Host,
     files: HostFiles,
-    found: EtcdHost,
+    discovery: EtcdHost,
     etcd: Installation,
     components: tuple[Component, ...],
     log_directory: Path | None,
@@ -61,16 +61,16 @@ def refuse_obstacles(
     if pods and not is_new:  # all pods have the same kubelet and runtime, so each of these is asked only once
         answers.append(Kubelet(host, clock).obstacles())
 
-    obstacles = list(of_new_host(host, etcd)) if is_new else []
+    obstacles = list(new_host_obstacles(host, etcd)) if is_new else []
     for answer in answers:
         obstacles += [obstacle_of(answer)] if isinstance(answer, Unknown) else answer
-    obstacles += _of_unit(host, etcd, components)
+    obstacles += _unit_obstacles(host, etcd, components)
     if images is not None:
         obstacles += runtime_obstacles(images)
-    obstacles += _of_other_programs(host, found, etcd, components)
+    obstacles += _conflicting_programs(host, discovery, etcd, components)
     if not is_new:
-        obstacles += _of_certificates(found, etcd, _of_api_server(files, components), clock.now())
-    dangers = [*_of_flags(etcd), *_of_mounts(host, etcd)]
+        obstacles += _certificate_obstacles(discovery, etcd, _api_server_certificates(files, components), clock.now())
+    dangers = [*_dangerous_flags(etcd), *_dangerous_mounts(host, etcd)]
     if log_directory is not None and os.path.ismount(log_directory):
         dangers.append(
             Obstacle(
@@ -88,12 +88,12 @@ def refuse_obstacles(
         )
     return (
         *(f"the control plane may not start again (--skip-preflight): {why}; {step}" for why, step in obstacles),
-        *(_doubts(host, images) if images is not None else ()),
-        *(_of_other_pods(host, found) if images is not None and images.answers else ()),
+        *(_image_warnings(host, images) if images is not None else ()),
+        *(_warnings_about_other_pods(host, discovery) if images is not None and images.answers else ()),
     )
 
 
-def _doubts(host: Host, state: ImageState) -> Iterator[str]:
+def _image_warnings(host: Host, state: ImageState) -> Iterator[str]:
     if state.answers is None and (state.endpoint or host.units is not None):
         asked = f"the container runtime at {state.endpoint} cannot be asked: " if state.endpoint else ""
         yield f"it is unknown whether this host has the images of the control plane: {asked}{state.why}"
@@ -110,9 +110,9 @@ def _doubts(host: Host, state: ImageState) -> Iterator[str]:
         )
 
 
-def _of_other_pods(host: Host, found: EtcdHost) -> Iterator[str]:
+def _warnings_about_other_pods(host: Host, discovery: EtcdHost) -> Iterator[str]:
     """Missing images of static pods that a recovery does not stop. kube-vip, for one, ends by itself without an API server."""
-    others = [pod.path for pod in found.static_pods if pod.programs.isdisjoint(STOP_ORDER)]
+    others = [pod.path for pod in discovery.static_pods if pod.programs.isdisjoint(STOP_ORDER)]
     if others:
         state = check_images(host, others)
         for image in state.missing:
@@ -123,7 +123,7 @@ def _of_other_pods(host: Host, found: EtcdHost) -> Iterator[str]:
                 )
 
 
-def _of_unit(host: Host, etcd: Installation, components: tuple[Component, ...]) -> Iterator[Obstacle]:
+def _unit_obstacles(host: Host, etcd: Installation, components: tuple[Component, ...]) -> Iterator[Obstacle]:
     if host.units is not None and etcd.unit and all(component.name != ETCD for component in components):
         yield Obstacle(
             why=f"systemd does not report the unit {etcd.unit}, so backstay can neither stop nor start etcd",
@@ -131,14 +131,14 @@ def _of_unit(host: Host, etcd: Installation, components: tuple[Component, ...]) 
         )
 
 
-def _of_other_programs(
-    host: Host, found: EtcdHost, etcd: Installation, components: tuple[Component, ...]
+def _conflicting_programs(
+    host: Host, discovery: EtcdHost, etcd: Installation, components: tuple[Component, ...]
 ) -> Iterator[Obstacle]:
     """Other programs with the port or the database of etcd.
 
     An etcd from a copy of the manifest is no obstacle: backstay moves the copy aside.
     """
-    if found.copies():
+    if discovery.copies():
         return
     endpoint = Endpoint.parse(etcd.endpoint)
     listeners = [
@@ -160,7 +160,7 @@ def _of_other_programs(
         )
 
 
-def _of_mounts(host: Host, etcd: Installation) -> Iterator[Obstacle]:
+def _dangerous_mounts(host: Host, etcd: Installation) -> Iterator[Obstacle]:
     """A file system that is mounted inside the data directory. After the next boot, it would hide the new data."""
     assert etcd.data_dir is not None
     data = etcd.data_dir.resolve()
@@ -173,7 +173,7 @@ def _of_mounts(host: Host, etcd: Installation) -> Iterator[Obstacle]:
             )
 
 
-def _of_flags(etcd: Installation) -> Iterator[Obstacle]:
+def _dangerous_flags(etcd: Installation) -> Iterator[Obstacle]:
     """A flag that some guides recommend when the quorum is lost, and that people forget to remove."""
     if etcd.flags.get("force-new-cluster", "false") != "false":
         yield Obstacle(
@@ -182,7 +182,7 @@ def _of_flags(etcd: Installation) -> Iterator[Obstacle]:
         )
 
 
-def _of_api_server(files: HostFiles, components: tuple[Component, ...]) -> Iterator[CertificatePaths]:
+def _api_server_certificates(files: HostFiles, components: tuple[Component, ...]) -> Iterator[CertificatePaths]:
     """The certificates that the API server's manifest names, if they are files of the host."""
     for component in components:
         if component.name == API_SERVER and component.supervisor is Supervisor.STATIC_POD:
@@ -194,8 +194,8 @@ def _of_api_server(files: HostFiles, components: tuple[Component, ...]) -> Itera
                         yield CertificatePaths(what, files.path(path))
 
 
-def _of_certificates(
-    found: EtcdHost, etcd: Installation, others: Iterable[CertificatePaths], now: datetime
+def _certificate_obstacles(
+    discovery: EtcdHost, etcd: Installation, others: Iterable[CertificatePaths], now: datetime
 ) -> Iterator[Obstacle]:
     """Missing or expired certificates, without which etcd does not start or clients cannot connect."""
     certificate_paths = certificate_files.paths_from_flags(etcd.paths, frozenset())
@@ -205,7 +205,7 @@ def _of_certificates(
     certificate_paths += [paths for paths in others if paths.certificate not in known]
     renew = (
         "renew the certificates: `kubeadm certs renew all`"
-        if found.manifests.is_dir()
+        if discovery.manifests.is_dir()
         else "get a new certificate from its certificate authority"
     )
     for paths in certificate_paths:

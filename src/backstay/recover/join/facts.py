@@ -68,16 +68,16 @@ def gather_join(
 
     Raises the errors of `gather_host`, `FOUNDER_UNKNOWN`, `JOIN_REFUSED`, `MEMBERS_DISAGREE`, and the errors of a connection.
     """
-    found = gather_host(
+    host_facts = gather_host(
         options.data_dir, host, clock, stopped, skip_preflight=options.skip_preflight, credentials=options.credentials
     )
     progress.begin("asking the members", None)
-    credentials = found.etcd.credentials
+    credentials = host_facts.etcd.credentials
     answer, release = _ask_cluster(options, credentials, clock)
     waits = isinstance(stopped, StandByPlan) and not stopped.leaving
     _refuse_stranger(options, answer.members, waits=waits)
-    _refuse_old_cluster(options, answer.members, host, found)
-    old = find_old_cluster(found, (), (), clock)
+    _refuse_old_cluster(options, answer.members, host, host_facts)
+    old = find_old_cluster(host_facts, (), (), clock)
     replaced = _member_to_replace(options, old, answer.members)
     others = tuple(
         member
@@ -94,16 +94,16 @@ def gather_join(
         )
     _refuse_halving(replaced, others)
     releases = _refuse_at_risk(others, credentials, clock)
-    _refuse_release(found, min([release, *releases], key=version_numbers))
+    _refuse_release(host_facts, min([release, *releases], key=version_numbers))
     return JoinFacts(
-        **{name: getattr(found, name) for name in HostFacts.__dataclass_fields__},
+        **{name: getattr(host_facts, name) for name in HostFacts.__dataclass_fields__},
         url=options.url,
         founder=options.founder,
         cluster_id=answer.header.cluster_id,
         members=answer.members,
         replaced=replaced,
         old=old,
-        why_healthy=_why_healthy(found, replaced, old, answer.header.cluster_id, clock),
+        why_healthy=_why_healthy(host_facts, replaced, old, answer.header.cluster_id, clock),
     )
 
 
@@ -158,9 +158,10 @@ def _refuse_stranger(options: JoinOptions, members: Sequence[Member], *, waits: 
         )
 
 
-def _refuse_old_cluster(options: JoinOptions, members: Sequence[Member], host: Host, found: HostFacts) -> None:
+def _refuse_old_cluster(options: JoinOptions, members: Sequence[Member], host: Host, host_facts: HostFacts) -> None:
     """Raise `HOST_BOUND` if this host has voted for a founder, but would join the old cluster again: the vote still counts."""
-    founder, old = voter_of(host, found.cluster_name).founder, set(known_ids(found.data_directory).values())
+    founder = voter_of(host, host_facts.cluster_name).founder
+    old = set(known_ids(host_facts.data_directory).values())
     if founder and (left := [member for member in members if member.member_id in old]):
         raise errors.HOST_BOUND.error(
             f"this host must not join the old cluster, because you decided with --stand-by that {founder} creates a new cluster",
@@ -227,7 +228,8 @@ def _refuse_release(facts: HostFacts, release: str) -> None:
 
     During an upgrade, the `release` of the cluster is the oldest among its members.
     """
-    own, others = version_numbers(facts.etcd.version)[:2], version_numbers(release)[:2]
+    own = version_numbers(facts.etcd.version)[:2]
+    others = version_numbers(release)[:2]
     if own and others and not others <= own <= (others[0], others[1] + 1):
         raise errors.JOIN_REFUSED.error(
             f"etcd {facts.etcd.version} cannot join a cluster of etcd {release}",

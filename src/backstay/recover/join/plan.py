@@ -55,7 +55,8 @@ def plan_join(facts: JoinFacts, began: datetime, host_root: Path) -> JoinPlan:
         )
     identifier = began.strftime(ID_FORMAT)
     data_target, log_target, exchanges = target_directories(facts, identifier)
-    replaced, host = facts.replaced, of_host(facts, began, host_root)
+    replaced = facts.replaced
+    host = of_host(facts, began, host_root)
     others = [member for member in facts.members if member is not replaced and member.client_urls]
     present = {member.name for member in facts.members} | {facts.old.own.name}
     return JoinPlan(
@@ -81,27 +82,41 @@ def plan_join(facts: JoinFacts, began: datetime, host_root: Path) -> JoinPlan:
 def _steps(facts: JoinFacts, aside: Path, exchanges: tuple[DirectoryExchange, ...]) -> Iterator[PlannedStep]:
     names = [component.name for component in facts.components]
     own = facts.old.own
-    yield PlannedStep("check", f"check that the cluster at {facts.url} can still accept this host", 1.0)
     yield PlannedStep(
-        "stop", f"stop {', '.join(names)} (manifests wait in {aside}), and wait until they are gone", 30.0
+        name="check", title=f"check that the cluster at {facts.url} can still accept this host", seconds=1.0
+    )
+    yield PlannedStep(
+        name="stop",
+        title=f"stop {', '.join(names)} (manifests wait in {aside}), and wait until they are gone",
+        seconds=30.0,
     )
     if facts.replaced is not None:
-        yield PlannedStep("remove", f"remove the old member {facts.replaced.name or own.name} from the cluster", 1.0)
-    yield PlannedStep("add", f"add {own.name} at {', '.join(own.peer_urls)} as a learner, which has no vote", 5.0)
-    yield PlannedStep("write", f"write {exchanges[0].restored}: a log with the id of this member, and no data", 1.0)
+        yield PlannedStep(
+            name="remove",
+            title=f"remove the old member {facts.replaced.name or own.name} from the cluster",
+            seconds=1.0,
+        )
+    yield PlannedStep(
+        name="add", title=f"add {own.name} at {', '.join(own.peer_urls)} as a learner, which has no vote", seconds=5.0
+    )
+    yield PlannedStep(
+        name="write", title=f"write {exchanges[0].restored}: a log with the id of this member, and no data", seconds=1.0
+    )
     swapped = "; ".join(
         f"{exchange.live} to {exchange.kept}, and the new directory into its place" for exchange in exchanges
     )
-    yield PlannedStep("exchange", f"move {swapped}", 1.0)
+    yield PlannedStep(name="exchange", title=f"move {swapped}", seconds=1.0)
     if ETCD in names:
         yield guard_step(facts)
-    yield PlannedStep(ETCD, "start etcd, which copies everything; make it a voter when it has caught up", 15.0)
+    yield PlannedStep(
+        name=ETCD, title="start etcd, which copies everything; make it a voter when it has caught up", seconds=15.0
+    )
     if API_SERVER in names:
         where = f"https://{facts.api_server_address}:{facts.api_server_port}/readyz"
-        yield PlannedStep(API_SERVER, f"start {API_SERVER} and wait until {where} returns 200", 15.0)
+        yield PlannedStep(name=API_SERVER, title=f"start {API_SERVER} and wait until {where} returns 200", seconds=15.0)
     if rest := [name for name in CONTROLLERS if name in names]:
-        yield PlannedStep("controllers", f"start {' and '.join(rest)}", 1.0)
-    yield PlannedStep("compare", "ask all members for HashKV at one revision", 1.0)
+        yield PlannedStep(name="controllers", title=f"start {' and '.join(rest)}", seconds=1.0)
+    yield PlannedStep(name="compare", title="ask all members for HashKV at one revision", seconds=1.0)
 
 
 def _notices(facts: JoinFacts) -> Iterator[str]:

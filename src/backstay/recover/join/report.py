@@ -39,7 +39,8 @@ class JoinReport:
 
 def report(work: Work[JoinPlan]) -> JoinReport:
     """Make the report from the journal, so that it is the same after a resume."""
-    plan, journal = work.plan, work.journal
+    plan = work.plan
+    journal = work.journal
     compared = journal.result("compare") or {}
     last = API_SERVER if plan.component(API_SERVER) is not None else ETCD
     notes = [note for step in ("seal", API_SERVER) for note in (journal.result(step) or {}).get("notes", ())]

@@ -70,12 +70,14 @@ def add(work: Work[JoinPlan]) -> Result:
 
 def write(work: Work[JoinPlan]) -> Result:
     """Remove leftovers of a killed run. Then write the new data directory, with a log that names this member."""
-    plan, added = work.plan, work.journal.result("add")
+    plan = work.plan
+    added = work.journal.result("add")
     assert added is not None, "a member is added before its log is written"
     for leftover in (plan.data_target, plan.log_target):
         if leftover is not None:
             remove_tree(leftover, work.disk)
-    member, cluster = MemberId(int(added["member"], 16)), ClusterId(int(plan.cluster, 16))
+    member = MemberId(int(added["member"], 16))
+    cluster = ClusterId(int(plan.cluster, 16))
     write_joining_directory(plan.data_target, plan.log_target, member, cluster, work.disk)
     control_plane.give_to_owner(plan, plan.data_target, plan.log_target)
     return {}
@@ -174,7 +176,7 @@ def _refuse_removed(membership: Membership, plan: JoinPlan) -> None:
 @contextlib.contextmanager
 def _membership(work: Work[JoinPlan]) -> Iterator[Membership]:
     with Client(_options(work, *work.plan.endpoints), clock=work.clock) as client:
-        yield Membership(client, work.clock, work.plan.url, errors.MEMBERSHIP_STUCK)
+        yield Membership(client=client, clock=work.clock, where=work.plan.url, refusal=errors.MEMBERSHIP_STUCK)
 
 
 def _options(work: Work[JoinPlan], *urls: str) -> ConnectionOptions:

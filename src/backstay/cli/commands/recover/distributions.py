@@ -13,7 +13,7 @@ from backstay.durable import Disk, rewrite
 from backstay.errors import ExitStatus
 from backstay.host import Host
 from backstay.recover import RecoverOptions
-from backstay.recover.distributions import Distribution, DistributionProcedure, Step, joining, prepare
+from backstay.recover.distributions import Distribution, DistributionProcedure, Step, plan_join, prepare
 from backstay.recover.host.plan import ID_FORMAT
 from backstay.repository.points.companions import CompanionFile
 from backstay.telemetry import Progress
@@ -41,7 +41,7 @@ def prepare_file(
 
 def prepare_join(call: Call, distribution: Distribution, url: str, host: Host, disk: Disk) -> int:
     """Write the settings that this host needs to join, and print the commands."""
-    way = joining(distribution, url, host.root)
+    way = plan_join(distribution, url, host.root)
     rows: list[tuple[str, object]] = [("Distribution", distribution.title)]
     if way.settings is not None and way.lines:
         rows += [("Settings", way.settings), *(("Would add" if call.dry_run else "Added", line) for line in way.lines)]
