@@ -40,7 +40,7 @@ from backstay.repository.trust.update import put_trust, with_maintainers
 from backstay.retention.mark import apply, recallable, undelete
 from backstay.retention.merge import merge
 from backstay.retention.plan import make_plan
-from backstay.retention.policy_check import every_point, judge, leaving_points, stored_runs
+from backstay.retention.policy_check import every_point, judge, read_marked_points, stored_runs
 from backstay.retention.sweep import ClusterPolicy, sweep
 from backstay.telemetry import SilentProgress
 from tests.support.forged_commits import FORGERIES, Forger
@@ -144,7 +144,7 @@ class AttackedRepository(MaintainedRepository):
         there = read_catalogue(self.opened(readable=False))
         false = [each for each in every_point(there, stored_runs(self.opened())) if each.where in self.forger.forged]
         judged = judge(there, [*before.values(), *false], stored, [], self.policy, now, kept=Kept(held=active))
-        needed = {name for name in before if name in active or (self.knows_policy and name in judged.wanted)}
+        needed = {name for name in before if name in active or (self.knows_policy and name in judged.keep_reasons)}
         policies = [ClusterPolicy(self.policy)] if self.knows_policy else []
         try:
             done = sweep(
@@ -162,14 +162,14 @@ class AttackedRepository(MaintainedRepository):
         # Of what was whole before: history that went by the policy does not come back with a hold.
         sizes = stored_runs(self.opened(readable=False))
         for name in needed & histories.keys():
-            if self.knows_policy and name in judged.with_history:
+            if self.knows_policy and name in judged.keep_history:
                 assert histories[name] <= sizes.keys(), name
 
     def assert_nothing_vanished(self) -> None:
         """Every true point is listed, or named as one that is about to go."""
         opened = self.opened(readable=False)
         there = read_catalogue(opened).require_sound()
-        told = {each.id for each in (*there.points, *leaving_points(opened, there))}
+        told = {each.id for each in (*there.points, *read_marked_points(opened, there))}
         vanished = {each.id for each in self.true_points()} - told
         assert not vanished, vanished
 

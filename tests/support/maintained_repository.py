@@ -23,10 +23,10 @@ from backstay.repository.points.incremental import BaseRule
 from backstay.repository.points.reader import PointReader
 from backstay.repository.repository import Repository, open_repository
 from backstay.repository.retention.pins import TTL
-from backstay.retention.mark import Applied, commit_change, recallable, undelete
-from backstay.retention.merge import Merged, merge
+from backstay.retention.mark import MarkResult, commit_change, recallable, undelete
+from backstay.retention.merge import MergeResult, merge
 from backstay.retention.policy_check import stored_runs
-from backstay.retention.sweep import Swept, sweep
+from backstay.retention.sweep import SweepResult, sweep
 from backstay.telemetry import SilentProgress
 from tests.support.memory_store import MemoryStore
 from tests.support.sample_repository import Cluster, Element, SampleRepository, SetClock, normalised
@@ -94,14 +94,14 @@ class MaintainedRepository(SampleRepository):
         repository = self.opened(readable=False)
         return recallable(read_catalogue(repository), stored_runs(repository))
 
-    def recall(self, points: Sequence[Manifest]) -> Applied:
+    def recall(self, points: Sequence[Manifest]) -> MarkResult:
         """Take marks back."""
         repository = self.opened(readable=False)
         return undelete(
             repository, read_catalogue(repository), points, "test", self.writer, now=self.now, clock=self.clock
         )
 
-    def merge(self, store: BlobStore | None = None) -> Merged:
+    def merge(self, store: BlobStore | None = None) -> MergeResult:
         """Merge what can be merged, and remember what was proven."""
         merged = merge(
             self.opened(store),
@@ -115,7 +115,9 @@ class MaintainedRepository(SampleRepository):
         self.proven = merged.merges.rows
         return merged
 
-    def sweep(self, store: BlobStore | None = None, *, only_declared: bool = False, grace: timedelta = GRACE) -> Swept:
+    def sweep(
+        self, store: BlobStore | None = None, *, only_declared: bool = False, grace: timedelta = GRACE
+    ) -> SweepResult:
         """Sweep, as whoever has no identity."""
         return sweep(
             self.opened(store, readable=False), None if only_declared else self.writer,

@@ -92,11 +92,11 @@ def mark(
     )
     if plan.refused:
         waits = (
-            f"backups that were not marked: {len(plan.decision.drop) + len(plan.fading)}; safety checks: "
+            f"backups that were not marked: {len(plan.decision.drop) + len(plan.remove_history_of)}; safety checks: "
             f"{', '.join(guard.value for guard in plan.refused)}"
         )
         return Done(findings=(RETENTION_WAITS.at(repository.store.location, waits),))
-    if not plan.decision.drop and not plan.fading:
+    if not plan.decision.drop and not plan.remove_history_of:
         return Done()
     try:
         applied = apply(repository, plan, key, now=now)

@@ -16,7 +16,7 @@ from backstay.repository.points.name_conflicts import name_conflicts
 from backstay.repository.points.store_keys import newest_store_keys
 from backstay.repository.retention.break_holds import break_findings
 from backstay.resolve.repositories import Access, opened_repository, state_of
-from backstay.retention.policy_check import leaving_points, notice
+from backstay.retention.policy_check import notice, read_marked_points
 from backstay.runtime.clock import SystemClock
 from backstay.telemetry import Reporter
 
@@ -35,7 +35,7 @@ def read_status(location: str, cluster: str, access: Access, reporter: Reporter)
     with opened_repository(location, access, reporter) as repository:
         catalogue, facts = read_catalogue(repository).require_sound(), read_facts(repository)
         own_marks = state_of(access, repository).own_marks()
-        told, going = notice(repository, catalogue, own_marks), leaving_points(repository, catalogue)
+        told, going = notice(repository, catalogue, own_marks), read_marked_points(repository, catalogue)
         shared = name_conflicts(repository, catalogue.points)
         names = sorted({point.cluster for point in (*catalogue.points, *going) if cluster in ("", point.cluster)})
         points = {name: [point for point in catalogue.points if point.cluster == name] for name in names}

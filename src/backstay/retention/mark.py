@@ -8,12 +8,14 @@ maintenance was committed after the plan was made. New backups do not matter.
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Mapping, Sequence
+import logging
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
 from backstay import errors
 from backstay.crypto.signatures import SigningKey
+from backstay.policy.retention.points import Point
 from backstay.repository.lineage.catalogue import Catalogue
 from backstay.repository.lineage.commit import OvertakenError, commit
 from backstay.repository.lineage.maintenance_changes import LONGEST_REASON, Change, Expiry, Fade, Recall, kind_of
@@ -23,12 +25,14 @@ from backstay.repository.repository import Repository
 from backstay.repository.retention.maintenance_lock import maintaining
 from backstay.repository.retention.reserved_space import with_room
 from backstay.retention.plan import Plan, policy_text
-from backstay.retention.policy_check import leaving, stored_runs
+from backstay.retention.policy_check import marked_points, stored_runs
 from backstay.runtime.clock import Clock, SystemClock
+
+_log = logging.getLogger(__name__)
 
 
 @dataclass(frozen=True, slots=True)
-class Applied:
+class MarkResult:
     """The ids of the `points` that were marked or recalled, the new commits, and the ids of points that lost their history."""
 
     points: tuple[str, ...]
@@ -36,7 +40,7 @@ class Applied:
     faded: tuple[str, ...] = ()
 
 
-def apply(repository: Repository, plan: Plan, key: SigningKey, *, now: datetime) -> Applied:
+def apply(repository: Repository, plan: Plan, key: SigningKey, *, now: datetime) -> MarkResult:
     """Commit the changes of `plan`: one commit marks the points to delete, another names the points that lose their history.
 
     Needs no identity. Raises `RETENTION_REFUSED` if guards refuse the plan, `RETENTION_CHANGED` if other maintenance was committed
@@ -52,21 +56,30 @@ def apply(repository: Repository, plan: Plan, key: SigningKey, *, now: datetime)
         )
     require_maintainer(repository, key)
     reason = policy_text(plan.policy)[:LONGEST_REASON]
-    drop, fading = plan.decision.drop, plan.fading
-    manifests: list[Manifest] = []
-    for lineage in sorted({point.lineage for point in (*drop, *fading)}):
-        since = plan.heads[lineage]
-        for kind, points, promised in ((Expiry, drop, plan.policy.window), (Fade, fading, plan.policy.all_within)):
-            own = [point for point in points if point.lineage == lineage]
-            if own:
-                numbers = tuple(sorted(point.sequence for point in own))
-                change = kind(numbers, plan.hash, reason, int(promised.total_seconds()))
-                made = commit_change(
-                    repository, change, key, lineage=lineage, cluster=own[0].cluster, since=since, now=now
-                )
-                manifests.append(made)
-                since = made.sequence
-    return Applied(tuple(point.id for point in drop), tuple(manifests), tuple(point.id for point in fading))
+    remove = plan.decision.drop
+    remove_history_of = plan.remove_history_of
+    commits: list[Manifest] = []
+    for lineage in sorted({point.lineage for point in (*remove, *remove_history_of)}):
+        changes: list[tuple[Change, str]] = []
+        if points := [point for point in remove if point.lineage == lineage]:
+            window = int(plan.policy.window.total_seconds())
+            changes.append(
+                (Expiry(points=_numbers(points), plan=plan.hash, reason=reason, window=window), points[0].cluster)
+            )
+        if points := [point for point in remove_history_of if point.lineage == lineage]:
+            window = int(plan.policy.all_within.total_seconds())
+            changes.append(
+                (Fade(points=_numbers(points), plan=plan.hash, reason=reason, window=window), points[0].cluster)
+            )
+        commits += _commit_changes(repository, changes, key, lineage=lineage, since=plan.heads[lineage], now=now)
+    _log.info(
+        "marked %d backups, and the history of %d, by the policy: %s", len(remove), len(remove_history_of), reason
+    )
+    return MarkResult(
+        points=tuple(point.id for point in remove),
+        manifests=tuple(commits),
+        faded=tuple(point.id for point in remove_history_of),
+    )
 
 
 def undelete(
@@ -78,53 +91,74 @@ def undelete(
     *,
     now: datetime,
     clock: Clock | None = None,
-) -> Applied:
+) -> MarkResult:
     """Recall `points` that are marked, or that a sweep has named but not deleted.
 
     Their history comes back too if it is still stored. Raises `POINT_NOT_EXPIRED` for a point that cannot be recalled, `LEASE_HELD`
     if a running sweep might delete one of the points, and the errors of `apply`.
     """
     require_maintainer(repository, key)
-    doomed = {manifest.id for lineage in catalogue.lineages for manifest in lineage.states.swept}
-    doomed |= {f"{lineage.id}-{number}" for lineage in catalogue.lineages for number in lineage.states.history_swept}
+    declared = {manifest.id for lineage in catalogue.lineages for manifest in lineage.states.swept}
+    declared |= {f"{lineage.id}-{number}" for lineage in catalogue.lineages for number in lineage.states.history_swept}
     with contextlib.ExitStack() as stack:
-        if not doomed.isdisjoint(manifest.id for manifest in points):
+        if not declared.isdisjoint(manifest.id for manifest in points):
             stack.enter_context(maintaining(repository.store, clock or SystemClock()))
         sizes = stored_runs(repository)
-        changed = {manifest.id for manifest in recallable(catalogue, sizes)}
+        recallable_ids = {manifest.id for manifest in recallable(catalogue, sizes)}
         for point in points:
-            if point.id not in changed:
+            if point.id not in recallable_ids:
                 raise errors.POINT_NOT_EXPIRED.error(
                     f"the backup {point.id} is not marked for deletion, so there is no deletion to undo",
                     where=repository.store.location,
                 )
-        manifests = []
+        reason = reason[:LONGEST_REASON]
+        commits: list[Manifest] = []
         for lineage in catalogue.lineages:
-            own = [manifest for manifest in points if manifest.lineage == lineage.id]
-            named = {manifest.sequence: manifest for manifest in lineage.manifests}
-            bare = [manifest for manifest in own if not has_history(named[manifest.sequence], sizes)]
-            since = lineage.last
-            for kind, chosen in ((Recall, own), (Fade, bare)):
-                if chosen:
-                    numbers = tuple(sorted(manifest.sequence for manifest in chosen))
-                    shortened = reason[:LONGEST_REASON]
-                    change = Recall(numbers, shortened) if kind is Recall else Fade(numbers, "", shortened, 0)
-                    made = commit_change(
-                        repository, change, key, lineage=lineage.id, cluster=own[0].cluster, since=since, now=now
-                    )
-                    manifests.append(made)
-                    since = made.sequence
-    return Applied(tuple(manifest.id for manifest in points), tuple(manifests))
+            recall = [point for point in points if point.lineage == lineage.id]
+            if not recall:
+                continue
+            cluster = recall[0].cluster
+            originals = {manifest.sequence: manifest for manifest in lineage.manifests}
+            changes: list[tuple[Change, str]] = [(Recall(points=_numbers(recall), reason=reason), cluster)]
+            if state_only := [point for point in recall if not has_history(originals[point.sequence], sizes)]:
+                changes.append((Fade(points=_numbers(state_only), plan="", reason=reason, window=0), cluster))
+            commits += _commit_changes(repository, changes, key, lineage=lineage.id, since=lineage.last, now=now)
+    _log.info("undeleted %d backups: %s", len(points), reason)
+    return MarkResult(points=tuple(point.id for point in points), manifests=tuple(commits))
+
+
+def _numbers(points: Iterable[Point | Manifest]) -> tuple[int, ...]:
+    return tuple(sorted(point.sequence for point in points))
+
+
+def _commit_changes(
+    repository: Repository,
+    changes: Iterable[tuple[Change, str]],
+    key: SigningKey,
+    *,
+    lineage: str,
+    since: int,
+    now: datetime,
+) -> list[Manifest]:
+    """Commit each change for its cluster, one after the other."""
+    commits = []
+    for change, cluster in changes:
+        manifest = commit_change(repository, change, key, lineage=lineage, cluster=cluster, since=since, now=now)
+        commits.append(manifest)
+        since = manifest.sequence
+    return commits
 
 
 def recallable(catalogue: Catalogue, sizes: Mapping[str, int]) -> tuple[Manifest, ...]:
-    """The points that `undelete` accepts: the result of `leaving`, and points whose history has faded but is still stored.
+    """The points that `undelete` accepts: `marked_points`, and points whose history was dropped but is still stored.
 
     `sizes` has the size of each stored run.
     """
-    named = {manifest.id: manifest for lineage in catalogue.lineages for manifest in lineage.manifests}
-    faded = (point for point in catalogue.points if point.is_state_only and has_history(named[point.id], sizes))
-    return (*leaving(catalogue, sizes), *faded)
+    originals = {manifest.id: manifest for lineage in catalogue.lineages for manifest in lineage.manifests}
+    state_only = (
+        point for point in catalogue.points if point.is_state_only and has_history(originals[point.id], sizes)
+    )
+    return (*marked_points(catalogue, sizes), *state_only)
 
 
 def commit_change(
@@ -146,7 +180,7 @@ def commit_change(
     backup. Without `only_after_backups`, a later backup raises `RETENTION_CHANGED` too.
     """
 
-    def meanwhile(manifest: Manifest) -> None:
+    def refuse_concurrent(manifest: Manifest) -> None:
         if manifest.kind != BACKUP or not only_after_backups:
             raise OvertakenError(f"another command stored `{manifest.where}` (type: {manifest.kind}) at the same time")
 
@@ -165,7 +199,9 @@ def commit_change(
         change=change,
     )
     try:
-        return with_room(repository.store, lambda: commit(repository, draft, key, since=since, meanwhile=meanwhile))
+        return with_room(
+            repository.store, lambda: commit(repository, draft, key, since=since, meanwhile=refuse_concurrent)
+        )
     except OvertakenError as problem:
         raise errors.RETENTION_CHANGED.error(
             "another command changed the repository at the same time, so this command has stopped",

@@ -33,7 +33,7 @@ from backstay.repository.repository import Entropy, Repository, new_epoch
 from backstay.repository.retention.maintenance_lock import MaintenanceLease, maintaining
 from backstay.repository.retention.run_merge import RowWriter, merge_row
 from backstay.retention.mark import commit_change, require_maintainer
-from backstay.retention.merge_proof import Compactions, Proven, prove_rows
+from backstay.retention.merge_proof import Compactions, MergeProofs, prove_rows
 from backstay.runtime.clock import Clock
 from backstay.telemetry import Progress
 
@@ -50,14 +50,28 @@ _CHAIN = (ObjectClass.BASE, ObjectClass.STATE, ObjectClass.MERGED)
 
 
 @dataclass(frozen=True, slots=True)
-class Merged:
+class MergeResult:
     """How many rows were merged, how many runs they had, and their size before and after. The host should remember `merges`."""
 
     rows: int = 0
     replaced: int = 0
     before_bytes: int = 0
     after_bytes: int = 0
-    merges: Proven = field(default_factory=lambda: Proven(frozenset()))
+    merges: MergeProofs = field(default_factory=lambda: MergeProofs(frozenset()))
+
+    def __add__(self, other: MergeResult) -> MergeResult:
+        proofs = replace(
+            self.merges,
+            rows=self.merges.rows | other.merges.rows,
+            findings=(*self.merges.findings, *other.merges.findings),
+        )
+        return MergeResult(
+            rows=self.rows + other.rows,
+            replaced=self.replaced + other.replaced,
+            before_bytes=self.before_bytes + other.before_bytes,
+            after_bytes=self.after_bytes + other.after_bytes,
+            merges=proofs,
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,26 +90,26 @@ def plan_merge(
     lineages: Sequence[Lineage],
     cluster: str = "",
     largest: int | None = None,
-    merges: Proven | None = None,
+    merges: MergeProofs | None = None,
 ) -> MergePlan:
     """Find the rows that can be merged in sound lineages.
 
     Needs no identity. Each row has at most `largest` bytes. If `merges` is given, its `doubtful` merged runs are not merged again.
     """
-    found = {}
+    by_lineage = {}
     for lineage in lineages:
         states = lineage.states
         doubtful = set() if merges is None else {row.run.name for row in states.rows if row.id in merges.doubtful}
         points = [point for point in states.points if cluster in ("", point.cluster)]
         by_name = {run.name: run for point in points for run in point.runs}
         rows = merge_candidates.merges(tuple(run.name for run in point.of_kind(*_CHAIN)) for point in points)
-        pieces = [piece for row in rows for piece in _pieces([by_name[name] for name in row], largest, doubtful)]
+        pieces = [piece for row in rows for piece in _split_row([by_name[name] for name in row], largest, doubtful)]
         if pieces:
-            found[lineage.id] = tuple(pieces)
-    return MergePlan(found)
+            by_lineage[lineage.id] = tuple(pieces)
+    return MergePlan(by_lineage)
 
 
-def _pieces(
+def _split_row(
     row: Sequence[RunReference], largest: int | None, doubtful: Collection[str]
 ) -> Iterator[tuple[RunReference, ...]]:
     """Split the row so that no merged run is too large for the store. Leaves out `doubtful` runs."""
@@ -123,7 +137,7 @@ def merge(
     cluster: str = "",
     epoch: EpochKey | None = None,
     proven: Collection[str] = (),
-) -> Merged:
+) -> MergeResult:
     """Merge every row, with one commit for each lineage.
 
     New runs are sealed with `epoch`, or with a new key. `proven` are the ids of rows that were merged or proven before.
@@ -136,75 +150,79 @@ def merge(
     largest = repository.store.features().create_limit_bytes
     sizes = {blob.name: blob.size for blob in repository.store.list(object_names.RUNS)}
     merges = prove_rows(repository, catalogue.lineages, sizes, proven)
-    done = Merged(merges=merges)
+    result = MergeResult(merges=merges)
     if not plan_merge(catalogue.lineages, cluster, largest, merges).rows:
-        return done
+        return result
     with maintaining(repository.store, clock) as lease:
         # Read the catalogue again: another host may have changed the repository before this host got the lease.
         catalogue = read_catalogue(repository).require_sound()
         sizes = {blob.name: blob.size for blob in repository.store.list(object_names.RUNS)}
         merges = prove_rows(repository, catalogue.lineages, sizes, merges.rows)
-        done = Merged(merges=merges)
+        result = MergeResult(merges=merges)
         plan = plan_merge(catalogue.lineages, cluster, largest, merges)
         progress.begin("merging", sum(run.size for run in plan.runs))
-        writer = RowWriter(
-            (epoch or new_epoch(clock.now(), entropy)) if repository.is_sealed else None, clock.now(), entropy, spill
-        )
-        if writer.epoch is not None:
-            repository.add_key(writer.epoch)
+        if repository.is_sealed:
+            epoch = epoch or new_epoch(clock.now(), entropy)
+            repository.add_key(epoch)
+        else:
+            epoch = None
+        writer = RowWriter(epoch=epoch, now=clock.now(), entropy=entropy, spill=spill)
         for lineage in catalogue.lineages:
             if lineage.id in plan.rows:
                 compactions = Compactions(repository, lineage, sizes)
-                step = _merge_lineage(
-                    repository, lineage, plan.rows[lineage.id], compactions, key, writer, lease, clock, progress
+                result += _merge_lineage(
+                    repository,
+                    lineage,
+                    plan.rows[lineage.id],
+                    compactions=compactions,
+                    key=key,
+                    writer=writer,
+                    lease=lease,
+                    clock=clock,
+                    progress=progress,
                 )
-                done = Merged(
-                    done.rows + step.rows,
-                    done.replaced + step.replaced,
-                    done.before_bytes + step.before_bytes,
-                    done.after_bytes + step.after_bytes,
-                    replace(
-                        done.merges,
-                        rows=done.merges.rows | step.merges.rows,
-                        findings=(*done.merges.findings, *step.merges.findings),
-                    ),
-                )
-    return done
+    return result
 
 
 def _merge_lineage(
     repository: Repository,
     lineage: Lineage,
     rows: Sequence[tuple[RunReference, ...]],
+    *,
     compactions: Compactions,
     key: SigningKey,
     writer: RowWriter,
     lease: MaintenanceLease,
     clock: Clock,
     progress: Progress,
-) -> Merged:
+) -> MergeResult:
     states = lineage.states
     # Include marked points and points that a sweep has named, because both may be recalled.
-    every = (*states.points, *states.expired, *states.swept)
+    points = (*states.points, *states.expired, *states.swept)
     slots = put_slots(repository, writer.epoch) if writer.epoch is not None else ()
     merged: list[MergedRow] = []
-    before: list[RunReference] = []
-    found: list[Finding] = []
+    replaced: list[RunReference] = []
+    findings: list[Finding] = []
     for runs in rows:
         lease.check()
-        floor = compactions.lowest(_points_with(every, runs))
+        floor = compactions.lowest(_points_with(points, runs))
         try:
             run = merge_row(repository, lineage.id, runs, floor, writer)
         except _BROKEN as problem:
-            found.append(ROW_BROKEN.at(f"{lineage.id}, {len(runs)} runs", str(problem)))
+            findings.append(ROW_BROKEN.at(f"{lineage.id}, {len(runs)} runs", str(problem)))
             continue
-        before += runs
+        replaced += runs
         merged.append(
-            MergedRow(Row(run.name, tuple(original.name for original in runs)), run, lineage.last + 1, writer.now)
+            MergedRow(
+                row=Row(run.name, tuple(original.name for original in runs)),
+                run=run,
+                sequence=lineage.last + 1,
+                time=writer.now,
+            )
         )
         progress.advance(sum(original.size for original in runs))
     if not merged:
-        return Merged(merges=Proven(frozenset(), findings=tuple(found)))
+        return MergeResult(merges=MergeProofs(frozenset(), findings=tuple(findings)))
     require_runs(repository.store, tuple(row.run for row in merged))
     _require_coherent(repository, states.points, merged, progress)
     lease.check()
@@ -219,19 +237,19 @@ def _merge_lineage(
         runs=tuple(row.run for row in merged),
         slots=slots,
     )
-    return Merged(
-        len(merged),
-        len(before),
-        sum(run.size for run in before),
-        sum(row.run.size for row in merged),
-        Proven(frozenset(row.id for row in merged), findings=tuple(found)),
+    return MergeResult(
+        rows=len(merged),
+        replaced=len(replaced),
+        before_bytes=sum(run.size for run in replaced),
+        after_bytes=sum(row.run.size for row in merged),
+        merges=MergeProofs(frozenset(row.id for row in merged), findings=tuple(findings)),
     )
 
 
 def _points_with(points: Sequence[Manifest], runs: Sequence[RunReference]) -> list[Manifest]:
     """The points that contain all of `runs` in this order, with no other run in between."""
-    names_of = [run.name for run in runs]
-    return [point for point in points if index_of_runs(names_of, point.runs) is not None]
+    names = [run.name for run in runs]
+    return [point for point in points if index_of_runs(names, point.runs) is not None]
 
 
 def _require_coherent(
@@ -242,9 +260,11 @@ def _require_coherent(
     Raises `POINT_UNPROVEN`. If a point could not be read before the merge either, the rows are not to blame: somebody with the key
     of a writer may have forged the point. Then the next point is read.
     """
-    beginning = rows_by_first_run(merged)
+    by_first_run = rows_by_first_run(merged)
     changed = [
-        (point, replace(point, runs=runs)) for point in points if (runs := resolve(point.runs, beginning)) != point.runs
+        (point, replace(point, runs=runs))
+        for point in points
+        if (runs := resolve(point.runs, by_first_run)) != point.runs
     ]
     progress.begin("proving", None)
     for pairs in (changed, changed[::-1]):

@@ -40,7 +40,7 @@ _WRONG = (
 
 
 @dataclass(frozen=True, slots=True)
-class Proven:
+class MergeProofs:
     """The ids of proven `rows`, the ids of rows that this host cannot decrypt (`unread`), and findings about wrong rows.
 
     `doubtful` has the ids of rows that are not proven, although the replaced runs still exist.
@@ -54,49 +54,57 @@ class Proven:
 
 def prove_rows(
     repository: Repository, lineages: Sequence[Lineage], sizes: Mapping[str, int], known: Collection[str]
-) -> Proven:
+) -> MergeProofs:
     """Compare each merged run with its originals, if they still exist. Skips `known` rows. Raises the errors of the storage."""
-    proven, unread, wrong, found = set(known), set[str](), set[str](), list[Finding]()
+    proven = set(known)
+    unread = set[str]()
+    wrong = set[str]()
+    findings = list[Finding]()
     for lineage in lineages:
-        compactions, reading = Compactions(repository, lineage, sizes), _by_merged_run(lineage)
+        compactions = Compactions(repository, lineage, sizes)
+        points_by_run = _by_merged_run(lineage)
         for row in lineage.states.rows:
             if row.id in proven:
                 continue
             # A merged run can replace earlier merged runs. As long as an earlier merged run is not proven, the runs that it has
             # replaced are compared instead.
-            points = reading.get(row.run.name, ())
-            resting = [(point, runs) for point in points if (runs := replaced_by(row, point, sizes, proven))]
-            if not resting:
+            points = points_by_run.get(row.run.name, ())
+            originals_by_point = [(point, runs) for point in points if (runs := replaced_by(row, point, sizes, proven))]
+            if not originals_by_point:
                 continue
             try:
-                floor = compactions.lowest([manifest for manifest, _ in resting])
-                for originals in dict.fromkeys(runs for _, runs in resting):
+                floor = compactions.lowest([manifest for manifest, _ in originals_by_point])
+                for originals in dict.fromkeys(runs for _, runs in originals_by_point):
                     prove_row(repository, lineage.id, originals, row.run, floor)
                     _require_recipients(repository, row.run, originals)
             except errors.KeyUnavailable:
                 unread.add(row.id)
             except _WRONG as problem:
                 wrong.add(row.id)
-                found.append(MERGE_WRONG.at(f"{lineage.id}-{row.sequence}", str(problem)))
+                findings.append(MERGE_WRONG.at(f"{lineage.id}-{row.sequence}", str(problem)))
             else:
                 proven.add(row.id)
-    return Proven(frozenset(proven), frozenset(unread), frozenset(unread | wrong), tuple(found))
+    return MergeProofs(
+        rows=frozenset(proven), unread=frozenset(unread), doubtful=frozenset(unread | wrong), findings=tuple(findings)
+    )
 
 
 def _by_merged_run(lineage: Lineage) -> Mapping[str, Sequence[Manifest]]:
     """For each merged run, the points that use it."""
-    states, found = lineage.states, dict[str, list[Manifest]]()
+    states = lineage.states
+    points = dict[str, list[Manifest]]()
     for point in (*states.points, *states.expired, *states.swept):
         for name in point.replaced:
-            found.setdefault(name, []).append(point)
-    return found
+            points.setdefault(name, []).append(point)
+    return points
 
 
 class Compactions:
     """The compact revisions of the points of a lineage. Each point is opened once."""
 
     def __init__(self, repository: Repository, lineage: Lineage, sizes: Mapping[str, int]) -> None:
-        self._repository, self._sizes = repository, sizes
+        self._repository = repository
+        self._sizes = sizes
         self._named = {manifest.sequence: manifest for manifest in lineage.manifests}
         self._known: dict[int, int] = {}
 

@@ -23,7 +23,7 @@ from backstay.repository.notes import recipient_proofs as proof_documents
 from backstay.repository.notes import tags as tag_documents
 from backstay.repository.notes import verification_results as fact_documents
 from backstay.repository.repository import Repository
-from backstay.retention.reachability import LineageSweep
+from backstay.retention.reachability import LineagePlan
 
 DOCUMENT_AGE = timedelta(days=30)
 EPOCH_AGE = timedelta(days=30)
@@ -33,88 +33,86 @@ EPOCH_AGE = timedelta(days=30)
 def find_leftovers(
     repository: Repository,
     catalogue: Catalogue,
-    sweeps: Sequence[LineageSweep],
+    plans: Sequence[LineagePlan],
     stored: Mapping[str, Blob],
     now: datetime,
 ) -> tuple[str, ...]:
-    """The names of the objects that are useless after `sweeps`."""
-    going = {point.id for sweep in sweeps for point in sweep.going}
-    there = {point.id for point in (*catalogue.points, *catalogue.expired)} - going
+    """The names of the objects that are useless after `plans`."""
+    remove_points = {point.id for plan in plans for point in plan.undeclared_points}
+    keep_points = {point.id for point in (*catalogue.points, *catalogue.expired)} - remove_points
     return (
-        *_slots(repository, catalogue, sweeps, stored, now),
-        *_facts(repository, there, now),
-        *_proofs(repository, now),
-        *_tags(repository, there, now),
+        *_unused_slots(repository, catalogue, plans, stored, now),
+        *_outdated_facts(repository, keep_points, now),
+        *_outdated_proofs(repository, now),
+        *_outdated_tags(repository, keep_points, now),
     )
 
 
-def _slots(
+def _unused_slots(
     repository: Repository,
     catalogue: Catalogue,
-    sweeps: Sequence[LineageSweep],
+    plans: Sequence[LineagePlan],
     stored: Mapping[str, Blob],
     now: datetime,
 ) -> Iterator[str]:
     slots = [(name, epoch) for name in stored if (epoch := object_names.slot_epoch(name)) is not None]
-    below = {name for sweep in sweeps for name in sweep.manifests}
-    staying = [
+    remove_manifests = {name for plan in plans for name in plan.remove_manifests}
+    keep_manifests = [
         manifest
         for lineage in catalogue.lineages
         for manifest in (*lineage.manifests, *lineage.ignored)
-        if manifest.where not in below
+        if manifest.where not in remove_manifests
     ]
-    named = {object_names.slot_epoch(slot.name) for manifest in staying for slot in manifest.slots}
+    used_epochs = {object_names.slot_epoch(slot.name) for manifest in keep_manifests for slot in manifest.slots}
     limit = now - EPOCH_AGE
     changed: dict[EpochId, datetime] = {}
     for name, epoch in slots:
         changed[epoch] = max(stored[name].modified, changed.get(epoch, stored[name].modified))
     day = int(f"{limit.astimezone(UTC):%Y%m%d}")
-    old = {epoch for epoch, time in changed.items() if epoch not in named and epoch.day < day and time < limit}
-    if not old:
+    unused_epochs = {
+        epoch for epoch, time in changed.items() if epoch not in used_epochs and epoch.day < day and time < limit
+    }
+    if not unused_epochs:
         return
-    removed = {blob.name for sweep in sweeps for blob in sweep.runs}
+    remove_runs = {run.name for plan in plans for run in plan.remove_runs}
     for name in stored:
-        if object_names.is_run(name) and name not in removed:
-            old.discard(_epoch_of(repository, name, old))
-            if not old:
-                return
-    yield from (name for name, epoch in slots if epoch in old)
+        if not object_names.is_run(name) or name in remove_runs:
+            continue
+        try:
+            header = decode_header(b"".join(repository.store.get(name, length=HEADER_SIZE)), name)
+        except (errors.ObjectDamaged, errors.BlobNotFound, errors.RepositoryNewer):
+            return  # this run may need any of the slots
+        unused_epochs.discard(header.epoch)
+        if not unused_epochs:
+            return
+    yield from (name for name, epoch in slots if epoch in unused_epochs)
 
 
-def _epoch_of(repository: Repository, name: str, doubtful: set[EpochId]) -> EpochId:
-    """The epoch of a run. If the run cannot be read, this clears `doubtful`, so that no slot is deleted."""
-    try:
-        return decode_header(b"".join(repository.store.get(name, length=HEADER_SIZE)), name).epoch
-    except (errors.ObjectDamaged, errors.BlobNotFound, errors.RepositoryNewer):
-        doubtful.clear()
-        return EpochId(0, b"")
-
-
-def _facts(repository: Repository, there: set[str], now: datetime) -> Iterator[str]:
-    found = fact_documents.read_named_facts(repository)
+def _outdated_facts(repository: Repository, keep_points: set[str], now: datetime) -> Iterator[str]:
+    facts = fact_documents.read_named_facts(repository)
     # Each result stays with its newest fact. So a failure stays, and so does the pass that has ended it.
     newest = {
         (result.point, result.level, result.wanted): name
-        for name, fact in found
+        for name, fact in facts
         for result in fact.points
-        if result.point in there
+        if result.point in keep_points
     }
-    wanted = set(newest.values())
-    yield from (name for name, fact in found if name not in wanted and now - fact.time >= DOCUMENT_AGE)
+    keep = set(newest.values())
+    yield from (name for name, fact in facts if name not in keep and now - fact.time >= DOCUMENT_AGE)
 
 
-def _proofs(repository: Repository, now: datetime) -> Iterator[str]:
-    found = proof_documents.read_named_proofs(repository)
+def _outdated_proofs(repository: Repository, now: datetime) -> Iterator[str]:
+    proofs = proof_documents.read_named_proofs(repository)
     newest: dict[str, str] = {}
-    for name, proof in found:
+    for name, proof in proofs:
         for recipient in proof.recipients:
             if recipient.is_whole:
                 newest[recipient.recipient] = name
-    wanted = set(newest.values())
-    yield from (name for name, proof in found if name not in wanted and now - proof.time >= DOCUMENT_AGE)
+    keep = set(newest.values())
+    yield from (name for name, proof in proofs if name not in keep and now - proof.time >= DOCUMENT_AGE)
 
 
-def _tags(repository: Repository, there: set[str], now: datetime) -> Iterator[str]:
+def _outdated_tags(repository: Repository, keep_points: set[str], now: datetime) -> Iterator[str]:
     for name, tag in tag_documents.read_named_tags(repository):
-        if now - tag.time >= DOCUMENT_AGE and not there.intersection(tag.points):
+        if now - tag.time >= DOCUMENT_AGE and not keep_points.intersection(tag.points):
             yield name

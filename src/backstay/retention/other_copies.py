@@ -30,8 +30,9 @@ def held_by(points: Iterable[Manifest], other: Repository) -> frozenset[str]:
         for point in read_catalogue(other).require_sound().points
         if point.id in verified and rank(verified[point.id][1].level) >= rank(ENOUGH)
     ]
-    ids, readings = {manifest.id for manifest in held}, {(manifest.cluster, manifest.time) for manifest in held}
-    return frozenset(point.id for point in points if point.id in ids or (point.cluster, point.time) in readings)
+    ids = {manifest.id for manifest in held}
+    snapshots = {(manifest.cluster, manifest.time) for manifest in held}
+    return frozenset(point.id for point in points if point.id in ids or (point.cluster, point.time) in snapshots)
 
 
 def held_elsewhere(points: Sequence[Manifest], others: Iterable[Opened], *, promised: timedelta) -> frozenset[str]:
@@ -41,11 +42,11 @@ def held_elsewhere(points: Sequence[Manifest], others: Iterable[Opened], *, prom
     empty.
     """
     newest = max((point.time for point in points), default=None)
-    found = {point.id for point in points if newest is not None and newest - point.time > promised}
-    for opened in others:
+    removable = {point.id for point in points if newest is not None and newest - point.time > promised}
+    for open_repository in others:
         try:
-            with opened() as repository:
-                found |= held_by(points, repository)
+            with open_repository() as repository:
+                removable |= held_by(points, repository)
         except errors.BackstayError:
             continue
-    return frozenset(found)
+    return frozenset(removable)

@@ -37,7 +37,7 @@ HEAD_LEVEL = "coherent"
 _FEW = 3
 """So many points are never too many for a scheduled plan: a daily, a weekly and a monthly backup can expire in the same night."""
 
-FADING_TOGETHER = timedelta(days=1)
+HISTORY_DELAY = timedelta(days=1)
 """Scheduled plans wait this long before they drop expired history, so that one commit drops the history of a whole day."""
 
 
@@ -45,8 +45,8 @@ FADING_TOGETHER = timedelta(days=1)
 class Plan:
     """The points to delete, and the reasons why all other points stay (`decision`).
 
-    `frees` are the runs that no remaining point needs. `refused` are the guards that forbid the plan. `fading` are points that stay
-    and lose their history: they are older than the window in which every revision is kept.
+    `frees` are the runs that no remaining point needs. `refused` are the guards that forbid the plan. The points in
+    `remove_history_of` stay, but are older than the window in which every revision is kept.
 
     `links` are state runs that stay only because remaining points need them; merging could replace them by `merges` runs.
     `heads` has the newest sequence of each lineage.
@@ -61,7 +61,7 @@ class Plan:
     guards: tuple[Guard, ...]
     refused: tuple[Guard, ...]
     heads: Mapping[str, int] = field(default_factory=dict)
-    fading: tuple[Point, ...] = ()
+    remove_history_of: tuple[Point, ...] = ()
 
     @property
     def freed_bytes(self) -> int:
@@ -80,7 +80,7 @@ class Plan:
             "repository": self.repository,
             "policy": policy_text(self.policy),
             "drop": sorted(point.id for point in self.decision.drop),
-            "fade": sorted(point.id for point in self.fading),
+            "fade": sorted(point.id for point in self.remove_history_of),
             "frees": sorted(run.name for run in self.frees),
         }
         return hashlib.sha256(json.dumps(content, sort_keys=True).encode()).hexdigest()
@@ -116,7 +116,8 @@ def make_plan(
     stored = {blob.name: blob for blob in repository.store.list(object_names.MANIFESTS)}
     verified = newest_by_point(facts)
     levels = {name: rank(point.level) for name, (_, point) in verified.items()}
-    heads, parents = _two_newest(manifests), catalogue.parents_among(manifests)
+    heads = _two_newest(manifests)
+    parents = catalogue.parents_among(manifests)
     points = [
         point_of(
             manifest,
@@ -129,40 +130,49 @@ def make_plan(
         if cluster in ("", manifest.cluster)
     ]
     held = {point for hold in holds if hold.is_active(now) for point in hold.points}
-    decision = decide(points, now, policy, Kept(held, pinned, copied))
-    before = promised_before(catalogue, cluster)
-    fading = _fading(manifests, decision, copied, FADING_TOGETHER if gradual else timedelta(0), policy)
+    decision = decide(points, now, policy, Kept(held=held, pinned=pinned, copied=copied))
+    earlier_promise = promised_before(catalogue, cluster)
+    remove_history_of = _find_expired_history(
+        manifests, decision, copied, HISTORY_DELAY if gradual else timedelta(0), policy
+    )
 
-    def judged(decision: Decision) -> tuple[Guard, ...]:
+    def failed_guards(decision: Decision) -> tuple[Guard, ...]:
         promise = Reach(policy.window, policy.all_within)
-        return guards_of(decision, now, promise=promise, before=before, verified_enough=rank(head_level), fading=fading)
+        return guards_of(
+            decision,
+            now,
+            promise=promise,
+            before=earlier_promise,
+            verified_enough=rank(head_level),
+            fading=remove_history_of,
+        )
 
-    guards = judged(decision)
+    guards = failed_guards(decision)
     if gradual and refusing(guards, allowed) == (Guard.MANY_POINTS,):
         decision = only_oldest(decision, max(int(LARGEST_SHARE * len(decision.points)), _FEW))
-        guards = tuple(guard for guard in judged(decision) if guard is not Guard.MANY_POINTS)
-    merging = merges(tuple(run.name for run in _chain(manifest)) for manifest in _remaining(manifests, decision))
-    linking = {name for run_names in merging for name in run_names}
-    links = {run.name: run for manifest in manifests for run in _chain(manifest) if run.name in linking}
+        guards = tuple(guard for guard in failed_guards(decision) if guard is not Guard.MANY_POINTS)
+    mergeable = merges(tuple(run.name for run in _chain(manifest)) for manifest in _points_to_keep(manifests, decision))
+    link_names = {name for run_names in mergeable for name in run_names}
+    links = {run.name: run for manifest in manifests for run in _chain(manifest) if run.name in link_names}
     return Plan(
-        repository.id,
-        policy,
-        decision,
-        _freed(manifests, decision, fading),
-        tuple(links[name] for name in sorted(links)),
-        len(merging),
-        guards,
-        refusing(guards, allowed),
-        {lineage.id: lineage.last for lineage in catalogue.lineages},
-        fading,
+        repository=repository.id,
+        policy=policy,
+        decision=decision,
+        frees=_runs_to_free(manifests, decision, remove_history_of),
+        links=tuple(links[name] for name in sorted(links)),
+        merges=len(mergeable),
+        guards=guards,
+        refused=refusing(guards, allowed),
+        heads={lineage.id: lineage.last for lineage in catalogue.lineages},
+        remove_history_of=remove_history_of,
     )
 
 
 def lost_archive(repository: Repository, catalogue: Catalogue, plan: Plan) -> Sequence[ArchivedSpan] | None:
     """The times of the archive that go with the dropped and the faded points; None if a key to read them is missing."""
-    if not plan.decision.drop and not plan.fading:
+    if not plan.decision.drop and not plan.remove_history_of:
         return ()
-    after = _after(catalogue.points, plan.decision, plan.fading)
+    after = _points_after(catalogue.points, plan.decision, plan.remove_history_of)
     before = Timeline(repository, catalogue.points)
     lost = lost_spans(before, Timeline(repository, after))
     return lost if before.missing_key is None else None
@@ -199,14 +209,14 @@ def point_of(
     `parents` comes from `Catalogue.parents_among`: the backup that names the parent of a lineage is usually deleted early.
     """
     return Point(
-        manifest.lineage,
-        manifest.sequence,
-        manifest.cluster,
-        manifest.time,
-        None if stored is None else stored.modified,
-        level,
-        None if facts is None else facts.keys,
-        parents.get(manifest.lineage, ""),
+        lineage=manifest.lineage,
+        sequence=manifest.sequence,
+        cluster=manifest.cluster,
+        signed=manifest.time,
+        stored=None if stored is None else stored.modified,
+        verified=level,
+        keys=None if facts is None else facts.keys,
+        parent=parents.get(manifest.lineage, ""),
     )
 
 
@@ -215,20 +225,20 @@ def _two_newest(manifests: Sequence[Manifest]) -> set[str]:
     clusters: dict[str, list[Manifest]] = {}
     for manifest in manifests:
         clusters.setdefault(manifest.cluster, []).append(manifest)
-    return {point.id for own in clusters.values() for point in own[-2:]}
+    return {point.id for points in clusters.values() for point in points[-2:]}
 
 
-def _remaining(manifests: Sequence[Manifest], decision: Decision) -> tuple[Manifest, ...]:
+def _points_to_keep(manifests: Sequence[Manifest], decision: Decision) -> tuple[Manifest, ...]:
     """The points that stay, including those that the decision does not cover."""
-    gone = {point.id for point in decision.drop}
-    return tuple(manifest for manifest in manifests if manifest.id not in gone)
+    remove = {point.id for point in decision.drop}
+    return tuple(manifest for manifest in manifests if manifest.id not in remove)
 
 
 def _chain(manifest: Manifest) -> tuple[RunReference, ...]:
     return manifest.of_kind(ObjectClass.BASE, ObjectClass.STATE, ObjectClass.MERGED)
 
 
-def _fading(
+def _find_expired_history(
     manifests: Sequence[Manifest],
     decision: Decision,
     copied: Collection[str] | None,
@@ -236,24 +246,31 @@ def _fading(
     policy: Policy,
 ) -> tuple[Point, ...]:
     """The points whose history can be dropped. A cluster is left out until its oldest history has been expired for `together`."""
-    having = {manifest.id: manifest for manifest in manifests if manifest.of_kind(ObjectClass.HISTORY)}
-    found = [point for point in fading_points(decision) if point.id in having]
+    with_history = {manifest.id: manifest for manifest in manifests if manifest.of_kind(ObjectClass.HISTORY)}
+    expired = [point for point in fading_points(decision) if point.id in with_history]
     if copied is not None:
-        found = [point for point in found if point.id in copied]
+        expired = [point for point in expired if point.id in copied]
     newest = {point.cluster: decision.times[point.id] for point in decision.points}
     waited = {
-        point.cluster: newest[point.cluster] - policy.all_within - decision.times[point.id] for point in reversed(found)
+        point.cluster: newest[point.cluster] - policy.all_within - decision.times[point.id]
+        for point in reversed(expired)
     }
-    return tuple(point for point in found if waited[point.cluster] >= together)
+    return tuple(point for point in expired if waited[point.cluster] >= together)
 
 
-def _after(manifests: Sequence[Manifest], decision: Decision, fading: Sequence[Point]) -> list[Manifest]:
+def _points_after(
+    manifests: Sequence[Manifest], decision: Decision, remove_history_of: Sequence[Point]
+) -> list[Manifest]:
     """The points as they are when the plan has been applied."""
-    bare = {point.id for point in fading}
-    return [without_history(point) if point.id in bare else point for point in _remaining(manifests, decision)]
+    state_only = {point.id for point in remove_history_of}
+    return [
+        without_history(point) if point.id in state_only else point for point in _points_to_keep(manifests, decision)
+    ]
 
 
-def _freed(manifests: Sequence[Manifest], decision: Decision, fading: Sequence[Point]) -> tuple[RunReference, ...]:
-    needed = {run.name for point in _after(manifests, decision, fading) for run in point.runs}
+def _runs_to_free(
+    manifests: Sequence[Manifest], decision: Decision, remove_history_of: Sequence[Point]
+) -> tuple[RunReference, ...]:
+    needed = {run.name for point in _points_after(manifests, decision, remove_history_of) for run in point.runs}
     freed = {run.name: run for manifest in manifests for run in manifest.runs if run.name not in needed}
     return tuple(freed[name] for name in sorted(freed))

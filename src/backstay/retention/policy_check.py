@@ -1,7 +1,7 @@
 """Applies a policy to every point that is still stored, including those that a commit has marked or listed as deleted.
 
 every_point      points that stay, marked points, and points that a sweep has named but not deleted
-leaving          only marked points, and points that a sweep has named but not deleted; they can be recalled
+marked_points    only marked points, and points that a sweep has named but not deleted; they can be recalled
 judge            finds the points that the policy keeps, and those that keep their history
 overdue_points   points that should have been deleted days ago
 notice           a warning for commands that list points
@@ -35,36 +35,36 @@ _TIME = attrgetter("time")
 
 @dataclass(frozen=True, slots=True)
 class Judgement:
-    """`wanted` has a reason for each point that the policy keeps. `with_history` has the ids of points that keep their history."""
+    """The reason for each point that the policy keeps, by its id, and the ids of the points that keep their history."""
 
-    wanted: Mapping[str, str]
-    with_history: Collection[str]
+    keep_reasons: Mapping[str, str]
+    keep_history: Collection[str]
 
 
 def every_point(catalogue: Catalogue, sizes: Mapping[str, int]) -> tuple[Manifest, ...]:
     """All points that can be restored, some only after a recall. `sizes` has the size of each stored run."""
-    return (*catalogue.points, *leaving(catalogue, sizes))
+    return (*catalogue.points, *marked_points(catalogue, sizes))
 
 
-def leaving(catalogue: Catalogue, sizes: Mapping[str, int]) -> tuple[Manifest, ...]:
+def marked_points(catalogue: Catalogue, sizes: Mapping[str, int]) -> tuple[Manifest, ...]:
     """The marked points, and those that a sweep has named but not deleted."""
-    undeleted = (
+    declared = (
         manifest
         for lineage in catalogue.lineages
         if lineage.states.swept
         for manifest in still_readable(lineage.states, sizes)
     )
-    return (*catalogue.expired, *undeleted)
+    return (*catalogue.expired, *declared)
 
 
-def leaving_points(repository: Repository, catalogue: Catalogue) -> tuple[Manifest, ...]:
-    """The same points as `leaving`. If necessary, this function lists the stored runs itself."""
-    return leaving(catalogue, stored_runs(repository) if catalogue.swept else {})
+def read_marked_points(repository: Repository, catalogue: Catalogue) -> tuple[Manifest, ...]:
+    """The same points as `marked_points`. If necessary, this function lists the stored runs itself."""
+    return marked_points(catalogue, stored_runs(repository) if catalogue.swept else {})
 
 
 def judge(
     catalogue: Catalogue,
-    every: Sequence[Manifest],
+    manifests: Sequence[Manifest],
     stored: Mapping[str, Blob],
     facts: Sequence[Fact],
     policy: Policy,
@@ -73,33 +73,36 @@ def judge(
     cluster: str = "",
     kept: Kept | None = None,
 ) -> Judgement:
-    """Apply `policy` to the points of `cluster` (empty for all) among `every`. Points of other clusters keep their history."""
-    parents = catalogue.parents_among(every)
+    """Apply `policy` to the points of `cluster` (empty for all) among `manifests`. Points of other clusters keep their history."""
+    parents = catalogue.parents_among(manifests)
     levels = {name: rank(point.level) for name, (_, point) in newest_by_point(facts).items()}
     points = [
         point_of(manifest, stored.get(manifest.where), levels.get(manifest.id, -1), parents)
-        for manifest in every
+        for manifest in manifests
         if cluster in ("", manifest.cluster)
     ]
     decision = decide(points, now, policy, kept)
-    faded = {point.id for point in fading_points(decision)}
+    remove_history_of = {point.id for point in fading_points(decision)}
     ends = {name: f", at least until {end:%Y-%m-%d %H:%M} UTC" for name, end in kept_until(decision, policy).items()}
-    wanted = {
+    reasons = {
         name: f"the policy keeps it: {why[0]}{ends.get(name, '')}" for name, why in decision.reasons.items() if why
     }
-    return Judgement(wanted, {manifest.id for manifest in every if manifest.id not in faded})
+    return Judgement(
+        keep_reasons=reasons,
+        keep_history={manifest.id for manifest in manifests if manifest.id not in remove_history_of},
+    )
 
 
 def disputed_points(
     repository: Repository, catalogue: Catalogue, facts: Sequence[Fact], policy: Policy, now: datetime, *, cluster: str
 ) -> tuple[Manifest, ...]:
     """The points of `cluster` that are marked, or that a sweep has named, although `policy` keeps them."""
-    going = [point for point in leaving_points(repository, catalogue) if point.cluster == cluster]
-    if not going:
+    marked = [point for point in read_marked_points(repository, catalogue) if point.cluster == cluster]
+    if not marked:
         return ()
     stored = {blob.name: blob for blob in repository.store.list(object_names.MANIFESTS)}
-    judged = judge(catalogue, (*catalogue.points, *going), stored, facts, policy, now, cluster=cluster)
-    kept = [manifest for manifest in going if manifest.id in judged.wanted]
+    judgement = judge(catalogue, (*catalogue.points, *marked), stored, facts, policy, now, cluster=cluster)
+    kept = [manifest for manifest in marked if manifest.id in judgement.keep_reasons]
     lost = lost_points(repository, kept)
     return tuple(manifest for manifest in kept if manifest.id not in lost)
 
@@ -127,21 +130,21 @@ def overdue_points(
 
     The time counts back from the second newest backup: after a pause, or between weekly backups, nobody had a chance to delete.
     """
-    own = sorted((point for point in (*catalogue.points, *catalogue.expired) if point.cluster == cluster), key=_TIME)
-    if not own[1:]:
+    points = sorted((point for point in (*catalogue.points, *catalogue.expired) if point.cluster == cluster), key=_TIME)
+    if len(points) < 2:
         return ()
-    then = own[-2].time - after
+    then = points[-2].time - after
     commits = (
         manifest for lineage in catalogue.lineages for manifest in lineage.manifests if manifest.cluster == cluster
     )
     if any(isinstance(commit.change, Sweep) and commit.change.points and commit.time >= then for commit in commits):
         return ()
-    old = [point for point in own if point.time <= then]
-    wanted = judge(catalogue, old, {}, facts, policy, then).wanted
-    if not (dropped := [point for point in old if point.id not in wanted]):
+    old = [point for point in points if point.time <= then]
+    keep = judge(catalogue, old, {}, facts, policy, then).keep_reasons
+    if not (remove := [point for point in old if point.id not in keep]):
         return ()
     held = {point for hold in read_holds(repository) if hold.forbids_deletion(then, after) for point in hold.points}
-    return tuple(point for point in dropped if point.id not in held)
+    return tuple(point for point in remove if point.id not in held)
 
 
 def notice(repository: Repository, catalogue: Catalogue, own_marks: Collection[str] = ()) -> str:
@@ -152,18 +155,18 @@ def notice(repository: Repository, catalogue: Catalogue, own_marks: Collection[s
     """
     if not catalogue.expired and not catalogue.swept:
         return ""
-    going = leaving_points(repository, catalogue)
-    total = len(catalogue.points) + len(going)
-    explained = {*marks_of(catalogue, own_marks), *lost_points(repository, going)}
-    going = tuple(manifest for manifest in going if manifest.id not in explained)
+    marked = read_marked_points(repository, catalogue)
+    total = len(catalogue.points) + len(marked)
+    explained = {*marks_of(catalogue, own_marks), *lost_points(repository, marked)}
+    marked = tuple(manifest for manifest in marked if manifest.id not in explained)
     marks = {lineage.id: lineage.states.marks for lineage in catalogue.lineages}
-    unmarked = [manifest for manifest in going if isinstance(marks[manifest.lineage][manifest.sequence].change, Sweep)]
-    if len(going) <= LARGEST_SHARE * total and not unmarked:
+    unmarked = [manifest for manifest in marked if isinstance(marks[manifest.lineage][manifest.sequence].change, Sweep)]
+    if len(marked) <= LARGEST_SHARE * total and not unmarked:
         return ""
-    last = max((marks[manifest.lineage][manifest.sequence] for manifest in going), key=lambda mark: mark.time)
+    last = max((marks[manifest.lineage][manifest.sequence] for manifest in marked), key=lambda mark: mark.time)
     writer = repository.trust.writer(last.writer)
     return (
-        f"{len(going)} of {total} backups are marked for deletion, or listed as deleted although they still exist; "
+        f"{len(marked)} of {total} backups are marked for deletion, or listed as deleted although they still exist; "
         f"the last such change is {last.id}, by {writer.label if writer is not None else last.writer} at {last.time:%Y-%m-%d %H:%M}"
     )
 

@@ -1,12 +1,11 @@
 """Finds the objects of one lineage that can be deleted.
 
-    going       marked points after their grace period that are not held, not in use, and not kept by the policy
-    again       points that an earlier sweep has named but not deleted, if they meet the same conditions
-    fading      points that stay but lose their history; they can still restore their own revision
-    runs        runs that no remaining point needs, that proven merged runs have replaced, or that no manifest names (orphans)
-    floor       the first manifest that is still needed; older manifests can be deleted
+    points      marked points after their grace period that are not held, not in use, and not kept by the policy
+    history     the older revisions of points that are kept; such a point can still restore its own revision
+    runs        runs that no kept point needs, that proven merged runs have replaced, or that no manifest names (orphans)
+    manifests   those below the floor, which is the first manifest that is still needed
 
-In doubt an object is kept. A remaining point protects the runs that it names, and the merged runs that replaced them. The age of a
+In doubt an object is kept. A kept point protects the runs that it names, and the merged runs that replaced them. The age of a
 manifest counts from the time in it or from the time when it was stored, whichever is later. Manifests of a revoked writer stay as
 evidence. This module only finds objects; `sweep` deletes them.
 """
@@ -14,10 +13,11 @@ evidence. This module only finds objects; `sweep` deletes them.
 from __future__ import annotations
 
 import itertools
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from functools import cached_property
+from typing import NamedTuple
 
 from backstay.blobs.interface import Blob
 from backstay.crypto.object_encryption import ObjectClass
@@ -35,39 +35,46 @@ FOREIGN_AGE = timedelta(days=30)
 """Runs of a lineage without any manifest stay until they are this old."""
 MOST_RUNS = 100_000
 """One sweep deletes at most this many runs of a lineage, because one signed document names them. Later sweeps delete the rest."""
-_WORTH_A_FLOOR = 100
+_MANIFESTS_WORTH_A_COMMIT = 100
 
 
-@dataclass(frozen=True, slots=True)
-class LineageSweep:
-    """The objects of a lineage that can be deleted. `last` is the number of the newest manifest that was read.
+class FloorPlan(NamedTuple):
+    """The `floor` for the next commit, and the first manifest to keep. A floor that `is_new` justifies a commit by itself."""
 
-    `waiting` are marked points that stay for now. `fading` are points that stay and lose their history. `undeclared` are the names
-    of `runs` that no commit of a sweep lists yet.
-    """
+    floor: Floor | None
+    keep_from: int
+    is_new: bool = False
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class LineagePlan:
+    """What a sweep removes from one lineage. A commit must declare each point and each run before it is removed."""
 
     lineage: str
     cluster: str
     last: int
-    going: tuple[Manifest, ...]
-    again: tuple[Manifest, ...]
-    runs: tuple[Blob, ...]
-    undeclared: tuple[str, ...]
+    """The number of the newest manifest that was read."""
+    keep_reasons: Mapping[str, str]
+    """Why a marked point is kept for now, by its id."""
+    remove_points: tuple[Manifest, ...]
+    remove_history_of: tuple[Manifest, ...]
+    remove_runs: tuple[Blob, ...]
+    remove_manifests: tuple[str, ...]
+    undeclared_points: tuple[Manifest, ...]
+    """Those of `remove_points` that no earlier sweep has declared."""
+    undeclared_runs: tuple[str, ...]
     floor: Floor | None
     is_floor_new: bool
-    manifests: tuple[str, ...]
-    waiting: tuple[tuple[str, str], ...]
-    fading: tuple[Manifest, ...] = ()
 
     @property
     def needs_commit(self) -> bool:
-        """Whether the sweep deletes something that no commit has named yet."""
-        return bool(self.going or self.undeclared or self.is_floor_new)
+        """Whether the sweep removes something that no commit has declared yet."""
+        return bool(self.undeclared_points or self.undeclared_runs or self.is_floor_new)
 
 
-@dataclass(frozen=True)
-class Circumstances:
-    """Further input of a sweep: the stored objects by name, and the ids of points that are held or in use (`pinned`).
+@dataclass(frozen=True, kw_only=True)
+class Inventory:
+    """What a sweep has read: the stored objects by name, and the ids of points that are held or in use (`pinned`).
 
     `protected` points stay although they are marked; the values are the reasons. Points in `protected_history` keep their history.
     `proven` are ids of rows (`MergedRow.id`) whose merged run was compared with the runs that it replaces.
@@ -96,11 +103,11 @@ class Circumstances:
     @cached_property
     def of_lineage(self) -> Mapping[str, Sequence[Blob]]:
         """The stored runs and manifests of each lineage."""
-        found: dict[str, list[Blob]] = {}
+        by_lineage: dict[str, list[Blob]] = {}
         for name, blob in self.stored.items():
             if name.startswith((object_names.RUNS, object_names.MANIFESTS)):
-                found.setdefault(name.split("/", 2)[1], []).append(blob)
-        return found
+                by_lineage.setdefault(name.split("/", 2)[1], []).append(blob)
+        return by_lineage
 
     def age(self, manifest: Manifest) -> timedelta:
         """The time since a manifest was signed or stored, whichever was later; zero if it is not stored."""
@@ -108,157 +115,187 @@ class Circumstances:
         return timedelta(0) if blob is None else self.now - max(manifest.time, blob.modified)
 
 
-def plan_lineage(lineage: Lineage, around: Circumstances) -> LineageSweep:
-    """The deletable objects of `lineage`, which must be sound."""
+def plan_lineage(lineage: Lineage, inventory: Inventory) -> LineagePlan:
+    """Decide what to keep and what to remove in `lineage`, which must be sound."""
     states = lineage.states
-    by_number = {manifest.sequence: manifest for manifest in (*lineage.manifests, *lineage.ignored)}
-    undeleted = still_readable(states, around.sizes)
-    swept = {manifest.sequence for manifest in undeleted}
-    going: list[Manifest] = []
-    waiting: list[tuple[Manifest, str]] = []
-    for point in (*states.expired, *undeleted):
-        if why := _why_it_waits(point, states.marks[point.sequence], around):
-            waiting.append((point, why))
+    manifests = {manifest.sequence: manifest for manifest in (*lineage.manifests, *lineage.ignored)}
+    declared = still_readable(states, inventory.sizes)  # by an earlier sweep, which has not removed them
+
+    keep = list(states.points)
+    keep_reasons = {}
+    remove = []
+    for point in (*states.expired, *declared):
+        if reason := _reason_to_keep(point, states.marks[point.sequence], inventory):
+            keep.append(point)
+            keep_reasons[point.id] = reason
         else:
-            going.append(point)
-    staying = (*states.points, *(point for point, _ in waiting))
-    losing = [
-        manifest
-        for manifest in staying
-        if manifest.is_state_only and _may_fade(manifest, states.fades[manifest.sequence], around)
-    ]
-    needed = _needed(lineage, staying, losing, by_number, around)
-    named = {run.name for manifest in by_number.values() for run in manifest.runs} | states.swept_runs
-    stored = around.of_lineage.get(lineage.id, ())
-    own = [blob for blob in stored if object_names.is_run(blob.name) and blob.name not in around.batches]
-    unneeded = (
-        blob
-        for blob in own
-        if blob.name not in needed and (blob.name in named or around.now - blob.modified >= ORPHAN_AGE)
-    )
-    runs = tuple(itertools.islice(unneeded, MOST_RUNS))
-    ending = {blob.name for blob in runs}
-    fading = tuple(manifest for manifest in losing if not ending.isdisjoint(_history(by_number[manifest.sequence])))
-    wanted = {manifest.sequence for manifest in staying} | {
-        row.sequence for row in states.rows if row.run.name in needed
-    }
-    # The first manifest that names a run also lists the run's key slots. Without this list, nobody would notice a damaged slot.
-    wanted |= set(_first_named(needed, by_number).values())
-    # Without the link to its parent, a policy would take the parent for another cluster, and keep its last point for ever.
-    if lineage.id in around.continuing and lineage.branching is not None:
-        wanted.add(lineage.branching.sequence)
-    floor, is_new, above = _floor(lineage, min(wanted, default=lineage.last), by_number, around)
-    numbers = ((blob.name, object_names.parse_manifest_name(blob.name)) for blob in stored)
-    below = sorted(name for name, position in numbers if position is not None and position[1] < above)
-    return LineageSweep(
-        lineage.id,
-        next((manifest.cluster for manifest in reversed(lineage.manifests)), ""),
-        lineage.last,
-        tuple(manifest for manifest in going if manifest.sequence not in swept),
-        tuple(manifest for manifest in going if manifest.sequence in swept),
-        runs,
-        tuple(sorted(ending - states.swept_runs)),
-        floor,
-        is_new,
-        tuple(below),
-        tuple((point.id, why) for point, why in waiting),
-        fading,
+            remove.append(point)
+
+    state_only = [point for point in keep if _has_expired_history(point, lineage, inventory)]
+    used_runs = _find_used_runs(lineage, manifests, inventory, keep=keep, state_only=state_only)
+    remove_runs = _find_unused_runs(lineage, manifests, inventory, used_runs=used_runs)
+    first_used = _first_used_manifest(lineage, manifests, inventory, keep=keep, used_runs=used_runs)
+    floor = _plan_floor(lineage, manifests, inventory, first_used=first_used)
+
+    run_names = {run.name for run in remove_runs}
+    declared_ids = {point.id for point in declared}
+    return LineagePlan(
+        lineage=lineage.id,
+        cluster=lineage.manifests[-1].cluster if lineage.manifests else "",
+        last=lineage.last,
+        keep_reasons=keep_reasons,
+        remove_points=tuple(remove),
+        remove_history_of=tuple(point for point in state_only if run_names & _history_runs(manifests[point.sequence])),
+        remove_runs=remove_runs,
+        remove_manifests=_manifests_below(floor.keep_from, lineage, inventory),
+        undeclared_points=tuple(point for point in remove if point.id not in declared_ids),
+        undeclared_runs=tuple(sorted(run_names - states.swept_runs)),
+        floor=floor.floor,
+        is_floor_new=floor.is_new,
     )
 
 
-def _why_it_waits(point: Manifest, mark: Manifest, around: Circumstances) -> str:
-    if point.id in around.held:
+def _reason_to_keep(point: Manifest, mark: Manifest, inventory: Inventory) -> str:
+    """Why `point` is kept although the commit `mark` has marked it; "" if it can be removed."""
+    if point.id in inventory.held:
         return "protected, until a day after its protection has ended"
-    if point.id in around.pinned:
+    if point.id in inventory.pinned:
         return "in use, until the restore that reads it has ended"
-    if point.id in around.protected:
-        return around.protected[point.id]
-    if around.age(mark) < around.grace:
-        end = around.now - around.age(mark) + around.grace
+    if point.id in inventory.protected:
+        return inventory.protected[point.id]
+    if inventory.age(mark) < inventory.grace:
+        end = inventory.now - inventory.age(mark) + inventory.grace
         return f"marked at {mark.time:%Y-%m-%d %H:%M}, and can be brought back until {end:%Y-%m-%d %H:%M} UTC"
     return ""
 
 
-def _may_fade(point: Manifest, fade: Manifest, around: Circumstances) -> bool:
-    """Whether a point that is state-only can lose the runs of its history now."""
-    kept = (around.held, around.pinned, around.protected_history)
-    return around.age(fade) >= around.grace and not any(point.id in ids for ids in kept)
+def _has_expired_history(point: Manifest, lineage: Lineage, inventory: Inventory) -> bool:
+    """Whether a commit has dropped the history of `point`, and nothing protects that history any longer."""
+    if not point.is_state_only:
+        return False
+    if point.id in inventory.held or point.id in inventory.pinned or point.id in inventory.protected_history:
+        return False
+    return inventory.age(lineage.states.fades[point.sequence]) >= inventory.grace
 
 
-def _first_named(needed: Collection[str], by_number: Mapping[int, Manifest]) -> dict[str, int]:
-    """For each needed run, the number of the first manifest that names it."""
-    found: dict[str, int] = {}
-    for sequence in sorted(by_number):
-        for run in by_number[sequence].runs:
-            if run.name in needed:
-                found.setdefault(run.name, sequence)
-    return found
+def _history_runs(point: Manifest) -> set[str]:
+    return {run.name for run in point.of_kind(ObjectClass.HISTORY)}
 
 
-def _history(point: Manifest) -> Iterable[str]:
-    return (run.name for run in point.of_kind(ObjectClass.HISTORY))
-
-
-def _needed(
+def _find_used_runs(
     lineage: Lineage,
-    staying: Collection[Manifest],
-    losing: Collection[Manifest],
-    by_number: Mapping[int, Manifest],
-    around: Circumstances,
+    manifests: Mapping[int, Manifest],
+    inventory: Inventory,
+    *,
+    keep: Collection[Manifest],
+    state_only: Collection[Manifest],
 ) -> set[str]:
-    """The runs that must stay. Points in `losing` do not need the runs of their history."""
-    bare, sizes = {manifest.sequence for manifest in losing}, around.sizes
+    """The names of the runs to keep. The points in `state_only` do not use the runs of their history."""
+    old_merges = {row.id for row in lineage.states.rows if inventory.age(manifests[row.sequence]) >= inventory.grace}
+    trusted_merges = old_merges.intersection(inventory.proven)
+    state_only_ids = {point.id for point in state_only}
 
-    settled = {row.id for row in lineage.states.rows if around.age(by_number[row.sequence]) >= around.grace}
-    settled &= set(around.proven)
-    needed = {run.name for manifest in lineage.ignored for run in manifest.runs}
-    for point in staying:
+    used = {run.name for manifest in lineage.ignored for run in manifest.runs}
+    for point in keep:
+        used.update(run.name for run in point.runs)
+        used.update(run.name for run in as_stored(point, inventory.sizes, trusted_merges).runs)
         # A commit may have dropped the history of a point without a good reason. The point's own manifest still names this history.
-        named = by_number[point.sequence]
-        histories = () if point.sequence in bare else named.of_kind(ObjectClass.HISTORY)
-        needed |= {run.name for run in (*point.runs, *as_stored(point, sizes, settled).runs, *histories)}
-        if point.id in around.pinned:
-            needed |= {run.name for run in named.runs}
-    return needed
+        original = manifests[point.sequence]
+        if point.id not in state_only_ids:
+            used.update(_history_runs(original))
+        if point.id in inventory.pinned:
+            used.update(run.name for run in original.runs)
+    return used
 
 
-def _floor(
-    lineage: Lineage, wanted: int, by_number: Mapping[int, Manifest], around: Circumstances
-) -> tuple[Floor | None, bool, int]:
-    """The floor for the next commit, whether this floor justifies a commit by itself, and the first manifest that has to stay.
+def _find_unused_runs(
+    lineage: Lineage, manifests: Mapping[int, Manifest], inventory: Inventory, *, used_runs: Collection[str]
+) -> tuple[Blob, ...]:
+    committed = {run.name for manifest in manifests.values() for run in manifest.runs} | lineage.states.swept_runs
+    unused = []
+    for blob in inventory.of_lineage.get(lineage.id, ()):
+        if not object_names.is_run(blob.name) or blob.name in inventory.batches or blob.name in used_runs:
+            continue
+        if blob.name in committed or inventory.now - blob.modified >= ORPHAN_AGE:
+            unused.append(blob)
+    return tuple(unused[:MOST_RUNS])
 
-    An existing floor counts only if this maintainer has signed it, because the chain loses its beginning if the writer of its floor
-    is revoked. A floor justifies a commit if it frees many manifests, or all manifests that are not needed.
-    """
-    first = min(by_number)
+
+def _first_used_manifest(
+    lineage: Lineage,
+    manifests: Mapping[int, Manifest],
+    inventory: Inventory,
+    *,
+    keep: Collection[Manifest],
+    used_runs: Collection[str],
+) -> int:
+    used = {point.sequence for point in keep}
+    used.update(row.sequence for row in lineage.states.rows if row.run.name in used_runs)
+    # The first manifest that names a run also lists the run's key slots. Without this list, nobody would notice a damaged slot.
+    used.update(number for number, manifest in manifests.items() if any(run.name in used_runs for run in manifest.runs))
+    # Without the link to its parent, a policy would take the parent for another cluster, and keep its last point for ever.
+    if lineage.id in inventory.continuing and lineage.branching is not None:
+        used.add(lineage.branching.sequence)
+    return min(used, default=lineage.last)
+
+
+def _plan_floor(
+    lineage: Lineage, manifests: Mapping[int, Manifest], inventory: Inventory, *, first_used: int
+) -> FloorPlan:
+    """Raise the floor if that frees many manifests, or all that are not used."""
     # A gap that was written off begins no new part of the chain: a floor there would give up the manifests before it.
-    starts = [number for number in by_number if number - 1 not in by_number and number not in lineage.bridged]
-    begins = max(starts)
-    current = None
-    for manifest in reversed(lineage.manifests):
-        if isinstance(manifest.change, Sweep):
-            current = manifest.change.floor if around.writer in ("", manifest.writer) else None
-            break
-    if current is not None and (
-        current.sequence not in by_number or by_number[current.sequence].sha256 != current.sha256
-    ):
-        current = None
-    if wanted < begins:
-        # A needed manifest is older than a gap in the chain, so no new floor is possible. Only manifests before the previous gap
-        # can be deleted.
-        whole = max(number for number in starts if number <= wanted)
-        return current or _at(begins, by_number), False, whole if current is not None else first
-    at = begins
-    following = dict(itertools.pairwise(sorted(by_number)))
-    while at < wanted and at in following and around.age(by_number[at]) >= MANIFEST_AGE:
-        at = following[at]
-    if current is not None and current.sequence >= at:
-        return current, False, at
-    start = first if current is None else current.sequence
-    if at > start and (at == wanted or at - start >= _WORTH_A_FLOOR):
-        return _at(at, by_number), True, at
-    return current or _at(begins, by_number), False, start
+    part_starts = [number for number in manifests if number - 1 not in manifests and number not in lineage.bridged]
+    last_part = max(part_starts)
+    current = _current_floor(lineage, manifests, inventory.writer)
+    if current is None:
+        unchanged = FloorPlan(floor=_floor_at(last_part, manifests), keep_from=min(manifests))
+    else:
+        unchanged = FloorPlan(floor=current, keep_from=current.sequence)
+
+    if first_used < last_part:
+        # A used manifest is older than a gap in the chain, so no new floor is possible. Only manifests before the previous gap
+        # can be removed.
+        if current is None:
+            return unchanged
+        return FloorPlan(floor=current, keep_from=max(number for number in part_starts if number <= first_used))
+
+    highest = last_part
+    successors = dict(itertools.pairwise(sorted(manifests)))
+    while highest < first_used and highest in successors and inventory.age(manifests[highest]) >= MANIFEST_AGE:
+        highest = successors[highest]
+    if current is not None and current.sequence >= highest:
+        return FloorPlan(floor=current, keep_from=highest)
+
+    freed = highest - unchanged.keep_from
+    if freed >= _MANIFESTS_WORTH_A_COMMIT or (freed > 0 and highest == first_used):
+        return FloorPlan(floor=_floor_at(highest, manifests), keep_from=highest, is_new=True)
+    return unchanged
 
 
-def _at(number: int, by_number: Mapping[int, Manifest]) -> Floor | None:
-    return Floor(number, by_number[number].sha256) if number > 1 else None
+def _current_floor(lineage: Lineage, manifests: Mapping[int, Manifest], writer: str) -> Floor | None:
+    """The floor of the last sweep, if `writer` has signed it: a chain loses its beginning if the writer of its floor is revoked."""
+    for commit in reversed(lineage.manifests):
+        if not isinstance(commit.change, Sweep):
+            continue
+        floor = commit.change.floor
+        if floor is None or writer not in ("", commit.writer):
+            return None
+        if floor.sequence not in manifests or manifests[floor.sequence].sha256 != floor.sha256:
+            return None
+        return floor
+    return None
+
+
+def _floor_at(number: int, manifests: Mapping[int, Manifest]) -> Floor | None:
+    return Floor(sequence=number, sha256=manifests[number].sha256) if number > 1 else None
+
+
+def _manifests_below(keep_from: int, lineage: Lineage, inventory: Inventory) -> tuple[str, ...]:
+    """The names of the stored manifests with lower numbers, oldest first."""
+    names = []
+    for blob in inventory.of_lineage.get(lineage.id, ()):
+        if parsed := object_names.parse_manifest_name(blob.name):
+            _, number = parsed
+            if number < keep_from:
+                names.append(blob.name)
+    return tuple(sorted(names))

@@ -1,10 +1,9 @@
 """The sweep: it names unneeded objects in a signed commit, and then deletes them.
 
     1  take the lease; read every manifest, hold and pin; list all objects; prove merged runs that are not proven yet
-    (`merge_proof`)
     2  per lineage: find what can be deleted (`reachability`), and commit it; if somebody else commits first, begin again
     3  look for pins once more; delete in batches, checking the lease before each; then remove manifests below the floor
-    4  remove documents about deleted points, and key slots of unused epochs (`leftovers`)
+    4  remove documents about deleted points, and key slots of unused epochs (`orphans`)
 
 A sweep does not trust the commits of other hosts: a thief who takes over a host has its signing key, and can sign marks, merges and
 sweeps. So each sweep decides by itself. With a policy, it deletes only what the policy does not keep. Without a policy, it refuses
@@ -17,7 +16,8 @@ deleted. Objects that the storage has locked stay, and the result lists them; a 
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Sequence
+import logging
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import field, replace
 from datetime import datetime, timedelta
 
@@ -40,13 +40,15 @@ from backstay.repository.retention.pins import pinned_points, remove_stale_pins
 from backstay.repository.retention.reserved_space import keep_room
 from backstay.retention.expired_batches import unneeded_batches
 from backstay.retention.mark import commit_change, require_maintainer
-from backstay.retention.merge_proof import Proven, prove_rows
+from backstay.retention.merge_proof import MergeProofs, prove_rows
 from backstay.retention.orphans import find_leftovers
 from backstay.retention.policy_check import every_point, judge
-from backstay.retention.reachability import FOREIGN_AGE, GRACE, Circumstances, LineageSweep, plan_lineage
+from backstay.retention.reachability import FOREIGN_AGE, GRACE, Inventory, LineagePlan, plan_lineage
 from backstay.runtime.clock import Clock
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.telemetry import Progress, SilentProgress
+
+_log = logging.getLogger(__name__)
 
 BATCH = 100
 _ATTEMPTS = 5
@@ -66,31 +68,39 @@ class ClusterPolicy:
 class SweepPlan:
     """The plan of a sweep. `orphans` are runs of lineages without a manifest. `batches` are unneeded batches of the archive."""
 
-    lineages: tuple[LineageSweep, ...]
+    lineages: tuple[LineagePlan, ...]
     orphans: tuple[str, ...]
     leftovers: tuple[str, ...]
     points: int
     """The number of stored points, including marked ones and those that a sweep has named but not deleted."""
-    merges: Proven
+    merges: MergeProofs
     batches: tuple[Blob, ...] = ()
 
     @property
     def waiting(self) -> tuple[tuple[str, str], ...]:
         """The id of each marked point that stays, with the reason."""
-        return tuple(waiting for lineage_sweep in self.lineages for waiting in lineage_sweep.waiting)
+        return tuple(item for lineage in self.lineages for item in lineage.keep_reasons.items())
+
+    @property
+    def remove_points(self) -> tuple[Manifest, ...]:
+        return tuple(point for lineage in self.lineages for point in lineage.remove_points)
+
+    @property
+    def remove_history_of(self) -> tuple[Manifest, ...]:
+        return tuple(point for lineage in self.lineages for point in lineage.remove_history_of)
+
+    @property
+    def remove_runs(self) -> tuple[Blob, ...]:
+        return tuple(run for lineage in self.lineages for run in lineage.remove_runs)
 
     @property
     def freed_bytes(self) -> int:
         """The size of all runs and batches to delete."""
-        return sum(
-            blob.size
-            for blobs in (self.batches, *(lineage_sweep.runs for lineage_sweep in self.lineages))
-            for blob in blobs
-        )
+        return sum(blob.size for blob in (*self.remove_runs, *self.batches))
 
 
 @dataclass(frozen=True, slots=True)
-class Swept:
+class SweepResult:
     """The result. `points` are ids of deleted points; `locked` are objects that the storage did not delete."""
 
     points: tuple[str, ...] = ()
@@ -99,7 +109,7 @@ class Swept:
     locked: tuple[str, ...] = ()
     manifests: int = 0
     """The number of old manifests that were removed. `removed` includes them."""
-    merges: Proven = field(default_factory=lambda: Proven(frozenset()))
+    merges: MergeProofs = field(default_factory=lambda: MergeProofs(frozenset()))
     """The state of merged runs, which the host should remember."""
     waiting: tuple[tuple[str, str], ...] = ()
     """The id of each marked point that stays, with the reason."""
@@ -120,21 +130,21 @@ def plan_sweep(
     because only a complete catalogue shows which objects are not needed.
     """
     catalogue = read_catalogue(repository).require_sound()
-    around = replace(_circumstances(repository, now, grace), writer=writer)
-    every = every_point(catalogue, around.sizes)
+    inventory = _read_inventory(repository, now=now, grace=grace, writer=writer)
+    points = every_point(catalogue, inventory.sizes)
     if policies:
-        around = _with_protected(around, catalogue, every, read_facts(repository), policies)
-    merges = prove_rows(repository, catalogue.lineages, around.sizes, proven)
-    batches = frozenset(batch.name for batch in batches_in(around.stored.values(), catalogue.named_runs))
-    around = replace(around, proven=merges.rows, batches=batches, continuing=catalogue.parents_among(every))
-    lineages = tuple(plan_lineage(lineage, around) for lineage in catalogue.lineages if lineage.last)
+        inventory = _with_policies(inventory, catalogue, points, read_facts(repository), policies)
+    merges = prove_rows(repository, catalogue.lineages, inventory.sizes, proven)
+    batches = frozenset(batch.name for batch in batches_in(inventory.stored.values(), catalogue.named_runs))
+    inventory = replace(inventory, proven=merges.rows, batches=batches, continuing=catalogue.parents_among(points))
+    lineages = tuple(plan_lineage(lineage, inventory) for lineage in catalogue.lineages if lineage.last)
     return SweepPlan(
-        lineages,
-        tuple(_orphans(catalogue, around)),
-        find_leftovers(repository, catalogue, lineages, around.stored, now),
-        len(every),
-        merges,
-        unneeded_batches(repository, catalogue, around.stored, around.pinned, now),
+        lineages=lineages,
+        orphans=tuple(_find_orphans(catalogue, inventory)),
+        leftovers=find_leftovers(repository, catalogue, lineages, inventory.stored, now),
+        points=len(points),
+        merges=merges,
+        batches=unneeded_batches(repository, catalogue, inventory.stored, inventory.pinned, now),
     )
 
 
@@ -148,7 +158,7 @@ def sweep(
     policies: Sequence[ClusterPolicy] = (),
     proven: Collection[str] = (),
     allow_many: bool = False,
-) -> Swept:
+) -> SweepResult:
     """Delete the points that were marked at least `grace` ago, and objects that no manifest names.
 
     With `policies`, a point is deleted only if its cluster has a policy, and that policy drops it too. Without any policy,
@@ -160,99 +170,124 @@ def sweep(
     """
     if key is not None:
         require_maintainer(repository, key)
-    watch = progress if progress is not None else SilentProgress()
     with maintaining(repository.store, clock) as lease:
         for attempt in range(1, _ATTEMPTS + 1):
             plan = plan_sweep(
-                repository, now=lease.now(), grace=grace, policies=policies, proven=proven,
+                repository,
+                now=lease.now(),
+                grace=grace,
+                policies=policies,
+                proven=proven,
                 writer="" if key is None else key.public,
-            )  # fmt: skip
+            )
             proven = plan.merges.rows
             if not policies and not allow_many:
                 _refuse_many(repository, plan)
             if key is None:
                 break
             try:
-                _commit(repository, plan, key, lease, clock)
+                _declare(repository, plan, key, lease, clock)
                 break
             except errors.RetentionChanged:
                 if attempt == _ATTEMPTS:
                     raise
-        swept = _Deleting(repository, lease, watch, only_declared=key is None).run(plan)
+        _log_plan(plan)
+        sweeper = _Sweeper(repository, lease, progress or SilentProgress(), only_declared=key is None)
+        result = sweeper.execute(plan)
         keep_room(repository.store)
-        return replace(swept, merges=plan.merges, waiting=plan.waiting)
+        return result
 
 
-def _commit(repository: Repository, plan: SweepPlan, key: SigningKey, lease: MaintenanceLease, clock: Clock) -> None:
-    for lineage_sweep in plan.lineages:
-        if lineage_sweep.needs_commit:
-            lease.check()
-            change = Sweep(
-                tuple(point.sequence for point in lineage_sweep.going), lineage_sweep.undeclared, lineage_sweep.floor
-            )
-            commit_change(
-                repository,
-                change,
-                key,
-                lineage=lineage_sweep.lineage,
-                cluster=lineage_sweep.cluster,
-                since=lineage_sweep.last,
-                now=clock.now(),
-                only_after_backups=False,
-            )
+def _declare(repository: Repository, plan: SweepPlan, key: SigningKey, lease: MaintenanceLease, clock: Clock) -> None:
+    """Name the points and runs to remove in one signed commit for each lineage."""
+    for lineage in plan.lineages:
+        if not lineage.needs_commit:
+            continue
+        lease.check()
+        numbers = tuple(point.sequence for point in lineage.undeclared_points)
+        change = Sweep(points=numbers, deleted=lineage.undeclared_runs, floor=lineage.floor)
+        commit_change(
+            repository,
+            change,
+            key,
+            lineage=lineage.lineage,
+            cluster=lineage.cluster,
+            since=lineage.last,
+            now=clock.now(),
+            only_after_backups=False,
+        )
 
 
-class _Deleting:
-    """Deletes the objects of a plan after the commits were made."""
+class _Sweeper:
+    """Removes the objects of a plan. With `only_declared`, this sweep has made no commit, so it removes only what others named."""
 
     def __init__(
         self, repository: Repository, lease: MaintenanceLease, progress: Progress, *, only_declared: bool
     ) -> None:
-        self._repository, self._lease, self._progress = repository, lease, progress
+        self._repository = repository
+        self._lease = lease
+        self._progress = progress
         self._only_declared = only_declared
-        self._removed = self._freed_bytes = 0
+        self._removed = 0
+        self._freed_bytes = 0
         self._locked: list[str] = []
 
-    def run(self, plan: SweepPlan) -> Swept:
+    def execute(self, plan: SweepPlan) -> SweepResult:
+        # A reader may have pinned a point since the plan was made. It needs the point's runs, manifests and key slots.
         pinned = pinned_points(self._repository.store, self._lease.now())
-        spared, manifests, points = self._spared(pinned), 0, tuple[str, ...]()
-        read = {
-            planned.lineage
-            for planned in plan.lineages
-            if any(point.id in pinned for point in (*planned.going, *planned.again))
-        }
+        pinned_runs = self._runs_of(pinned)
+        pinned_lineages = {point.lineage for point in plan.remove_points if point.id in pinned}
+
         self._progress.begin("deleting", plan.freed_bytes)
-        for swept in plan.lineages:
-            undeclared = set(swept.undeclared) if self._only_declared else set()
-            runs = [blob for blob in swept.runs if blob.name not in spared and blob.name not in undeclared]
-            self._delete([(blob.name, blob.size) for blob in runs])
-            # Delete the oldest manifests first, and stop at the first locked one, so that the remaining chain has no gap.
-            if swept.lineage not in read and not (self._only_declared and swept.is_floor_new):
-                before = self._removed
-                self._delete([(name, 0) for name in swept.manifests], stop_at_locked=True)
-                manifests += self._removed - before
-        self._delete([(blob.name, blob.size) for blob in plan.batches])
+        removed_manifests = 0
+        for lineage in plan.lineages:
+            self._remove_runs(lineage, keep=pinned_runs)
+            if lineage.lineage not in pinned_lineages:
+                removed_manifests += self._remove_manifests(lineage)
+        self._remove({batch.name: batch.size for batch in plan.batches})
+
+        removed_points: tuple[str, ...] = ()
         if not self._only_declared:
-            # If a reader has just pinned a point, the reader needs the key slots too.
-            self._delete([(name, 0) for name in (*plan.orphans, *(() if read else plan.leftovers))])
+            others = plan.orphans if pinned_lineages else (*plan.orphans, *plan.leftovers)
+            self._remove(dict.fromkeys(others, 0))
             remove_stale_pins(self._repository.store, self._lease.now())
-            points = tuple(point.id for planned in plan.lineages for point in planned.going)
-        return Swept(points, self._removed, self._freed_bytes, tuple(self._locked), manifests)
+            removed_points = tuple(point.id for lineage in plan.lineages for point in lineage.undeclared_points)
+        return SweepResult(
+            points=removed_points,
+            removed=self._removed,
+            freed_bytes=self._freed_bytes,
+            locked=tuple(self._locked),
+            manifests=removed_manifests,
+            merges=plan.merges,
+            waiting=plan.waiting,
+        )
 
-    def _spared(self, pinned: Collection[str]) -> set[str]:
-        """The runs of points that were pinned after the plan was made. The next sweep decides about them again."""
-        if not pinned:
+    def _runs_of(self, point_ids: Collection[str]) -> set[str]:
+        if not point_ids:
             return set()
-        lineages = read_catalogue(self._repository).lineages
-        every = [
-            point
-            for lineage in lineages
-            for point in (*lineage.manifests, *lineage.states.expired, *lineage.states.swept)
-        ]
-        return {run.name for point in every if point.id in pinned for run in point.runs}
+        names: set[str] = set()
+        for lineage in read_catalogue(self._repository).lineages:
+            for point in (*lineage.manifests, *lineage.states.expired, *lineage.states.swept):
+                if point.id in point_ids:
+                    names.update(run.name for run in point.runs)
+        return names
 
-    def _delete(self, objects: Sequence[tuple[str, int]], *, stop_at_locked: bool = False) -> None:
-        for number, (name, size) in enumerate(objects):
+    def _remove_runs(self, lineage: LineagePlan, *, keep: set[str]) -> None:
+        if self._only_declared:
+            keep = keep.union(lineage.undeclared_runs)
+        self._remove({run.name: run.size for run in lineage.remove_runs if run.name not in keep})
+
+    def _remove_manifests(self, lineage: LineagePlan) -> int:
+        """Remove the oldest first, and stop at the first locked one, so that the chain has no gap. Returns their number."""
+        if self._only_declared and lineage.is_floor_new:
+            return 0
+        before = self._removed
+        self._remove(dict.fromkeys(lineage.remove_manifests, 0), stop_at_locked=True)
+        return self._removed - before
+
+    def _remove(self, sizes: Mapping[str, int], *, stop_at_locked: bool = False) -> None:
+        """Delete the objects with these names, in their order."""
+        for number, (name, size) in enumerate(sizes.items()):
             if number % BATCH == 0:
                 self._lease.check()
             try:
@@ -267,21 +302,31 @@ class _Deleting:
             self._freed_bytes += size
 
 
+def _log_plan(plan: SweepPlan) -> None:
+    for point_id, reason in plan.waiting:
+        _log.info("keep the marked backup %s: %s", point_id, reason)
+    for point in plan.remove_points:
+        _log.info("remove the backup %s", point.id)
+    _log.info(
+        "remove %d data files and %d batches, %d bytes", len(plan.remove_runs), len(plan.batches), plan.freed_bytes
+    )
+
+
 def _refuse_many(repository: Repository, plan: SweepPlan) -> None:
-    going = sum(len(lineage_sweep.going) + len(lineage_sweep.again) for lineage_sweep in plan.lineages)
-    fading = sum(len(lineage_sweep.fading) for lineage_sweep in plan.lineages)
-    if fading > LARGEST_SHARE * plan.points:
+    removed = len(plan.remove_points)
+    without_history = len(plan.remove_history_of)
+    if without_history > LARGEST_SHARE * plan.points:
         raise errors.RETENTION_REFUSED.error(
-            f"{fading} of {plan.points} backups would lose their older revisions: each would keep only the state at the time "
-            "when it was made",
+            f"{without_history} of {plan.points} backups would lose their older revisions: each would keep only the state "
+            "at the time when it was made",
             where=repository.store.location,
             why="without --allow-many, at most a fifth of all backups may be changed at once",
             next_step="check the plan with `backstay retention plan REPO`; if the plan is correct, repeat the "
             "command with --allow-many",
         )
-    if going > LARGEST_SHARE * plan.points:
+    if removed > LARGEST_SHARE * plan.points:
         raise errors.RETENTION_REFUSED.error(
-            f"{going} of {plan.points} backups would be deleted for good",
+            f"{removed} of {plan.points} backups would be deleted for good",
             where=repository.store.location,
             why="without --allow-many, at most a fifth of all backups may be deleted at once",
             next_step="check the backups with `backstay list REPO --expired`; if all of them may be deleted, "
@@ -289,7 +334,7 @@ def _refuse_many(repository: Repository, plan: SweepPlan) -> None:
         )
 
 
-def _circumstances(repository: Repository, now: datetime, grace: timedelta) -> Circumstances:
+def _read_inventory(repository: Repository, *, now: datetime, grace: timedelta, writer: str) -> Inventory:
     store = repository.store
     held = {point for hold in read_holds(repository) if hold.forbids_deletion(now, grace) for point in hold.points}
     stored = {
@@ -297,32 +342,38 @@ def _circumstances(repository: Repository, now: datetime, grace: timedelta) -> C
         for prefix in (object_names.RUNS, object_names.MANIFESTS, object_names.KEYS)
         for blob in store.list(prefix)
     }
-    return Circumstances(now, grace, stored, held, pinned_points(store, now))
+    return Inventory(now=now, grace=grace, stored=stored, held=held, pinned=pinned_points(store, now), writer=writer)
 
 
-def _with_protected(
-    around: Circumstances,
+def _with_policies(
+    inventory: Inventory,
     catalogue: Catalogue,
-    every: Sequence[Manifest],
+    points: Sequence[Manifest],
     facts: Sequence[Fact],
     policies: Sequence[ClusterPolicy],
-) -> Circumstances:
-    """`around` with what the policies keep. Each point follows the policy of its cluster; a point without one stays whole."""
-    judged_clusters = {own.cluster for own in policies}
-    others = (point for point in every if judged_clusters.isdisjoint(("", point.cluster)))
+) -> Inventory:
+    """`inventory` with what the policies keep. Each point follows the policy of its cluster; a point without one stays whole."""
+    judged_clusters = {entry.cluster for entry in policies}
+    others = (point for point in points if judged_clusters.isdisjoint(("", point.cluster)))
     protected = {point.id: "it belongs to another cluster" for point in others}
-    with_history = {point.id for point in every}
-    for own in policies:
-        kept = Kept(around.held, around.pinned, own.copied)
-        judged = judge(catalogue, every, around.stored, facts, own.policy, around.now, cluster=own.cluster, kept=kept)
-        protected.update(judged.wanted)
-        with_history.intersection_update(judged.with_history)
-    return replace(around, protected=protected, protected_history=with_history)
+    keep_history = {point.id for point in points}
+    for entry in policies:
+        kept = Kept(held=inventory.held, pinned=inventory.pinned, copied=entry.copied)
+        judgement = judge(
+            catalogue, points, inventory.stored, facts, entry.policy, inventory.now, cluster=entry.cluster, kept=kept
+        )
+        protected.update(judgement.keep_reasons)
+        keep_history.intersection_update(judgement.keep_history)
+    return replace(inventory, protected=protected, protected_history=keep_history)
 
 
-def _orphans(catalogue: Catalogue, around: Circumstances) -> Iterator[str]:
+def _find_orphans(catalogue: Catalogue, inventory: Inventory) -> Iterator[str]:
     """Old runs of lineages without a manifest. No commit can name them before they are deleted, so they must be very old."""
     known = {lineage.id for lineage in catalogue.lineages if lineage.last}
-    for name, blob in around.stored.items():
-        if around.now - blob.modified >= FOREIGN_AGE and object_names.is_run(name) and name.split("/")[1] not in known:
+    for name, blob in inventory.stored.items():
+        if (
+            inventory.now - blob.modified >= FOREIGN_AGE
+            and object_names.is_run(name)
+            and name.split("/")[1] not in known
+        ):
             yield name

@@ -27,7 +27,7 @@ from backstay.repository.retention.run_merge import RowWriter, merge_row
 from backstay.repository.trust.documents import TrustedWriter
 from backstay.repository.trust.update import plan_revocation, put_trust
 from backstay.retention.policy_check import notice
-from backstay.retention.sweep import ClusterPolicy, Swept, sweep
+from backstay.retention.sweep import ClusterPolicy, SweepResult, sweep
 from backstay.telemetry import SilentProgress
 from tests.support.forged_commits import FORGERIES, Forger
 from tests.support.maintained_repository import MaintainedRepository, SetClock, copied
@@ -71,7 +71,7 @@ def repo(prepared: MaintainedRepository) -> MaintainedRepository:
     return own
 
 
-def swept(repo: MaintainedRepository, policy: Policy | None = ALL, *, identity: bool = False) -> Swept:
+def swept(repo: MaintainedRepository, policy: Policy | None = ALL, *, identity: bool = False) -> SweepResult:
     repository = repo.opened(readable=identity)
     return sweep(
         repository,

@@ -87,7 +87,7 @@ def copied(repo: SampleRepository) -> MemoryStore:
 def test_every_kept_backup_is_restored_after_any_subset_of_freed_objects_is_deleted(days: Days, policy: Policy) -> None:
     plan = days.plan(policy)
     assert plan.frees
-    kept, fading = {each.id for each in plan.decision.keep}, {each.id for each in plan.fading}
+    kept, fading = {each.id for each in plan.decision.keep}, {each.id for each in plan.remove_history_of}
     assert fading
     store = copied(days)
     cuts = {1, len(plan.frees) // 2, len(plan.frees)}
@@ -109,7 +109,7 @@ def test_every_kept_backup_is_restored_after_any_subset_of_freed_objects_is_dele
 
 def test_no_object_that_a_kept_point_needs_is_freed_and_all_others_are(days: Days) -> None:
     plan = days.plan()
-    kept, fading = {each.id for each in plan.decision.keep}, {each.id for each in plan.fading}
+    kept, fading = {each.id for each in plan.decision.keep}, {each.id for each in plan.remove_history_of}
     needed = {
         run.name
         for each in days.catalogue().points
@@ -126,14 +126,14 @@ def test_points_older_than_the_window_of_every_revision_lose_their_history_and_s
     plan = days.plan()
     points = days.catalogue().points
     old = {each.id for each in points if each.time < points[-1].time - DAILY.all_within}
-    assert {each.id for each in plan.fading} == old & {each.id for each in plan.decision.keep}
+    assert {each.id for each in plan.remove_history_of} == old & {each.id for each in plan.decision.keep}
     histories = {run.name for each in points for run in each.of_kind(ObjectClass.HISTORY)}
     stay = {run.name for each in points if each.id not in old for run in each.of_kind(ObjectClass.HISTORY)}
     assert {run.name for run in plan.frees if run.kind is ObjectClass.HISTORY} == histories - stay
-    assert days.plan(replace(DAILY, all_within=900 * DAY)).fading == ()
-    first, *others = plan.fading
-    assert days.plan(copied={each.id for each in others}).fading == tuple(others)
-    assert days.plan(copied={first.id}).fading == (first,)
+    assert days.plan(replace(DAILY, all_within=900 * DAY)).remove_history_of == ()
+    first, *others = plan.remove_history_of
+    assert days.plan(copied={each.id for each in others}).remove_history_of == tuple(others)
+    assert days.plan(copied={first.id}).remove_history_of == (first,)
 
 
 def test_links_are_state_runs_that_only_points_behind_them_need(days: Days) -> None:

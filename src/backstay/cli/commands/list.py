@@ -29,7 +29,7 @@ from backstay.repository.notes.verification_results import newest_by_point, read
 from backstay.repository.repository import Repository
 from backstay.resolve.breaks import warn_of_breaks
 from backstay.restore.verify_archive import ARCHIVE_DAMAGED
-from backstay.retention.policy_check import leaving_points, notice
+from backstay.retention.policy_check import notice, read_marked_points
 from backstay.text.values import size_text
 
 
@@ -54,7 +54,7 @@ def list_backups(call: RepositoryCall, *, cluster: str, expired: bool, archive: 
     with call.opened(accepts_remains=True) as opened:
         catalogue = read_catalogue(opened)
         warn_of_breaks(opened, call.access, cluster, call.reporting)
-        chosen = leaving_points(opened, catalogue) if expired else catalogue.points
+        chosen = read_marked_points(opened, catalogue) if expired else catalogue.points
         points = [manifest for manifest in chosen if cluster in ("", manifest.cluster)]
         if archive:
             found = spans_of(opened, points, call.reporting, needs_key=True)

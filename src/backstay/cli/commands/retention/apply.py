@@ -68,7 +68,7 @@ def apply_plan(call: RepositoryCall, *, retention: RetentionOptions, wanted: str
             state = call.state(opened)
             state.remember_marks(apply(opened, plan, state.maintaining_key(), now=now).manifests)
     word = "Would mark" if call.dry_run else "Marked"
-    count, fading = len(plan.decision.drop), len(plan.fading)
+    count, fading = len(plan.decision.drop), len(plan.remove_history_of)
     faded = f", and {'would drop' if call.dry_run else 'dropped'} the history of {fading}" if fading else ""
     call.show(
         {**as_plain(plan, policy_source), "changed": not call.dry_run and count + fading > 0},

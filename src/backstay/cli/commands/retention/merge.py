@@ -7,7 +7,7 @@ import os
 from backstay.cli.commands.retention.sweep import report_merges
 from backstay.cli.options.repository import RepositoryCall, cluster_option, repository_command
 from backstay.repository.lineage.catalogue import read_catalogue
-from backstay.retention.merge import Merged, merge, plan_merge
+from backstay.retention.merge import MergeResult, merge, plan_merge
 from backstay.text.values import size_text
 
 
@@ -30,7 +30,7 @@ def merge_runs(call: RepositoryCall, *, cluster: str) -> int:
         if call.dry_run:
             largest = opened.store.features().create_limit_bytes
             plan = plan_merge(read_catalogue(opened).require_sound().lineages, cluster, largest)
-            done = Merged(
+            done = MergeResult(
                 sum(len(rows) for rows in plan.rows.values()),
                 len(plan.runs),
                 sum(run.size for run in plan.runs),
@@ -62,10 +62,10 @@ def merge_runs(call: RepositoryCall, *, cluster: str) -> int:
     return report_merges(done.merges, call.reporting)
 
 
-def _merged_text(done: Merged, *, dry_run: bool) -> str:
+def _merged_text(done: MergeResult, *, dry_run: bool) -> str:
     if not done.rows:
         return "Nothing to merge."
     before = f"{done.replaced} data files, {size_text(done.before_bytes)}"
     if dry_run:
         return f"Would merge {before}, into {done.rows}"
-    return f"Merged {before}, into {done.rows}, {size_text(done.after_bytes)}; the next sweep deletes the old ones"
+    return f"MergeResult {before}, into {done.rows}, {size_text(done.after_bytes)}; the next sweep deletes the old ones"

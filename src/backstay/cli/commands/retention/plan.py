@@ -64,7 +64,7 @@ def plan(call: RepositoryCall, *, retention: RetentionOptions, now: str) -> int:
 def as_plain(plan: Plan, policy_source: str) -> dict[str, Plain]:
     """A plan for JSON and YAML."""
     decision = plan.decision
-    fading, ends = {point.id for point in plan.fading}, kept_until(decision, plan.policy)
+    fading, ends = {point.id for point in plan.remove_history_of}, kept_until(decision, plan.policy)
     return {
         "hash": plan.hash,
         "policy": policy_text(plan.policy),
@@ -99,7 +99,7 @@ def as_text(plan: Plan, policy_source: str) -> str:
     decision = plan.decision
     if not decision.points:
         return "No backups yet."
-    fading, ends = {point.id for point in plan.fading}, kept_until(decision, plan.policy)
+    fading, ends = {point.id for point in plan.remove_history_of}, kept_until(decision, plan.policy)
     rows = [
         (
             point.id,

@@ -11,12 +11,12 @@ from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.reporter import Reporting
 from backstay.errors import ExitStatus
 from backstay.resolve.retention_policy import configured_policies, copied_points, with_entry_of
-from backstay.retention.merge_proof import MERGE_WRONG, Proven
-from backstay.retention.sweep import ClusterPolicy, SweepPlan, Swept, plan_sweep, sweep
+from backstay.retention.merge_proof import MERGE_WRONG, MergeProofs
+from backstay.retention.sweep import ClusterPolicy, SweepPlan, SweepResult, plan_sweep, sweep
 from backstay.text.values import size_text
 
 
-def report_merges(merges: Proven, reporting: Reporting) -> ExitStatus:
+def report_merges(merges: MergeProofs, reporting: Reporting) -> ExitStatus:
     """Warn about merged files that are wrong or could not be decrypted. Returns the exit status."""
     if merges.unread:
         count = len(merges.unread)
@@ -93,13 +93,11 @@ def sweep_marked(call: RepositoryCall, *, grace: str, allow_many: bool, only_dec
 
 def _plan_plain(plan: SweepPlan) -> dict[str, Plain]:
     return {
-        "points": [
-            point.id for lineage_sweep in plan.lineages for point in (*lineage_sweep.going, *lineage_sweep.again)
-        ],
-        "faded": [point.id for lineage_sweep in plan.lineages for point in lineage_sweep.fading],
+        "points": [point.id for point in plan.remove_points],
+        "faded": [point.id for point in plan.remove_history_of],
         "waiting": [{"id": name, "why": why} for name, why in plan.waiting],
-        "runs": [blob.name for lineage_sweep in plan.lineages for blob in lineage_sweep.runs],
-        "manifests": [name for lineage_sweep in plan.lineages for name in lineage_sweep.manifests],
+        "runs": [blob.name for blob in plan.remove_runs],
+        "manifests": [name for lineage in plan.lineages for name in lineage.remove_manifests],
         "batches": [blob.name for blob in plan.batches],
         "others": [*plan.orphans, *plan.leftovers],
         "freed_bytes": plan.freed_bytes,
@@ -108,12 +106,12 @@ def _plan_plain(plan: SweepPlan) -> dict[str, Plain]:
 
 
 def _plan_text(plan: SweepPlan) -> str:
-    runs = sum(len(lineage_sweep.runs) for lineage_sweep in plan.lineages)
-    points = sum(len(lineage_sweep.going) + len(lineage_sweep.again) for lineage_sweep in plan.lineages)
+    runs = len(plan.remove_runs)
+    points = len(plan.remove_points)
     others = len(plan.orphans) + len(plan.leftovers)
     waiting = [f"{name} waits: {why}" for name, why in plan.waiting]
-    fading = sum(len(lineage_sweep.fading) for lineage_sweep in plan.lineages)
-    history = f" and the history of {fading}" if fading else ""
+    without_history = len(plan.remove_history_of)
+    history = f" and the history of {without_history}" if without_history else ""
     batches = f"{len(plan.batches)} files of the archive that no restore needs, " if plan.batches else ""
     first = (
         f"Would remove {points} backups{history} for good: {runs} data files, {batches}{size_text(plan.freed_bytes)}, "
@@ -122,7 +120,7 @@ def _plan_text(plan: SweepPlan) -> str:
     return "\n".join([first, *waiting])
 
 
-def _swept_plain(swept: Swept) -> dict[str, Plain]:
+def _swept_plain(swept: SweepResult) -> dict[str, Plain]:
     return {
         "points": list(swept.points),
         "removed": swept.removed,
@@ -134,7 +132,7 @@ def _swept_plain(swept: Swept) -> dict[str, Plain]:
     }
 
 
-def _swept_text(swept: Swept) -> str:
+def _swept_text(swept: SweepResult) -> str:
     text = f"{len(swept.points)} backups were deleted; removed {swept.removed} objects, {size_text(swept.freed_bytes)}"
     lines = [text, *(f"{name} waits: {why}" for name, why in swept.waiting)]
     if swept.locked:
