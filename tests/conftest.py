@@ -5,7 +5,6 @@ from __future__ import annotations
 import gc
 import os
 import signal
-import socket
 import sys
 import threading
 from collections.abc import Generator, Iterator
@@ -16,7 +15,6 @@ from typing import Any
 import hypothesis
 import pytest
 
-from backstay.https import aws_credentials
 from backstay.resolve import etcd_program
 from backstay.runtime import native
 from tests.support import peers, sampling, store_servers
@@ -67,10 +65,7 @@ def pytest_configure(config: pytest.Config) -> None:
     os.environ["GRPC_ENABLE_FORK_SUPPORT"] = "0"
     # No test asks this machine, or what it runs on, for a role at AWS: neither in this process nor in its children.
     os.environ["AWS_EC2_METADATA_DISABLED"] = "true"
-    refusing = socket.socket()  # the port is ours, and nothing listens on it
-    config.add_cleanup(refusing.close)
-    refusing.bind(("127.0.0.1", 0))
-    aws_credentials.MACHINE_ADDRESS = aws_credentials.TASK_ADDRESS = f"http://127.0.0.1:{refusing.getsockname()[1]}"
+    os.environ["AWS_CONFIG_FILE"] = os.environ["AWS_SHARED_CREDENTIALS_FILE"] = os.devnull
     # No drill in this process takes an etcd from this machine's images, or from the processes of another test.
     etcd_program.host_root = lambda environment: Path(environment.get("BACKSTAY_HOST_ROOT") or "/nonexistent")  # type: ignore[attr-defined]
     if (

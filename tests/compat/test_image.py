@@ -8,6 +8,7 @@ from __future__ import annotations
 import json
 import os
 import shutil
+import ssl
 import subprocess
 import sys
 from collections.abc import Mapping
@@ -15,10 +16,14 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import trustme
 import yaml
 
 from backstay.runtime import native
-from tests.support import golden
+from backstay.testing import Etcd
+from tests.support import golden, peers
+from tests.support.alert_servers import web_hook
+from tests.support.blob_servers import MinioServer
 from tests.support.containers import container_command
 from tests.support.kubelet import PKI, ControlPlane
 from tests.support.peers import NOT_FOUND, Peer
@@ -114,6 +119,56 @@ def test_the_command_of_the_cronjob_runs_from_it(
         assert not not_due.get("copies"), not_due
     ours("restore", host / "srv/backups", "--to", tmp_path / "back.db", "--identity", tmp_path / "identity")
     assert "/registry/configmaps/shop/prices" in ours("keys", tmp_path / "back.db")
+
+
+def test_it_alerts_and_locks_over_https_with_only_the_cas_of_its_system(
+    image: tuple[Path, dict[str, Any]], etcd: Etcd, tmp_path: Path
+) -> None:
+    root, config = image
+    authority, tls, alerts = trustme.CA(), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), list[Any]()
+    authority.cert_pem.write_to_path(root / "etc/ssl/certs/ca-certificates.crt", append=True)
+    certificate = authority.issue_cert("127.0.0.1")
+    certificate.configure_cert(tls)
+    (tmp_path / "certs").mkdir()
+    certificate.cert_chain_pems[0].write_to_path(tmp_path / "certs/public.crt")
+    certificate.private_key_pem.write_to_path(tmp_path / "certs/private.key")
+    (work := tmp_path / "work").mkdir()
+    key = f"aws_access_key_id = {MinioServer.ACCESS_KEY}\naws_secret_access_key = {MinioServer.SECRET_KEY}\n"
+    (work / "credentials").write_text(f"[default]\n{key}")  # so that the image's botocore is used
+    variables = dict(entry.split("=", 1) for entry in config["config"]["Env"]) | dict(etcd.environment)
+    variables |= {
+        "AWS_SHARED_CREDENTIALS_FILE": "/work/credentials",
+        "AWS_EC2_METADATA_DISABLED": "true",
+        "BACKSTAY_STATE_DIR": "/work/state",
+        "TMPDIR": "/work",
+    }
+
+    del variables["PATH"]  # the programs that start the container need the usual one
+
+    def in_image(*words: str) -> None:
+        container = {
+            "command": ["backstay", *words],
+            "env": [{"name": name, "value": text} for name, text in variables.items()],
+            "volumeMounts": [{"name": "work", "mountPath": "/work"}],
+        }
+        as_container(
+            root,
+            {"containers": [container], "volumes": [{"name": "work", "hostPath": {"path": "/work"}}]},
+            tmp_path,
+            tmp_path,
+        )
+
+    with MinioServer(peers.tool("minio"), tmp_path) as minio, web_hook(alerts, tls=tls) as hook:
+        minio.mc("mb", "--with-lock", "s3/locked")
+        minio.mc("ilm", "rule", "add", "s3/locked", "--noncurrent-expire-days", "1")
+        in_image(
+            "config", "init", "/work/backstay.toml", "--to", f"s3://locked?endpoint={minio.endpoint}", "--alert", hook
+        )
+        assert [alert["state"] for alert in alerts] == ["test"]
+        file = work / "backstay.toml"
+        file.write_text(file.read_text().replace("[repositories.near]", "[repositories.near]\nlock = true"))
+        in_image("backup", "near", "--config", "/work/backstay.toml")
+        assert "GOVERNANCE" in minio.mc("retention", "info", "s3/locked/backstay.json")
 
 
 def test_the_archive_of_the_same_files_runs_from_anywhere_with_a_shell_alone(

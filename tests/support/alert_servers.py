@@ -6,6 +6,7 @@ import email
 import http.server
 import json
 import shutil
+import ssl
 import subprocess
 import threading
 from collections.abc import Iterator, Sequence
@@ -96,7 +97,7 @@ class Alertmanager(LoopbackServer):
 
 
 @contextmanager
-def web_hook(got: list[Any], port: int = 0) -> Iterator[str]:
+def web_hook(got: list[Any], port: int = 0, tls: ssl.SSLContext | None = None) -> Iterator[str]:
     """The address of a web hook that appends the JSON of each request to `got`."""
 
     class Handler(http.server.BaseHTTPRequestHandler):
@@ -109,8 +110,10 @@ def web_hook(got: list[Any], port: int = 0) -> Iterator[str]:
             """Says nothing."""
 
     with http.server.HTTPServer(("127.0.0.1", port), Handler) as server:
+        if tls is not None:
+            server.socket = tls.wrap_socket(server.socket, server_side=True)
         threading.Thread(target=server.serve_forever, daemon=True).start()
         try:
-            yield f"http://127.0.0.1:{server.server_port}/hook"
+            yield f"{'http' if tls is None else 'https'}://127.0.0.1:{server.server_port}/hook"
         finally:
             server.shutdown()

@@ -185,6 +185,49 @@ class LockingS3Server(S3Server):
         return self
 
 
+class MinioServer(LoopbackServer):
+    """MinIO with a key for server-side encryption. `mc` administers it."""
+
+    ACCESS_KEY, SECRET_KEY = "backstay", "not-a-secret-at-all"
+
+    def command(self) -> Sequence[str | Path]:
+        options = ("--quiet", "--address", f"127.0.0.1:{self.port}", "--certs-dir", self.base / "certs")
+        return (self.tool.program, "server", *options, self.base / "minio")
+
+    def environment_of_process(self) -> dict[str, str]:
+        return {
+            "HOME": str(self.base),
+            "MINIO_ROOT_USER": self.ACCESS_KEY,
+            "MINIO_ROOT_PASSWORD": self.SECRET_KEY,
+            "MINIO_BROWSER": "off",
+            "MINIO_UPDATE": "off",
+            "MINIO_KMS_SECRET_KEY": f"own:{b64encode(bytes(32)).decode()}",
+            "MC_UPDATE": "off",
+            "MC_HOST_s3": self.endpoint.replace("//", f"//{self.ACCESS_KEY}:{self.SECRET_KEY}@"),
+        }
+
+    def __enter__(self) -> Self:
+        super().__enter__()
+        try:
+            self.mc("ready", "s3")
+        except BaseException:
+            self.stop()
+            raise
+        return self
+
+    @property
+    def endpoint(self) -> str:
+        """With TLS, if `certs/` below its directory has a certificate."""
+        return f"{'https' if (self.base / 'certs/public.crt').exists() else 'http'}://127.0.0.1:{self.port}"
+
+    def mc(self, *words: str | Path) -> str:
+        """What a command prints. The server has the alias `s3`."""
+        command = (self.tool.directory / "mc", "--insecure", *words)
+        done = subprocess.run(command, env=self.environment_of_process(), capture_output=True, text=True, timeout=120)
+        assert done.returncode == 0, done.stdout + done.stderr
+        return done.stdout
+
+
 class RcloneServer(LoopbackServer):
     """`rclone serve s3` over a directory: it speaks S3, overwrites where it was asked to create, and gives no ranges."""
 

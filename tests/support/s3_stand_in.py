@@ -57,7 +57,7 @@ class S3StandIn:
                 else:
                     self._answer(status, content)
 
-            do_PUT = do_HEAD = do_DELETE = do_GET
+            do_PUT = do_POST = do_HEAD = do_DELETE = do_GET
 
             def _answer(self, status: int, content: bytes, part: str = "") -> None:
                 self.send_response(status)
@@ -108,6 +108,10 @@ class S3StandIn:
             return 404, b"<Error><Code>ObjectLockConfigurationNotFoundError</Code></Error>"
         if "list-type" in query:
             return 200, self._listing(query.get("prefix", [""])[0])
+        if "uploads" in query:  # an upload in parts, of which only one is supported
+            return 200, b"<InitiateMultipartUploadResult><UploadId>1</UploadId></InitiateMultipartUploadResult>"
+        if method != "PUT" and "uploadId" in query:
+            return 200, b"<CompleteMultipartUploadResult><ETag>1</ETag></CompleteMultipartUploadResult>"
         if method == "PUT":
             if headers.get("if-none-match") == "*" and name in self.objects:
                 return 412, b"<Error><Code>PreconditionFailed</Code></Error>"

@@ -57,6 +57,8 @@ _UNWANTED = (
     "usr/lib/python3.11/test", "usr/lib/python3.11/idlelib", "usr/lib/python3.11/lib2to3", "usr/lib/python3.11/pydoc_data",
     "usr/lib/python3.11/ensurepip", "usr/lib/python3.11/tkinter", "etc/ca-certificates", "etc/cron.d", "etc/default",
 )  # fmt: skip
+_CREDENTIAL_SERVICES = ("sts", "sso", "sso-oidc", "signin")
+"""botocore describes hundreds of services, and only these issue credentials."""
 _SHELLS = ("sh", "dash", "bash", "ash", "busybox", "zsh")
 _START = f"""#!/usr/bin/{PYTHON} -I
 import sys
@@ -95,6 +97,9 @@ def make_debian(root: Path, scratch: Path, *, machine: str = OWN_MACHINE, compil
     bundle = root / "etc/ssl/certs/ca-certificates.crt"
     bundle.parent.mkdir(parents=True, exist_ok=True)
     bundle.write_text("".join(path.read_text().rstrip("\n") + "\n" for path in authorities))
+    # Debian's OpenSSL looks for the CAs here. The link belongs to the package `openssl`, whose programs the image lacks.
+    (root / "usr/lib/ssl").mkdir(exist_ok=True)
+    (root / "usr/lib/ssl/cert.pem").symlink_to(os.path.relpath(bundle, root / "usr/lib/ssl"))
     _remove(root / "usr/share/ca-certificates")
     listed = root / "usr/share/backstay/debian.json"
     listed.parent.mkdir(parents=True)
@@ -115,6 +120,9 @@ def make_backstay(root: Path, debian: Path, wheel: Path, *, machine: str = OWN_M
     run([*pip, *wanted, "--require-hashes", "-r", str(ROOT / "requirements" / "base.lock")])
     run([*pip, *wanted, "--upgrade", str(wheel)])
     _remove(site / "bin")
+    for service in (site / "botocore/data").iterdir():
+        if service.is_dir() and service.name not in _CREDENTIAL_SERVICES:
+            _remove(service)
     _remove(site / "share")  # man pages, and there is no man
     for path in site.glob("*.dist-info"):
         # They say when and from where pip installed, which is different every time.

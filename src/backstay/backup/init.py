@@ -11,7 +11,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 
 from backstay import errors
-from backstay.blobs.capability_probe import probe
+from backstay.blobs.capability_probe import lifecycle_findings, probe
 from backstay.blobs.interface import Answer, BlobStore
 from backstay.crypto.key_services import KeyServices
 from backstay.crypto.key_services.addresses import recipient_type
@@ -128,7 +128,7 @@ def require_usable(
             "the storage does not prevent a program from overwriting existing objects", where=store.location
         )
     refuse_occupied(store)
-    return probed.findings
+    return (*probed.findings, *lifecycle_findings(store))
 
 
 def found(

@@ -13,7 +13,7 @@ from dataclasses import dataclass, replace
 from datetime import timedelta
 
 from backstay import errors
-from backstay.blobs.interface import Answer, BlobStore, Features
+from backstay.blobs.interface import Answer, BlobStore, Features, lifecycle_of
 from backstay.errors.findings import Finding, Severity, declare
 from backstay.runtime.clock import Clock
 
@@ -56,6 +56,27 @@ STORE_LOCK_FORGOTTEN = declare(
     "In a test, backstay locked an object against deletion. The storage accepted the lock, but then allowed "
     "backstay to delete the object.",
     "do not rely on locks of this storage to protect backups from deletion",
+)
+STORE_RETAINS_OBJECTS = declare(
+    "store-retains-objects",
+    Severity.NOTE,
+    "The storage locks every new object (default retention). So the small object that backstay wrote to test the storage stays "
+    "there, and an expired backup stays until its lock has ended.",
+    "nothing to do",
+)
+STORE_EXPIRES_OBJECTS = declare(
+    "store-expires-objects",
+    Severity.WARNING,
+    "A lifecycle rule of the bucket deletes or archives objects by their age. New backups need old objects, so the rule will "
+    "damage the repository.",
+    "remove the rule, or limit it to another prefix: backstay deletes expired backups itself",
+)
+STORE_KEEPS_VERSIONS = declare(
+    "store-keeps-versions",
+    Severity.WARNING,
+    "The bucket keeps versions, so a deleted backup takes space until a lifecycle rule removes it. If backstay cannot read the "
+    "bucket's rules, this finding is only a note.",
+    "add a lifecycle rule that removes noncurrent versions and expired delete markers",
 )
 
 CLOCK_TOLERANCE_SECONDS = 60.0
@@ -110,6 +131,21 @@ def probe(store: BlobStore, clock: Clock, random_source: random.Random) -> Probe
         clock_offset_seconds=offset,
     )
     return Probe(features, tuple(found))
+
+
+def lifecycle_findings(store: BlobStore) -> list[Finding]:
+    """The lifecycle rules that would damage a repository, and versions that never expire. Only reads."""
+    lifecycle = lifecycle_of(store)
+    findings = [STORE_EXPIRES_OBJECTS.at(store.location, rule) for rule in lifecycle.harmful_rules]
+    if lifecycle.is_versioned and lifecycle.expires_versions is Answer.NO:
+        evidence = "the bucket keeps versions, and no lifecycle rule removes them: deleting backups frees no space"
+        findings.append(STORE_KEEPS_VERSIONS.at(store.location, evidence))
+    elif lifecycle.is_versioned and lifecycle.expires_versions is Answer.UNKNOWN:
+        evidence = (
+            "the bucket keeps versions: deleting backups frees space only if a lifecycle rule removes old versions"
+        )
+        findings.append(replace(STORE_KEEPS_VERSIONS.at(store.location, evidence), severity=Severity.NOTE))
+    return findings
 
 
 def _refuses(store: BlobStore, name: str, first: bytes, second: bytes, found: list[Finding]) -> Answer:
@@ -197,6 +233,9 @@ def _locks(store: BlobStore, name: str, clock: Clock, offset: float, slowest: fl
 def _deletes(store: BlobStore, name: str, found: list[Finding]) -> tuple[Answer, bool]:
     try:
         store.delete(name)
+    except errors.BlobLocked:
+        found.append(STORE_RETAINS_OBJECTS.at(store.location, f"the storage locks new objects, so `{name}` stays"))
+        return Answer.UNKNOWN, True
     except errors.StorageDenied:
         found.append(STORE_KEEPS_OBJECTS.at(store.location, f"the storage refused to delete `{name}`"))
         return Answer.NO, True

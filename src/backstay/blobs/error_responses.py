@@ -22,6 +22,7 @@ _ROLE_ADDRESSES = ("169.254.", "metadata.google.internal")  # they give a machin
 _CONFLICT = 409
 _NOT_IMPLEMENTED = 501
 _NO_KEY = "NoCredentials: "  # the exception of `https.aws_credentials`, as obstore repeats it
+_IN_BATCH = re.compile(r"delete request failed for key .*\(code: (\d{3})\)")
 _NOT_A_STORAGE = "ETag Header missing"
 _NAME_AN_AUTHORITY = "add the file with the CA certificate of the server to the location: `ca=/path/of/ca.pem` (PEM)"
 
@@ -39,6 +40,7 @@ class ServiceCodes:
     full: frozenset[str]
     next_steps: Mapping[str, str] = field(default_factory=dict)  # the next step for a code, if known
     archived: frozenset[str] = frozenset()  # the object must be brought back before it can be read
+    locked: frozenset[str] = frozenset()  # the object exists, and may be neither replaced nor deleted
     credentials: str = ""  # the next step if no credentials were found
 
 
@@ -62,8 +64,14 @@ def refusal(problem: Exception, service: ServiceCodes, asked: Asked) -> errors.B
     if code in service.container_absent:
         what = f"the {service.container} `{asked.container}` does not exist"
         return errors.STORAGE_ABSENT.error(what, where=where, next_step=next_step)
-    if code in service.taken:
+    if code in service.taken or (code in service.locked and asked.writing):
         return taken
+    # Azure deletes in batches, and of an error in a batch only the status is left.
+    in_batch = _IN_BATCH.search(text) is not None
+    if code in service.locked or (in_batch and status in (_CONFLICT, 412)):
+        return errors.BLOB_LOCKED.error(asked.what, where=where, why=why)
+    if in_batch and status in (401, 403):
+        return errors.STORAGE_DENIED.error(asked.what, where=where, why=why)
     if code in service.archived:
         why = f"`{asked.name}` is in an archive class of the storage, probably because of a lifecycle rule"
         return errors.STORAGE_ARCHIVED.error(asked.what, where=where, why=why)
@@ -74,7 +82,7 @@ def refusal(problem: Exception, service: ServiceCodes, asked: Asked) -> errors.B
         return errors.STORAGE_DENIED.error(asked.what, where=where, why=why, next_step=service.credentials)
     if code in service.denied or isinstance(problem, PermissionDeniedError | UnauthenticatedError):
         return errors.STORAGE_DENIED.error(asked.what, where=where, why=why, next_step=next_step)
-    if status == _NOT_IMPLEMENTED:
+    if status == _NOT_IMPLEMENTED or code == "NotImplemented":
         return errors.STORAGE_UNSUPPORTED.error(asked.what, where=where, why=why, next_step=next_step)
     if code in service.busy or status in (408, 429) or status >= 500:
         return errors.STORAGE_BUSY.error(asked.what, where=where, why=why)
@@ -185,7 +193,7 @@ def code_of(text: str) -> str:
 
 
 def _status(text: str) -> int:
-    found = re.search(r"non-2xx status code: (\d{3})", text)
+    found = re.search(r"non-2xx status code: (\d{3})", text) or _IN_BATCH.search(text)
     return int(found[1]) if found else 0
 
 
@@ -220,7 +228,8 @@ _STEPS = tuple(
          "the endpoint is the web console of MinIO: write the port of its S3 API instead, which is usually 9000"),
         (r"http request (?:was sent )?to (?:an )?https", "write `https://` in the endpoint"),
         (r"explicit deny",
-         "a policy forbids this: look for `Deny` in the policies of these credentials, of the bucket and of the organization"),
+         "a policy forbids this: look for `Deny` in the policies of these credentials, of the bucket and of the organization; "
+         "if it requires server-side encryption, add `sse=AES256` or `sse=aws:kms` to the location"),
         (r"not authorized to perform: (kms:\w+)",
          r"the bucket encrypts with a KMS key: allow these credentials `\1` and `kms:Decrypt` for this key"),
         (r"not authorized to perform: ([a-z0-9-]+:\w+)", r"give these credentials the permission `\1`"),

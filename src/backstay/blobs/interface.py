@@ -188,6 +188,30 @@ class SeekingStore(Protocol):
         ...
 
 
+@dataclass(frozen=True, slots=True)
+class Lifecycle:
+    """What a storage does with the objects by itself, as far as the credentials may read it."""
+
+    harmful_rules: tuple[str, ...] = ()
+    """A sentence for each rule that deletes objects, or makes them unreadable."""
+    is_versioned: bool = False
+    expires_versions: Answer = Answer.UNKNOWN
+
+
+@runtime_checkable
+class LifecycleStore(Protocol):
+    """A store that can read its lifecycle rules."""
+
+    def lifecycle(self) -> Lifecycle:
+        """The rules that apply to the objects of this store."""
+        ...
+
+
+def lifecycle_of(store: BlobStore) -> Lifecycle:
+    """The lifecycle rules of any store."""
+    return store.lifecycle() if isinstance(store, LifecycleStore) else Lifecycle()
+
+
 def list_after(store: BlobStore, prefix: str, after: str) -> Sequence[Blob]:
     """The blobs of `store.list(prefix)` whose names are greater than `after`."""
     if isinstance(store, SeekingStore):

@@ -41,7 +41,7 @@ if TYPE_CHECKING:
 
 SCHEMES = ("file", "s3", "az", "gs", "sftp")
 _PARAMETERS = {
-    "s3": {"endpoint", "region", "path-style", "allow-http", "checksum", "lock", "ca"},
+    "s3": {"endpoint", "region", "path-style", "allow-http", "checksum", "lock", "ca", "sse", "sse-key"},
     "az": {"account", "endpoint", "allow-http", "ca"},
     "gs": {"endpoint", "allow-http", "ca"},
 }
@@ -199,7 +199,11 @@ def _open_s3(where: Location, environment: Mapping[str, str]) -> ObjectBlobStore
             why=why,
             next_step="copy the key again to AWS_ACCESS_KEY_ID",
         )
-    region = parameters.get("region") or first_of(environment, "AWS_REGION", "AWS_DEFAULT_REGION") or "us-east-1"
+    encryption = parameters.get("sse", "aws:kms" if "sse-key" in parameters else "")
+    if encryption not in ("", "AES256", "aws:kms", "aws:kms:dsse") or (
+        encryption == "AES256" and "sse-key" in parameters
+    ):
+        raise invalid("`sse` must be `AES256`, `aws:kms` or `aws:kms:dsse`; only the last two take `sse-key`")
     checksum = parameters.get("checksum", "sha256").upper()
     if checksum not in ("SHA256", "NONE"):
         raise invalid("`checksum` must be `sha256` or `none`")
@@ -208,18 +212,21 @@ def _open_s3(where: Location, environment: Mapping[str, str]) -> ObjectBlobStore
         raise invalid("`lock` must be `governance` or `compliance`")
     # AWS needs the bucket in the host name. A bucket with a dot would not match AWS' certificate.
     path_style = switch(parameters, "path-style", default=bool(endpoint) or "." in where.host)
+    credentials = AwsCredentials(environment, SystemClock(), region=parameters.get("region", ""))
     return S3BlobStore(
         S3Options(
             bucket=where.host,
             prefix=where.path,
             endpoint=endpoint,
-            region=region,
-            credentials=AwsCredentials(environment, SystemClock(), region=region),
+            region=credentials.region(),
+            credentials=credentials,
             path_style=path_style,
             allow_http=allow_http,
             checksum="" if checksum == "NONE" else checksum,
             authority=authority_of(parameters, environment, "AWS_CA_BUNDLE"),
             lock_mode=mode,
+            encryption=encryption,
+            encryption_key=parameters.get("sse-key", ""),
         )
     )
 

@@ -111,7 +111,11 @@ class ObjectBlobStore:
         if create_only:
             why = f"this storage offers protection against overwriting only for uploads of up to {SINGLE_REQUEST_BYTES} bytes"
             raise errors.BLOB_TOO_LARGE.error(f"cannot create `{name}`", where=self.location, why=why)
-        return self._put_in_parts(name, path, chain((beginning,), rest))
+        return self._put_large(name, content, chain((beginning,), rest))
+
+    def _put_large(self, name: str, content: Content, stream: Iterator[Bytes]) -> int:
+        """Upload `stream`, which has the bytes of `content`. A driver may try again with other settings."""
+        return self._put_in_parts(name, self._path(name), stream)
 
     def _put_at_once(self, name: str, path: str, content: Bytes, *, create_only: bool) -> None:
         """Upload with one request.
@@ -124,7 +128,7 @@ class ObjectBlobStore:
         try:
             obstore.put(self._bucket, path, content, mode="create" if conditional else "overwrite", use_multipart=False)
         except (BaseError, FileNotFoundError) as problem:
-            error = self._error(problem, name, writing=True)
+            error = self._error(problem, name, verb="write")
             if not conditional or error.kind is not errors.STORAGE_UNSUPPORTED:
                 raise error from problem
             self._has_conditions = False
@@ -161,7 +165,7 @@ class ObjectBlobStore:
         except (BaseError, FileNotFoundError) as problem:
             if isinstance(problem, FileNotFoundError) and problem.errno is not None:
                 raise  # the content comes from a local file, which is missing
-            raise self._error(problem, name, writing=True) from problem
+            raise self._error(problem, name, verb="write") from problem
         if (found := self.stat(name).size) != size:
             why = f"{size} bytes were sent, but the object in the storage has {found}"
             raise errors.STORAGE_BROKEN_OFF.error(f"cannot write `{name}`", where=self.location, why=why)
@@ -232,7 +236,7 @@ class ObjectBlobStore:
         try:
             obstore.delete(self._bucket, self._path(name))
         except (BaseError, FileNotFoundError) as problem:
-            error = self._error(problem, name)
+            error = self._error(problem, name, verb="delete")
             if error.kind is not errors.BLOB_NOT_FOUND:
                 raise error from problem
 
@@ -252,13 +256,9 @@ class ObjectBlobStore:
     def _blob(name: str, found: ObjectMeta) -> Blob:
         return Blob(name, found["size"], found["last_modified"])
 
-    def _error(self, problem: Exception, name: str, *, writing: bool = False) -> errors.BackstayError:
-        what = (
-            f"cannot {'write' if writing else 'read'} `{name}`"
-            if name
-            else f"cannot list the {self._service.container}"
-        )
-        asked = Asked(what, self.location, self._name, name, writing=writing, has_authority=self._has_authority)
+    def _error(self, problem: Exception, name: str, *, verb: str = "read") -> errors.BackstayError:
+        what = f"cannot {verb} `{name}`" if name else f"cannot list the {self._service.container}"
+        asked = Asked(what, self.location, self._name, name, writing=verb == "write", has_authority=self._has_authority)
         return refusal(problem, self._service, asked)
 
 

@@ -86,7 +86,9 @@ def version_numbers(version: str) -> tuple[int, ...]:
 
 def etcd_environment() -> dict[str, str]:
     """An environment in which etcd takes its settings only from its flags, on any machine."""
-    return environment_for() | {"ETCD_UNSUPPORTED_ARCH": os.uname().machine}
+    machine = os.uname().machine
+    go_names = {"x86_64": "amd64", "aarch64": "arm64", "armv7l": "arm", "i686": "386"}
+    return environment_for() | {"ETCD_UNSUPPORTED_ARCH": go_names.get(machine, machine)}
 
 
 def log_tail(path: Path) -> str:

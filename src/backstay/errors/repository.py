@@ -39,8 +39,8 @@ class RepositoryUnsafe(BackstayError):
         side=Side.STORAGE,
         meaning="The storage lacks a feature that backstay needs: to write a file only if the file does not exist yet. "
         "Without this feature, two hosts could overwrite each other's backups.",
-        next_step="use another storage; or, if only one host will ever write to this storage, create the repository with "
-        "`backstay init REPO --new-identity FILE --single-writer`",
+        next_step="use another storage; or, if only one host will ever write to this storage, run the same command "
+        "again with --single-writer",
     )
 
 

@@ -45,7 +45,10 @@ def program_in(layers: Sequence[Path], path: str) -> Path | None:
         entry = _resolve(layers, path)
         if entry is None or entry.kind != stat.S_IFREG:
             return None
-        return entry.layer / entry.target if entry.layer.is_dir() else _unpack(entry)
+        if not entry.layer.is_dir():
+            return _unpack(entry)
+        file = entry.layer / entry.target
+        return file if os.access(file, os.X_OK) else _copy_to_memory(file)
     except (OSError, EOFError, tarfile.TarError, zlib.error, zstd.ZstdError):
         return None
 
@@ -101,6 +104,13 @@ def _index(layer: Path) -> dict[str, _Entry]:
                 entries.setdefault(directory, _Entry(layer, stat.S_IFDIR, directory))
                 directory = posixpath.dirname(directory)
     return entries
+
+
+@functools.cache
+def _copy_to_memory(file: Path) -> Path | None:
+    """For a layer on a file system that is mounted `noexec`."""
+    with file.open("rb") as content:
+        return in_memory(content, file.name)
 
 
 @functools.cache

@@ -8,8 +8,10 @@ from __future__ import annotations
 
 import contextlib
 import os
+import posixpath
 import re
 import shutil
+import tomllib
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -37,6 +39,7 @@ _OF_THIS_NODE = "/var/lib/kubelet/instance-config.yaml"
 _COLLECTS_AT_PERCENT = 85
 """The kubelet's default for imageGCHighThresholdPercent."""
 _RUNTIME_SETTINGS = {"containerd": "/etc/containerd/config.toml", "cri-o": "/etc/crio/crio.conf"}
+_DROP_INS = {"containerd": "conf.d/*.toml", "cri-o": "crio.conf.d/*"}
 _PAUSE_SETTING = re.compile(r"""^\s*(?:sandbox|sandbox_image|pause_image)\s*=\s*["']([^"']+)""", re.MULTILINE)
 
 
@@ -130,10 +133,25 @@ def configured_images(files: HostFiles, manifests: Iterable[Path]) -> list[str]:
 
 
 def _configured_pause(files: HostFiles, runtime: str) -> str:
-    try:
-        return next(iter(_PAUSE_SETTING.findall(files.read(_RUNTIME_SETTINGS[runtime]))), "")
-    except (OSError, ValueError, KeyError):
-        return ""
+    names = (next(iter(_PAUSE_SETTING.findall(text)), "") for text in reversed(runtime_settings(files, runtime)))
+    return next(filter(None, names), "")
+
+
+def runtime_settings(files: HostFiles, runtime: str) -> list[str]:
+    """The texts of a container runtime's configuration and of its drop-ins. A later one overrides the earlier ones."""
+    if runtime not in _RUNTIME_SETTINGS:
+        return []
+    main = _RUNTIME_SETTINGS[runtime]
+    texts = []
+    patterns = [_DROP_INS[runtime]]
+    with contextlib.suppress(OSError, ValueError):
+        texts.append(files.read(main))
+        patterns = list(map(str, list_of(tomllib.loads(texts[0]).get("imports", patterns))))
+    for pattern in patterns:
+        directory, name = posixpath.split(posixpath.join(posixpath.dirname(main), pattern))
+        with contextlib.suppress(OSError, ValueError):
+            texts += [files.read(posixpath.join(directory, found)) for found in files.names(directory, name)]
+    return texts
 
 
 def _kubelet_settings(host: Host, files: HostFiles) -> Mapping[str, object]:

@@ -1,47 +1,33 @@
-"""AWS credentials for buckets, their locks and KMS. The first row that applies decides:
+"""AWS credentials for buckets, their locks and KMS: the key in the environment, or else whatever botocore finds.
 
-    AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_SESSION_TOKEN     a key
-    AWS_ROLE_ARN, AWS_WEB_IDENTITY_TOKEN_FILE                       the role of a pod, from STS
-    AWS_PROFILE, AWS_SHARED_CREDENTIALS_FILE                        a key that `aws configure` has saved
-    AWS_CONTAINER_CREDENTIALS_FULL_URI or ..._RELATIVE_URI          the role of a pod (EKS Pod Identity) or of an ECS task
-    none of them                                                    the role of the machine, unless AWS_EC2_METADATA_DISABLED=true
-    ~/.aws/credentials                                              a saved key, if the machine has no role
-
-Temporary credentials expire after some hours; they are renewed before that.
+botocore has the rules of the `aws` command: profiles, SSO, roles, `credential_process`, IRSA, Pod Identity and the machine's role.
+It runs in a child process (`botocore_credentials`), because it reads only `os.environ`, and a helper program may hang.
 """
 
 from __future__ import annotations
 
-import configparser
 import json
-import re
+import logging
+import os
+import subprocess
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import dataclass
-from datetime import UTC, datetime, timedelta
-from pathlib import Path
+from datetime import datetime, timedelta
 from threading import Lock
-from typing import Any
-from urllib.parse import quote, urlencode, urlsplit
+from urllib.parse import urlsplit
 
-from backstay.https.backoff import with_retries
-from backstay.https.connection import HttpResponse
 from backstay.https.credential_variables import tidied
 from backstay.https.loopback import is_loopback
-from backstay.https.request import NoAnswer, exchange
 from backstay.https.signature_v4 import Credentials
+from backstay.runtime.child_processes import python_command, python_environment
 from backstay.runtime.clock import Clock
-from backstay.runtime.small_files import read_small
-from backstay.text.encoding import decode_leniently
+from backstay.telemetry.redaction import register_secret
 
-TASK_ADDRESS = "http://169.254.170.2"
-MACHINE_ADDRESS = "http://169.254.169.254"
-_POD_HOSTS = ("169.254.170.23", "169.254.170.2", "fd00:ec2::23")
-"""The agents of EKS and ECS answer at these hosts. AWS' tools send a token over plain http only to them and to localhost."""
-_ROLE_PATH = "/latest/meta-data/iam/security-credentials/"
-_PATIENCE_SECONDS = 2.0
-"""A short timeout, because outside AWS nothing answers at the address of the metadata service."""
-_EARLIER = timedelta(minutes=5)
-_FIELD = re.compile(rb"<(AccessKeyId|SecretAccessKey|SessionToken|Expiration)>([^<]+)</")
+_log = logging.getLogger(__name__)
+_RENEW_BEFORE = timedelta(minutes=5)
+_TIMEOUT_SECONDS = 120
+_FILES = ("AWS_CONFIG_FILE", "AWS_SHARED_CREDENTIALS_FILE")
 
 
 class NoCredentials(Exception):
@@ -49,190 +35,100 @@ class NoCredentials(Exception):
 
 
 @dataclass(frozen=True, slots=True)
-class Lent:
-    """Credentials and their expiry time; a permanent key has none."""
+class ExpiringCredentials:
+    """Credentials and their expiry time; a permanent key has none. `region` is that of the profile, or empty."""
 
     credentials: Credentials
     until: datetime | None = None
+    region: str = ""
 
 
 class AwsCredentials:
     """The credentials for `environment`. The first call looks them up. Thread-safe."""
 
     def __init__(self, environment: Mapping[str, str], clock: Clock, *, region: str = "") -> None:
-        environment = tidied(environment)
-        self._environment, self._clock = environment, clock
-        self._region = region or environment.get("AWS_REGION") or environment.get("AWS_DEFAULT_REGION") or "us-east-1"
+        self._environment = environment = tidied(environment)
+        self._clock = clock
+        self._region = region or environment.get("AWS_REGION") or environment.get("AWS_DEFAULT_REGION", "")
         self._lock = Lock()
-        self._lent: Lent | None = None
+        self._cached: ExpiringCredentials | None = None
         self.own: Credentials | None = None
-        """The key in the environment; None if a role must be used."""
+        """The key in the environment; None if botocore must find credentials."""
         if key := environment.get("AWS_ACCESS_KEY_ID"):
             token = environment.get("AWS_SESSION_TOKEN", "")
             self.own = Credentials(key, environment.get("AWS_SECRET_ACCESS_KEY", ""), token)
+            self._cached = ExpiringCredentials(self.own)
 
-    def current(self) -> Lent:
+    def region(self) -> str:
+        """The given region, else that of the environment, else that of the profile."""
+        if self._region:
+            return self._region
+        variables = self._variables()
+        usual = os.path.join(variables.get("HOME") or os.path.expanduser("~"), ".aws", "config")
+        if os.path.isfile(variables.get("AWS_CONFIG_FILE", usual)):
+            with suppress(NoCredentials):  # the first request reports it
+                return self.current().region or "us-east-1"
+        return "us-east-1"
+
+    def current(self) -> ExpiringCredentials:
         """Credentials that stay valid for some minutes, or at least are valid now. Raises `NoCredentials`."""
         with self._lock:
-            lent, now = self._lent, self._clock.now()
-            if lent is None or (lent.until is not None and lent.until - _EARLIER <= now):
+            cached = self._cached
+            now = self._clock.now()
+            if cached is None or (cached.until is not None and cached.until - _RENEW_BEFORE <= now):
                 try:
-                    lent = self._lent = self._find()
+                    cached = self._cached = _ask_botocore(self._variables())
                 except NoCredentials:
-                    if lent is None or lent.until is None or lent.until <= now:
+                    if cached is None or cached.until is None or cached.until <= now:
                         raise
-            return lent
+            return cached
 
-    def _find(self) -> Lent:
+    def _variables(self) -> dict[str, str]:
+        """The environment for botocore. A `credential_process` may need any variable, except the secrets of backstay and etcd."""
         given = self._environment
-        if self.own is not None:
-            return Lent(self.own)
-        role, file = given.get("AWS_ROLE_ARN"), given.get("AWS_WEB_IDENTITY_TOKEN_FILE")
-        if role and file:
-            return self._of_web_identity(role, file)
-        if any(map(given.get, CHOICES)) and (saved := self._saved()) is not None:
-            return saved
-        if address := given.get("AWS_CONTAINER_CREDENTIALS_FULL_URI"):
-            return self._of_container(address)
-        if path := given.get("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI"):
-            return self._of_container(TASK_ADDRESS + path)
-        try:
-            if given.get("AWS_EC2_METADATA_DISABLED", "").lower() == "true":
-                raise NoCredentials("there is neither a key nor a role, and AWS_EC2_METADATA_DISABLED is set")
-            return self._of_machine(given.get("AWS_EC2_METADATA_SERVICE_ENDPOINT") or MACHINE_ADDRESS)
-        except NoCredentials:
-            # The saved key comes last, because a backup that used the machine's role must not change to another key.
-            if (saved := self._saved()) is not None:
-                return saved
-            raise
-
-    def _saved(self) -> Lent | None:
-        try:
-            key = saved_key(self._environment)
-        except ValueError as problem:
-            raise NoCredentials(str(problem)) from None
-        return Lent(key) if key is not None else None
-
-    def _of_web_identity(self, role: str, file: str) -> Lent:
-        given = self._environment
-        asked = {
-            "Action": "AssumeRoleWithWebIdentity", "Version": "2011-06-15", "RoleArn": role,
-            "RoleSessionName": given.get("AWS_ROLE_SESSION_NAME", "backstay"), "WebIdentityToken": _token(file),
-        }  # fmt: skip
-        usual = f"https://sts.{self._region}.{domain_of(self._region)}"
-        address = given.get("AWS_ENDPOINT_URL_STS") or given.get("AWS_ENDPOINT_URL") or usual
-        if urlsplit(address).scheme != "https" and not is_loopback(urlsplit(address).hostname or ""):
-            raise NoCredentials(f"{address} is plain http: the token would cross the network in plain text")
-        headers = {"Content-Type": "application/x-www-form-urlencoded"}
-        authority = given.get("AWS_CA_BUNDLE", "")
-        answer = self._ask("POST", address, headers, urlencode(asked).encode(), authority=authority)
-        fields = {name.decode(): value.decode("ascii", "replace") for name, value in _FIELD.findall(answer.body)}
-        if answer.status != 200:
-            raise NoCredentials(f"STS gave no credentials for the role {role}: it answered {answer.status}")
-        return _lent(fields, "SessionToken", "STS")
-
-    def _of_container(self, address: str) -> Lent:
-        parts, given = urlsplit(address), self._environment
-        host = parts.hostname or ""
-        if parts.scheme != "https" and host not in _POD_HOSTS and not is_loopback(host):
-            raise NoCredentials(f"AWS_CONTAINER_CREDENTIALS_FULL_URI uses plain http for {host}")
-        file = given.get("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE", "")
-        token = _token(file) if file else given.get("AWS_CONTAINER_AUTHORIZATION_TOKEN", "")
-        answer = self._ask("GET", address, {"Authorization": token} if token else {})
-        if answer.status != 200:
-            raise NoCredentials(f"the credentials agent of this container answered {answer.status}")
-        return _lent(_json(answer), "Token", "the credentials agent of this container")
-
-    def _of_machine(self, address: str) -> Lent:
-        address, what = address.rstrip("/"), "this machine's role"
-        ticket = self._ask("PUT", f"{address}/latest/api/token", {"X-aws-ec2-metadata-token-ttl-seconds": "300"})
-        headers = {"X-aws-ec2-metadata-token": ticket.body.decode("ascii", "replace")} if ticket.status == 200 else {}
-        names = self._ask("GET", address + _ROLE_PATH, headers)
-        name = names.body.decode("ascii", "replace").split("\n", 1)[0].strip()
-        if names.status != 200 or not name:
-            raise NoCredentials("no credentials were given, and this machine has no role")
-        answer = self._ask("GET", f"{address}{_ROLE_PATH}{quote(name)}", headers)
-        if answer.status != 200:
-            raise NoCredentials(f"there are no credentials for {what}: status {answer.status}")
-        return _lent(_json(answer), "Token", what)
-
-    def _ask(
-        self, method: str, address: str, headers: Mapping[str, str], body: bytes = b"", *, authority: str = ""
-    ) -> HttpResponse:
-        seconds = _PATIENCE_SECONDS if urlsplit(address).scheme == "http" else 10.0
-        try:
-            return with_retries(
-                lambda: exchange(method, address, body, headers, authority=authority, timeout=seconds), self._clock
-            )
-        except NoAnswer as problem:
-            why = f"{urlsplit(address).netloc}, which provides roles, does not answer: {problem}"
-            raise NoCredentials(f"no credentials were given, and {why}") from problem
+        # A program may pass only some variables. Its process still decides where botocore may look.
+        inherited = ("AWS_EC2_METADATA_DISABLED", *(() if "HOME" in given else _FILES))
+        return {
+            "AWS_METADATA_SERVICE_TIMEOUT": "2",
+            **python_environment(),
+            **{name: os.environ[name] for name in inherited if name in os.environ},
+            **{
+                name: text
+                for name, text in given.items()
+                if text and not name.startswith(("BACKSTAY_", "ETCD", "PYTHON"))
+            },
+            **({"AWS_DEFAULT_REGION": self._region} if self._region else {}),
+        }
 
 
-def _token(file: str) -> str:
+def _ask_botocore(variables: Mapping[str, str]) -> ExpiringCredentials:
+    sts = urlsplit(variables.get("AWS_ENDPOINT_URL_STS") or variables.get("AWS_ENDPOINT_URL", ""))
+    if "AWS_WEB_IDENTITY_TOKEN_FILE" in variables and sts.scheme == "http" and not is_loopback(sts.hostname or ""):
+        raise NoCredentials(f"{sts.hostname} is reached by plain http: the token would cross the network in plain text")
     try:
-        return read_small(file).decode("ascii").strip()
-    except (OSError, UnicodeDecodeError) as problem:
-        raise NoCredentials(f"the token file {file} cannot be read: {type(problem).__name__}") from problem
-
-
-def _json(answer: HttpResponse) -> dict[str, Any]:
-    try:
-        found = json.loads(answer.body)
-    except (ValueError, RecursionError):
-        found = None
-    return found if isinstance(found, dict) else {}
-
-
-def _lent(fields: Mapping[str, Any], token: str, who: str) -> Lent:
-    key, secret = fields.get("AccessKeyId"), fields.get("SecretAccessKey")
-    if not isinstance(key, str) or not isinstance(secret, str):
-        raise NoCredentials(f"the answer of {who} has no key")
-    try:
-        until = (
-            datetime.fromisoformat(str(fields["Expiration"]).replace("Z", "+00:00")) if "Expiration" in fields else None
+        done = subprocess.run(
+            python_command("backstay.https.botocore_credentials"),
+            env=variables,
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            timeout=_TIMEOUT_SECONDS,
+            check=True,
         )
-    except ValueError:
-        until = None
-    if until is not None and until.tzinfo is None:
-        until = until.replace(tzinfo=UTC)
-    return Lent(Credentials(key, secret, str(fields.get(token) or "")), until)
-
-
-# --- the credentials file ---
-#
-# Reads the key that `aws configure` has saved: in ~/.aws/credentials, or in the file AWS_SHARED_CREDENTIALS_FILE.
-#
-# AWS_PROFILE names the section of the file; without it, the section is `[default]`.
-
-
-CHOICES = ("AWS_SHARED_CREDENTIALS_FILE", "AWS_PROFILE")
-"""Variables with which a user chooses a key in a file."""
-
-
-def saved_key(environment: Mapping[str, str]) -> Credentials | None:
-    """The saved key; None without a file, or if the section has no key. Raises `ValueError` for a file that cannot be read."""
-    named, home = environment.get(CHOICES[0], ""), environment.get("HOME", "")
-    if not named and not home:
-        return None
-    path = Path(named).expanduser() if named else Path(home) / ".aws" / "credentials"
-    if not named and not path.exists():
-        return None
-    section = environment.get(CHOICES[1]) or "default"
-    parser = configparser.RawConfigParser(strict=False)
-    try:
-        parser.read_file(decode_leniently(read_small(path)).splitlines())
-    except OSError as problem:
-        raise ValueError(f"{path} cannot be read: {type(problem).__name__}") from None
-    except configparser.MissingSectionHeaderError:
-        raise ValueError(f"{path} has no line [{section}] above its keys") from None
-    except configparser.Error:
-        raise ValueError(f"{path} has a line that is neither [NAME] nor NAME = VALUE") from None
-    if not parser.has_section(section):
-        raise ValueError(f"{path} has no section [{section}]; it has: {', '.join(parser.sections()) or 'none'}")
-    found = parser[section]
-    key, secret = found.get("aws_access_key_id", ""), found.get("aws_secret_access_key", "")
-    return Credentials(key, secret, found.get("aws_session_token", "")) if key and secret else None
+        answer = json.loads(done.stdout)
+    except subprocess.TimeoutExpired:
+        raise NoCredentials(f"the search for credentials did not end within {_TIMEOUT_SECONDS} seconds") from None
+    except (OSError, subprocess.CalledProcessError, ValueError):
+        raise NoCredentials("botocore, which finds AWS credentials, cannot be started") from None
+    if "error" in answer:
+        raise NoCredentials(answer["error"])
+    for secret in filter(None, (answer["secret"], answer["token"])):
+        register_secret(secret)
+    _log.info("AWS credentials come from %s, and expire at %s", answer["method"], answer["until"] or "no time")
+    return ExpiringCredentials(
+        credentials=Credentials(answer["key"], answer["secret"], answer["token"]),
+        until=datetime.fromisoformat(answer["until"]) if answer["until"] else None,
+        region=answer["region"],
+    )
 
 
 # --- domains ---

@@ -34,7 +34,7 @@ def exchange(
         raise NoAnswer("the address has no host")
     try:
         proxy = proxy_for(address)
-        trusted = _trusted(authority, authority_pem) if parts.scheme == "https" else None
+        trusted = client_context(authority, authority_pem) if parts.scheme == "https" else None
         target = f"{parts.path or '/'}{f'?{parts.query}' if parts.query else ''}"
         if proxy is not None and trusted is None:  # a plain http request to a proxy has the complete URL
             target, headers = f"{parts.scheme}://{parts.netloc}{target}", {**headers, **proxy.headers}
@@ -52,11 +52,11 @@ def exchange(
     return response
 
 
-def _trusted(authority: str, authority_pem: str) -> ssl.SSLContext:
+def client_context(authority: str = "", authority_pem: str = "") -> ssl.SSLContext:
+    """The TLS settings of a client that trusts the given CAs, or else those of the machine."""
     trusted = ssl.create_default_context(cafile=authority or None, cadata=authority_pem or None)
-    if authority or authority_pem:
-        # Accept CA certificates made with `openssl req -x509`, as Go and curl do.
-        trusted.verify_flags &= ~ssl.VERIFY_X509_STRICT
+    # Accept CA certificates made with `openssl req -x509`, as Go and curl do.
+    trusted.verify_flags &= ~ssl.VERIFY_X509_STRICT
     return trusted
 
 

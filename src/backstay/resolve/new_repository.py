@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import random
 import socket
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -16,6 +16,7 @@ from backstay.blobs.location import create_sftp_directory, parse_location
 from backstay.crypto.key_slots import AgeIdentity, identity_of
 from backstay.durable import LocalDisk, write_durable
 from backstay.durable.mounts import unmounted
+from backstay.errors.findings import Severity
 from backstay.resolve.repositories import Access, opened_store, state_of
 from backstay.runtime.clock import SystemClock
 from backstay.telemetry import Reporter
@@ -29,10 +30,22 @@ class Keys:
     recovery: dict[str, Path]
 
 
-def make_repositories(repositories: dict[str, str], keys: Keys, access: Access, reporter: Reporter) -> None:
+def make_repositories(
+    repositories: dict[str, str],
+    keys: Keys,
+    access: Access,
+    reporter: Reporter,
+    *,
+    recipients: Sequence[tuple[str, str]] = (),
+    single_writer: bool = False,
+) -> None:
     """Create the repositories, all for the same new identity. Each key is saved before its repository exists."""
     disk, own = LocalDisk(), identity_of(os.urandom(32))
-    options = InitOptions(socket.gethostname() or "this host", (("operator", own.public),))
+    options = InitOptions(
+        writer_label=socket.gethostname() or "this host",
+        recipients=(("operator", own.public), *recipients),
+        single_writer=single_writer,
+    )
     # If a later place failed, the keys and repositories of the earlier ones would prevent a second attempt.
     for location in repositories.values() if len(repositories) > 1 else ():
         _prepare_storage(location, options, access, reporter)
@@ -67,7 +80,10 @@ def make_repository(
             keep=keep_all,
         )
     for finding in made.findings:
-        reporter.note(finding.sentence)
+        if finding.severity is Severity.WARNING:
+            reporter.warn(f"{finding.sentence}; {finding.remedy}", code=finding.code)
+        else:
+            reporter.note(finding.sentence)
     return made
 
 

@@ -8,6 +8,7 @@ and `extend`, a failure is only a finding, so a backup succeeds without its lock
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from contextlib import suppress
 from datetime import datetime, timedelta
 from typing import NamedTuple
 
@@ -114,13 +115,19 @@ def _spans(points: Iterable[Manifest], policy: Policy) -> dict[str, _Span]:
 
 
 def _lock(store: BlobStore, wanted: Mapping[str, datetime]) -> Locked:
+    """Lock as many objects as possible, and then raise the first refusal. Manifests come last (see `lock_earlier`)."""
     count = 0
-    for name, until in sorted(wanted.items()):
+    refusals = []
+    for name in sorted(wanted, key=lambda name: (name.startswith(object_names.MANIFESTS), name)):
         try:
-            store.lock(name, until)
-        except errors.LockUnsupported:
-            return Locked(count, is_supported=False)
-        count += 1
+            store.lock(name, wanted[name])
+            count += 1
+        except (errors.LockUnsupported, errors.StorageDenied, errors.BlobNotFound) as problem:
+            refusals.append(problem)
+    if refusals and not count and isinstance(refusals[0], errors.LockUnsupported):
+        return Locked(is_supported=False)
+    if refusals:
+        raise refusals[0]
     return Locked(count)
 
 
@@ -132,6 +139,24 @@ def lock(repository: Repository, point: Manifest, new_runs: Collection[str], pol
 def extend(repository: Repository, points: Sequence[Manifest], policy: Policy, *, now: datetime) -> tuple[Finding, ...]:
     """Extend those locks of the remaining `points` that end soon. A failure is only a finding."""
     return _finding(repository, lambda: extend_locks(repository, points, policy, now=now))
+
+
+def lock_earlier(
+    repository: Repository, points: Sequence[Manifest], policy: Policy, *, now: datetime
+) -> tuple[Finding, ...]:
+    """Lock the points before the newest one that were made while locking failed. A failure is only a finding."""
+
+    def lock_missed() -> Locked:
+        for point in reversed(points[:-1]):
+            wanted = lock_until("manifest", point.time, policy).replace(microsecond=0)
+            if wanted <= now or (repository.store.locked_until(point.where) or now) >= wanted:
+                break
+            spans = _spans([point], policy)
+            with suppress(errors.BlobNotFound):  # the slot of a removed recipient; verification reports other losses
+                _lock(repository.store, {name: span.until for name, span in spans.items() if span.until > now})
+        return Locked()
+
+    return _finding(repository, lock_missed)
 
 
 def _finding(repository: Repository, step: Callable[[], Locked]) -> tuple[Finding, ...]:

@@ -36,6 +36,10 @@ def refused(call: Callable[[], object]) -> BackstayError:
     return caught.value
 
 
+def machine_at(agent: S3StandIn) -> dict[str, str]:
+    return {"AWS_EC2_METADATA_SERVICE_ENDPOINT": agent.endpoint, "AWS_EC2_METADATA_DISABLED": "false"}
+
+
 def always(status: int, code: str = "") -> Callable[[str, str, Mapping[str, str]], Refusal | None]:
     return lambda method, path, headers: (status, code)
 
@@ -204,7 +208,7 @@ def test_the_role_of_a_pod_or_machine_opens_a_bucket_and_asks_for_its_locks(tmp_
             "AWS_CONTAINER_CREDENTIALS_FULL_URI": f"{agent.endpoint}/role",
             "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE": str(token),
         }
-        for environment in (pod, {"AWS_EC2_METADATA_SERVICE_ENDPOINT": agent.endpoint}):
+        for environment in (pod, machine_at(agent)):
             store = open_store(server.location(), environment)
             store.put("name", b"content", create_only=False)
             assert (
@@ -217,7 +221,7 @@ def test_the_role_of_a_pod_or_machine_opens_a_bucket_and_asks_for_its_locks(tmp_
 
 
 def test_temporary_credentials_are_used_until_they_expire_if_renewal_fails() -> None:
-    clock = SteppingClock()
+    clock = SteppingClock(dates.datetime.now(dates.UTC) + dates.timedelta(hours=1))
     lent = {"AccessKeyId": "ROLE", "SecretAccessKey": "lent", "Token": "session"}
     with S3StandIn() as agent:
         until = clock.now() + dates.timedelta(minutes=10)
@@ -234,7 +238,7 @@ def test_temporary_credentials_are_used_until_they_expire_if_renewal_fails() -> 
 
 def test_without_a_key_and_without_a_role_the_error_says_so() -> None:
     with S3StandIn(always(404)) as agent, S3StandIn() as server:
-        environment = {"AWS_EC2_METADATA_SERVICE_ENDPOINT": agent.endpoint}
+        environment = machine_at(agent)
         error = refused(lambda: open_store(server.location(), environment).put("name", b"content"))
     assert (error.kind, "no role" in error.why) == (errors.STORAGE_DENIED, True), error
 
@@ -247,8 +251,8 @@ def test_a_key_that_was_saved_by_aws_configure_is_found_and_a_mistake_in_its_fil
     for text, profile, said in (
         (f"[default]\r\n{keys}", "", ""),
         (f"[other]\n{keys}", "other", ""),
-        (keys, "", "no line [default] above its keys"),
-        (f"[other]\n{keys}", "", "no section [default]; it has: other"),
+        (keys, "", f"Unable to parse config file: {file}"),
+        (f"[other]\n{keys}", "third", "(third) could not be found"),
     ):
         file.write_text(text)
         credentials = AwsCredentials({**home, "AWS_PROFILE": profile}, SteppingClock())
@@ -258,3 +262,29 @@ def test_a_key_that_was_saved_by_aws_configure_is_found_and_a_mistake_in_its_fil
             assert "sesame" not in str(failure.value)
         else:
             assert credentials.current().credentials.secret == "sesame"
+
+
+@pytest.mark.parametrize(
+    ("settings", "action"),
+    [
+        ("credential_process = /bin/cat {home}/lent.json", ""),
+        ("role_arn = {role}\nsource_profile = default", "AssumeRole"),
+        ("role_arn = {role}\nweb_identity_token_file = {home}/lent.json", "AssumeRoleWithWebIdentity"),
+    ],
+)
+def test_a_profile_gives_the_credentials_and_the_region(tmp_path: Path, settings: str, action: str) -> None:
+    lent = {"AccessKeyId": "ROLE", "SecretAccessKey": "lent", "SessionToken": "t", "Expiration": "2126-01-01T00:00:00Z"}
+    (tmp_path / "lent.json").write_text(json.dumps({"Version": 1, **lent}))
+    settings = settings.format(home=tmp_path, role="arn:aws:iam::111122223333:role/backups")
+    default = "[default]\naws_access_key_id = OWN\naws_secret_access_key = own\n"
+    (tmp_path / "config").write_text(f"{default}[profile backups]\nregion = eu-north-1\n{settings}\n")
+    fields = "".join(f"<{name}>{text}</{name}>" for name, text in lent.items())
+    with S3StandIn() as sts, S3StandIn() as server:
+        sts.objects[""] = f"<R><{action}Result><Credentials>{fields}</Credentials></{action}Result></R>".encode()
+        environment = {
+            "AWS_CONFIG_FILE": str(tmp_path / "config"),
+            "AWS_PROFILE": "backups",
+            "AWS_ENDPOINT_URL_STS": sts.endpoint,
+        }
+        open_store(server.location(), environment).put("name", b"content")
+    assert re.search(r"Credential=ROLE/\d+/eu-north-1/", server.asked[0][2]["authorization"])

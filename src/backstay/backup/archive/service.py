@@ -34,6 +34,7 @@ from backstay.runtime.clock import Clock
 from backstay.runtime.quick_dataclass import dataclass
 
 _RENEWED_AFTER = 3600.0
+_RETRIES_BEFORE_RENEWAL = 30
 _ASKED_AGAIN_AFTER = 300.0
 """Seconds until the next attempt to open the repository, if one has failed."""
 
@@ -131,10 +132,15 @@ def _follow(
         ) as follower,
         DailyBackups(follower.wants_backup, partial(backups.make_beside, follower), pace) as daily,
     ):  # fmt: skip
+
+        def report_status(status: FollowerStatus) -> None:
+            renewal.note_problem(status.problem)
+            report(replace(status, problem=status.problem or daily.problem))
+
         follower.run(
             # `daily.close` waits for a running backup, and meanwhile nobody would follow the cluster.
             lambda: (is_stopped() or not daily.is_working) and renewal.is_due(),
-            lambda status: report(replace(status, problem=status.problem or daily.problem)),
+            report_status,
         )
 
 
@@ -145,8 +151,14 @@ class _Renewal:
         self._job, self._clock, self._is_stopped = job, clock, is_stopped
         self._at = clock.monotonic() + _RENEWED_AFTER
 
+    def note_problem(self, problem: errors.BackstayError | None) -> None:
+        """After a refusal, open the repository again soon: somebody may have replaced the credentials or the certificate."""
+        if isinstance(problem, errors.StorageDenied | errors.StorageCertificate):
+            retry_seconds = (self._job.pace or Pace()).retry
+            self._at = min(self._at, self._clock.monotonic() + _RETRIES_BEFORE_RENEWAL * retry_seconds)
+
     def is_due(self) -> bool:
-        """Whether the archive is stopped, or an hour has passed and the repository can be opened."""
+        """Whether the archive is stopped, or the time has come and the repository can be opened."""
         if self._is_stopped():
             return True
         if self._clock.monotonic() < self._at:

@@ -16,6 +16,7 @@ from __future__ import annotations
 
 import re
 from datetime import UTC, datetime
+from typing import NamedTuple
 
 from backstay import errors
 from backstay.blobs.s3.signed_requests import BUSY, BucketRequests, code_of, reason_of
@@ -34,12 +35,23 @@ _CANNOT = frozenset(
 )  # fmt: skip
 
 
+class _Retention(NamedTuple):
+    mode: str
+    until: datetime
+
+
+def _mode_in(answer: HttpResponse) -> str:
+    found = re.search(rb"<Mode>\s*(GOVERNANCE|COMPLIANCE)\s*</Mode>", answer.body)
+    return found[1].decode().lower() if found else ""
+
+
 class ObjectLocks:
     """The locks of one bucket; every request is tried once. Raises `STORAGE_*`, `LOCK_UNSUPPORTED`, `BLOB_NOT_FOUND`."""
 
     def __init__(self, requests: BucketRequests, mode: str) -> None:
         self._requests, self._mode = requests, mode
         self._asked = False
+        self._default_mode = ""
         self._refusal: errors.BackstayError | None = None
 
     def refusal(self) -> errors.BackstayError | None:
@@ -62,6 +74,7 @@ class ObjectLocks:
         if answer.status in BUSY:
             raise self._error(answer, "")
         if answer.status == 200 and b"<ObjectLockEnabled>Enabled<" in answer.body:
+            self._default_mode = _mode_in(answer)
             return None
         if answer.status in (401, 403):
             return self._error(answer, "")
@@ -71,9 +84,13 @@ class ObjectLocks:
 
     def until(self, path: str) -> datetime | None:
         """The date of the lock of the object at `path`."""
+        retention = self._retention(path)
+        return None if retention is None else retention.until
+
+    def _retention(self, path: str) -> _Retention | None:
         answer = self._requests.ask("GET", path, "retention=")
         if answer.status == 200:
-            return self._date(answer)
+            return _Retention(_mode_in(answer) or self._mode, self._date(answer))
         code = code_of(answer)
         if code in _NONE or (code in _CANNOT and self.refusal() is None):
             return None
@@ -89,11 +106,35 @@ class ObjectLocks:
         """
         if (refusal := self.refusal()) is not None:
             raise refusal
-        before = self.until(path)
-        if before is not None and before >= until:
-            return
+        before = self._retention(path)
+        if before is None:
+            self._put_retention(path, self._mode, until)
+        elif before.mode == self._mode or (before.mode == "compliance" and before.until > datetime.now(UTC)):
+            self._extend(path, before, until)
+        else:
+            self._change_mode(path, before, until)
+
+    def _extend(self, path: str, before: _Retention, until: datetime) -> None:
+        if before.until < until:
+            self._put_retention(path, before.mode, until)
+
+    def _change_mode(self, path: str, before: _Retention, until: datetime) -> None:
+        """Some servers refuse another mode. Then the lock keeps its mode, which is an error only if new objects get that one."""
+        try:
+            self._put_retention(path, self._mode, max(until, before.until))
+        except (errors.LockUnsupported, errors.StorageDenied) as problem:
+            self._extend(path, before, until)
+            if self._default_mode == before.mode == "governance":
+                raise errors.STORAGE_DENIED.error(
+                    "new objects are locked in governance mode, although the location says `lock=compliance`",
+                    where=self._requests.location,
+                    why="the bucket's default retention has that mode, and the storage refuses to change it",
+                    next_step="set the default retention of the bucket to compliance, or remove it",
+                ) from problem
+
+    def _put_retention(self, path: str, mode: str, until: datetime) -> None:
         body = (
-            f'<Retention xmlns="{_NAMESPACE}"><Mode>{self._mode.upper()}</Mode>'
+            f'<Retention xmlns="{_NAMESPACE}"><Mode>{mode.upper()}</Mode>'
             f"<RetainUntilDate>{until.astimezone(UTC):%Y-%m-%dT%H:%M:%SZ}</RetainUntilDate></Retention>"
         ).encode()
         answer = self._requests.ask("PUT", path, "retention=", body)

@@ -17,8 +17,9 @@ from obstore.store import S3Store
 
 from backstay import errors
 from backstay.blobs.error_responses import ServiceCodes
-from backstay.blobs.interface import Answer, Features, locked
+from backstay.blobs.interface import Answer, Bytes, Content, Features, Lifecycle, can_repeat, locked, pieces
 from backstay.blobs.object_store import PART_ATTEMPTS, ObjectBlobStore, client_options, retry_config
+from backstay.blobs.s3.lifecycle import read_lifecycle
 from backstay.blobs.s3.object_lock import ObjectLocks
 from backstay.blobs.s3.signed_requests import BucketRequests, bucket_address, listed, service_address, virtual_host
 from backstay.https.aws_credentials import AwsCredentials
@@ -59,9 +60,11 @@ S3 = ServiceCodes(
             "EntityTooLarge",
         }
     ),
+    locked=frozenset({"ObjectLockedByBucketPolicy"}),
     archived=frozenset({"InvalidObjectState"}),
     next_steps={
-        "AccessDenied": "allow this key to list the bucket, and to get, put and delete objects in it",
+        "AccessDenied": "allow this key to list the bucket, and to get, put and delete objects in it; if a policy requires "
+        "server-side encryption, add `sse=AES256` or `sse=aws:kms` to the location",
         "InvalidAccessKeyId": "correct AWS_ACCESS_KEY_ID, or the endpoint in the location: this storage does not have the key",
         "SignatureDoesNotMatch": "correct AWS_SECRET_ACCESS_KEY: it does not match the access key. If it does match, check "
         "whether a proxy in front of the storage changes the header `Host`",
@@ -103,6 +106,8 @@ class S3Options:
     checksum: str = "SHA256"  # empty: only the signature protects the content
     authority: bytes = field(default=b"", repr=False)  # PEM of a private certificate authority
     lock_mode: str = "governance"  # one of `object_lock.MODES`
+    encryption: str = ""  # the server-side encryption that each upload asks for
+    encryption_key: str = ""
 
 
 class S3BlobStore(ObjectBlobStore):
@@ -116,10 +121,11 @@ class S3BlobStore(ObjectBlobStore):
         if is_own_authority(options.authority, options.endpoint):
             self._relay = Relay(options.endpoint, options.authority)
         through = self._relay.address if self._relay else ""
+        self._part_options = options
         super().__init__(
             S3 if options.endpoint else AWS,
             _bucket(options, through, retries=0),
-            lambda: _bucket(options, through, retries=PART_ATTEMPTS),
+            lambda: _bucket(self._part_options, through, retries=PART_ATTEMPTS),
             name=options.bucket,
             prefix=options.prefix,
             location=f"s3://{options.bucket}/{options.prefix}{at}",
@@ -135,6 +141,19 @@ class S3BlobStore(ObjectBlobStore):
 
     def features(self) -> Features:
         return replace(super().features(), locks=Answer.UNKNOWN)
+
+    def lifecycle(self) -> Lifecycle:
+        return read_lifecycle(self._requests, self._above)
+
+    def _put_large(self, name: str, content: Content, stream: Iterator[Bytes]) -> int:
+        try:
+            return super()._put_large(name, content, stream)
+        except errors.StorageUnsupported:
+            # Cloudflare R2 takes a SHA-256 for a whole object, but not for a part. The signature still covers each part.
+            if not self._part_options.checksum or not can_repeat(content):
+                raise
+            self._part_options = replace(self._part_options, checksum="")
+            return super()._put_large(name, content, pieces(content))
 
     def delete(self, name: str) -> None:
         if self._locks.refusal() is None:
@@ -179,6 +198,10 @@ def _bucket(options: S3Options, relay: str, *, retries: int) -> S3Store:
     config["endpoint"] = config["aws_endpoint_url_s3"] = endpoint
     if options.checksum:
         config["checksum_algorithm"] = options.checksum
+    if options.encryption:
+        config["server_side_encryption"] = options.encryption
+    if options.encryption_key:
+        config["sse_kms_key_id"] = options.encryption_key
     client = client_options(allow_http=options.allow_http, authority=options.authority, relay=relay)
     patient = retry_config(retries)
     own = options.credentials.own

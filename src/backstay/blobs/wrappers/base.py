@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from datetime import datetime
 
-from backstay.blobs.interface import Blob, BlobStore, Chunks, Content, Features
+from backstay.blobs.interface import Blob, BlobStore, Chunks, Content, Features, Lifecycle, lifecycle_of
 
 
 class ForwardingStore:
@@ -41,6 +41,9 @@ class ForwardingStore:
 
     def locked_until(self, name: str) -> datetime | None:
         return self._inner.locked_until(name)
+
+    def lifecycle(self) -> Lifecycle:
+        return lifecycle_of(self._inner)
 
     def close(self) -> None:
         self._inner.close()

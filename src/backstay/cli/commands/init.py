@@ -22,6 +22,17 @@ from backstay.durable import LocalDisk, write_durable
 from backstay.errors.suggest import OWN, suggest
 from backstay.resolve.new_repository import identity_text, make_repository
 
+recipient_option = click.option(
+    "--recipient",
+    multiple=True,
+    metavar="[LABEL=]AGE1...",
+    help="A public key whose owner can read the backups: age1..., vault:https://HOST/MOUNT/KEY or aws-kms:ARN; may be repeated.",
+)
+single_writer_option = switch_option(
+    "--single-writer",
+    help="Confirm that only one host will ever write; needed if the storage cannot protect files against overwriting.",
+)
+
 
 @repository_command(
     examples="""
@@ -33,12 +44,7 @@ from backstay.resolve.new_repository import identity_text, make_repository
     """,
     changes=True,
 )
-@click.option(
-    "--recipient",
-    multiple=True,
-    metavar="[LABEL=]AGE1...",
-    help="A public key whose owner can read the backups: age1..., vault:https://HOST/MOUNT/KEY or aws-kms:ARN; may be repeated.",
-)
+@recipient_option
 @click.option(
     "--offline-recipient",
     multiple=True,
@@ -64,10 +70,7 @@ from backstay.resolve.new_repository import identity_text, make_repository
     "--plaintext",
     help="Do not encrypt. Anyone who can read the storage can read the backups, which may contain Secrets in plain text.",
 )
-@switch_option(
-    "--single-writer",
-    help="Confirm that only one host will ever write; needed if the storage cannot protect files against overwriting.",
-)
+@single_writer_option
 def command(
     call: RepositoryCall,
     *,
@@ -95,7 +98,7 @@ def command(
             next_step="to encrypt the backups, leave out --plaintext",
         )
     own = identity_of(os.urandom(32)) if new_identity is not None else None
-    recipients = [_labelled(text, f"recipient-{number}") for number, text in enumerate(recipient, 1)]
+    recipients = labelled_recipients(recipient)
     if own is not None:
         recipients.append((new_identity.stem if new_identity is not None else "", own.public))
     options = InitOptions(
@@ -195,6 +198,11 @@ def _as_text(made: Founded, location: str, state: str) -> str:
         for recipient in repository.trust.recipients
     ]
     return f"{head}\n\n{columns(('RECIPIENT', '', 'KEY'), rows)}"
+
+
+def labelled_recipients(texts: tuple[str, ...]) -> list[tuple[str, str]]:
+    """The label and the key of each value of --recipient."""
+    return [_labelled(text, f"recipient-{number}") for number, text in enumerate(texts, 1)]
 
 
 def _labelled(text: str, default: str) -> tuple[str, str]:

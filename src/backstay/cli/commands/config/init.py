@@ -13,8 +13,10 @@ import click
 from backstay import errors
 from backstay.agent.alert_receivers import read_receiver
 from backstay.backup.companions.gaps import gaps, layout_for
+from backstay.backup.init import new_recipient
 from backstay.blobs.location import parse_location
 from backstay.cli.command_groups import Option
+from backstay.cli.commands.init import labelled_recipients, recipient_option, single_writer_option
 from backstay.cli.commands.run.alerts import send_test
 from backstay.cli.context import Call, own_command
 from backstay.cli.options.option_groups import CommandBody, Family, attach
@@ -120,6 +122,8 @@ def _given_counts(
     metavar="WHO",
     help="Who gets a message when backups fail: a mail address, a web hook https://..., or the path of a program.",
 )
+@recipient_option
+@single_writer_option
 @click.argument("file", type=click.Path(path_type=Path), default=NAME, metavar="[FILE]")
 def command(
     call: Call,
@@ -134,6 +138,8 @@ def command(
     counts: Mapping[str, int],
     keys: Path | None,
     alert: str,
+    recipient: tuple[str, ...],
+    single_writer: bool,
     connection: ConnectionSettings,
 ) -> None:
     """Write FILE (default: backstay.toml) for the etcd of this host, and create the repositories that it names.
@@ -157,6 +163,9 @@ def command(
             where=str(file),
             next_step="specify another file name, or edit the existing file and check it with `backstay config check FILE`",
         )
+    recipients = labelled_recipients(recipient)
+    for label, public in recipients:
+        new_recipient(label, public)  # refuse a mistake before anything is created
     environment = call.environment
     changes = _changes(schedule, timezone, archive, counts, environment)
     reached = reach(connection, root=host_root(environment))
@@ -180,7 +189,9 @@ def command(
                 next_step="specify another directory with --keys",
             )
     if not call.dry_run:
-        make_repositories(repositories, kept, access, call.reporting)
+        make_repositories(
+            repositories, kept, access, call.reporting, recipients=recipients, single_writer=single_writer
+        )
         _tell_shared_disk(repositories, host_root(environment), call.reporting)
         write_durable(LocalDisk(), file, text.encode(), mode=0o644)  # other users may read it: it has no secret
         if alert.strip():

@@ -1,0 +1,39 @@
+"""The child process of `aws_credentials`: prints as JSON the credentials that botocore finds, or why there are none."""
+
+from __future__ import annotations
+
+import json
+import os
+import sys
+from pathlib import Path
+
+import botocore.session
+
+
+def find_credentials() -> dict[str, str]:
+    """Raises the errors of botocore."""
+    if file := os.environ.pop("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE", ""):  # botocore refuses a line break at its end
+        os.environ["AWS_CONTAINER_AUTHORIZATION_TOKEN"] = Path(file).read_text("ascii").strip()
+    session = botocore.session.Session()
+    credentials = session.get_credentials()
+    if credentials is None:
+        return {"error": "no credentials were given, and this machine has no role"}
+    frozen = credentials.get_frozen_credentials()
+    # botocore has no public name for the time. `aws configure export-credentials` reads the same attribute.
+    until = getattr(credentials, "_expiry_time", None)
+    return {
+        "key": frozen.access_key,
+        "secret": frozen.secret_key,
+        "token": frozen.token or "",
+        "until": until.astimezone().isoformat() if until is not None else "",
+        "region": session.get_config_variable("region") or "",
+        "method": credentials.method,
+    }
+
+
+if __name__ == "__main__":
+    try:
+        answer = find_credentials()
+    except Exception as problem:  # botocore also passes on the errors of files, of JSON and of helper programs
+        answer = {"error": " ".join(str(problem).split())[:500] or type(problem).__name__}
+    json.dump(answer, sys.stdout)
