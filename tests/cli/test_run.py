@@ -316,7 +316,7 @@ def test_two_runs_at_once_are_one(host: Host) -> None:
     from backstay.agent.journal import RunJournal
     from backstay.durable import LocalDisk
 
-    with RunJournal(host.root / "state", "eu", LocalDisk()).alone():
+    with RunJournal(host.root / "state", "eu", LocalDisk()).lock():
         host.say("run", "--once", "--cluster", "eu", status=75)
     host.once()
 

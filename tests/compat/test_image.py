@@ -132,15 +132,15 @@ def test_it_alerts_and_locks_over_https_with_only_the_cas_of_its_system(
     (tmp_path / "certs").mkdir()
     certificate.cert_chain_pems[0].write_to_path(tmp_path / "certs/public.crt")
     certificate.private_key_pem.write_to_path(tmp_path / "certs/private.key")
-    (work := tmp_path / "work").mkdir()
+    (work := tmp_path / "data").mkdir()
     key = f"aws_access_key_id = {MinioServer.ACCESS_KEY}\naws_secret_access_key = {MinioServer.SECRET_KEY}\n"
     (work / "credentials").write_text(f"[default]\n{key}")  # so that the image's botocore is used
     variables = dict(entry.split("=", 1) for entry in config["config"]["Env"]) | dict(etcd.environment)
     variables |= {
-        "AWS_SHARED_CREDENTIALS_FILE": "/work/credentials",
+        "AWS_SHARED_CREDENTIALS_FILE": "/data/credentials",
         "AWS_EC2_METADATA_DISABLED": "true",
-        "BACKSTAY_STATE_DIR": "/work/state",
-        "TMPDIR": "/work",
+        "BACKSTAY_STATE_DIR": "/data/state",
+        "TMPDIR": "/data",
     }
 
     del variables["PATH"]  # the programs that start the container need the usual one
@@ -149,11 +149,11 @@ def test_it_alerts_and_locks_over_https_with_only_the_cas_of_its_system(
         container = {
             "command": ["backstay", *words],
             "env": [{"name": name, "value": text} for name, text in variables.items()],
-            "volumeMounts": [{"name": "work", "mountPath": "/work"}],
+            "volumeMounts": [{"name": "work", "mountPath": "/data"}],
         }
         as_container(
             root,
-            {"containers": [container], "volumes": [{"name": "work", "hostPath": {"path": "/work"}}]},
+            {"containers": [container], "volumes": [{"name": "work", "hostPath": {"path": "/data"}}]},
             tmp_path,
             tmp_path,
         )
@@ -162,12 +162,12 @@ def test_it_alerts_and_locks_over_https_with_only_the_cas_of_its_system(
         minio.mc("mb", "--with-lock", "s3/locked")
         minio.mc("ilm", "rule", "add", "s3/locked", "--noncurrent-expire-days", "1")
         in_image(
-            "config", "init", "/work/backstay.toml", "--to", f"s3://locked?endpoint={minio.endpoint}", "--alert", hook
+            "config", "init", "/data/backstay.toml", "--to", f"s3://locked?endpoint={minio.endpoint}", "--alert", hook
         )
         assert [alert["state"] for alert in alerts] == ["test"]
         file = work / "backstay.toml"
         file.write_text(file.read_text().replace("[repositories.near]", "[repositories.near]\nlock = true"))
-        in_image("backup", "near", "--config", "/work/backstay.toml")
+        in_image("backup", "near", "--config", "/data/backstay.toml")
         assert "GOVERNANCE" in minio.mc("retention", "info", "s3/locked/backstay.json")
 
 

@@ -41,7 +41,7 @@ def test_old_backups_are_marked_and_swept_and_the_rest_can_be_restored(tmp_path:
         run = agent.run(memory)
         assert run.exit_status is ExitStatus.OK, run
         memory, made = run.memory, made + bool(run.due)
-        marked += sum(each.care.removed for each in run.outcomes if each.care is not None and each.name == "near")
+        marked += sum(each.check.removed for each in run.outcomes if each.check is not None and each.name == "near")
         if world.time >= maintained:
             report = maintain(deployment.promise, deployment.copies(readable=True), memory, clock=world)
             assert report.exit_status is ExitStatus.OK, report

@@ -18,7 +18,7 @@ from datetime import UTC, datetime, timedelta
 from zoneinfo import ZoneInfo
 
 from backstay import errors
-from backstay.agent.destination import Care, CopyState, Stored
+from backstay.agent.destination import CheckResult, CopyState, Stored
 from backstay.agent.journal import RunMemory, decode, encode
 from backstay.agent.metrics import Sample, samples
 from backstay.agent.objectives import Promised, promised
@@ -175,7 +175,7 @@ class SimulatedCopy:
         self.points.append(StoredBackup(self._numbers, taken, read, self.world.true(self.world.time)))
         return Stored(str(self._numbers), 1000)
 
-    def care(self, now: datetime, last: datetime | None) -> Care:
+    def check_and_mark(self, now: datetime, last: datetime | None) -> CheckResult:
         """Real decisions about simulated points."""
         checked = [Checked(str(each.number), each.wall, each.verified) for each in self.points]
         chosen = {each.id for each in checked if each.verified is None}
@@ -191,7 +191,7 @@ class SimulatedCopy:
         if self.world.time - self._retained >= DAY:
             self._retained = self.world.time
             removed = self._retain(now)
-        return Care(len(chosen), removed, (), {"intact": now}, waiting)
+        return CheckResult(len(chosen), removed, (), {"intact": now}, waiting)
 
     def state(self, now: datetime) -> CopyState:
         """What is there."""

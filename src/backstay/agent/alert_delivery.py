@@ -29,25 +29,26 @@ from backstay.runtime.workers import ThreadedWorkers
 PATIENCE_SECONDS = 20.0
 """How long a receiver may take in all."""
 _SENDMAIL_PATH = "/usr/sbin:/usr/lib:/usr/bin"
-_MAIL_PORT, _TLS_PORT = 25, 465
+_MAIL_PORT = 25
+_TLS_PORT = 465
 """On port 465, TLS begins with the connection. On other ports, the server offers it."""
 
 
 def send(receiver: Receiver, message: Message, environment: Mapping[str, str]) -> None:
     """Send `message`. Raises `ALERT_UNSENT`."""
     if receiver.hook:
-        _in_time(receiver, partial(_post, receiver, message))
+        _deliver_with_timeout(receiver, partial(_post, receiver, message))
     elif receiver.command:
         _run(list(receiver.command), message.text, message, environment, receiver)
     else:
-        _mail(receiver, message, environment)
+        _send_mail(receiver, message, environment)
 
 
-def _in_time(receiver: Receiver, deliver: Callable[[], None]) -> None:
+def _deliver_with_timeout(receiver: Receiver, deliver: Callable[[], None]) -> None:
     """The timeout of a socket is not enough: it begins again with each byte that a slow server sends."""
     (problem,) = ThreadedWorkers().work({"alert": deliver}, PATIENCE_SECONDS).values()
     if isinstance(problem, errors.CopyLate):
-        raise _unsent(receiver, f"it did not answer within {PATIENCE_SECONDS:g} seconds")
+        raise _unsent_error(receiver, f"it did not answer within {PATIENCE_SECONDS:g} seconds")
     if problem is not None:
         raise problem
 
@@ -59,42 +60,47 @@ def _post(receiver: Receiver, message: Message) -> None:
             "POST", request.address, request.body, {**request.headers, "User-Agent": f"backstay/{__version__}"}
         )
     except NoAnswer as problem:
-        raise _unsent(receiver, str(problem)) from problem
+        raise _unsent_error(receiver, str(problem)) from problem
     if not 200 <= answer.status < 300:
-        raise _unsent(receiver, f"{answer.status} {answer.body[:200].decode(errors='replace').strip()}")
+        raise _unsent_error(receiver, f"{answer.status} {answer.body[:200].decode(errors='replace').strip()}")
 
 
 def _run(command: list[str], text: str, message: Message, environment: Mapping[str, str], receiver: Receiver) -> None:
-    told = {"BACKSTAY_CLUSTER": message.cluster, "BACKSTAY_ALERT_STATE": message.state}
+    variables = {"BACKSTAY_CLUSTER": message.cluster, "BACKSTAY_ALERT_STATE": message.state}
     try:
         done = subprocess.run(
-            command, input=text, env=environment_for(environment=environment) | told, capture_output=True, text=True,
-            errors="replace", timeout=PATIENCE_SECONDS, check=False,
-        )  # fmt: skip
+            command,
+            input=text,
+            env=environment_for(environment=environment) | variables,
+            capture_output=True,
+            text=True,
+            errors="replace",
+            timeout=PATIENCE_SECONDS,
+            check=False,
+        )
     except subprocess.TimeoutExpired:  # its text has the arguments, which may contain a token
-        raise _unsent(receiver, f"it did not end within {PATIENCE_SECONDS:g} seconds") from None
+        raise _unsent_error(receiver, f"it did not end within {PATIENCE_SECONDS:g} seconds") from None
     except OSError as problem:
-        raise _unsent(receiver, problem.strerror or type(problem).__name__) from problem
+        raise _unsent_error(receiver, problem.strerror or type(problem).__name__) from problem
     if done.returncode:
-        said = done.stderr.strip().splitlines() or [f"it ended with status {done.returncode}"]
-        raise _unsent(receiver, said[-1])
+        stderr = done.stderr.strip().splitlines() or [f"it ended with status {done.returncode}"]
+        raise _unsent_error(receiver, stderr[-1])
 
 
-def _mail(receiver: Receiver, message: Message, environment: Mapping[str, str]) -> None:
+def _send_mail(receiver: Receiver, message: Message, environment: Mapping[str, str]) -> None:
     user = environment.get("BACKSTAY_SMTP_USER", "")
     mail = EmailMessage()
-    mail["Subject"], mail["To"] = message.subject, receiver.mail
+    mail["Subject"] = message.subject
+    mail["To"] = receiver.mail
     sender = receiver.sender or (user if "@" in user else f"backstay@{socket.gethostname()}")
     # Large providers refuse a mail without these two, and not every server adds them.
-    mail["Date"], mail["Message-ID"] = (
-        format_datetime(SystemClock().now()),
-        make_msgid(domain=sender.rpartition("@")[2]),
-    )
+    mail["Date"] = format_datetime(SystemClock().now())
+    mail["Message-ID"] = make_msgid(domain=sender.rpartition("@")[2])
     mail["From"] = sender
     mail["Auto-Submitted"] = "auto-generated"
     mail.set_content(message.text)
     if receiver.server:
-        _in_time(receiver, partial(_smtp, receiver, mail, receiver.server, environment))
+        _deliver_with_timeout(receiver, partial(_send_smtp, receiver, mail, receiver.server, environment))
         return
     program = shutil.which("sendmail", path=f"{environment.get('PATH', '')}:{_SENDMAIL_PATH}")
     if program is not None:
@@ -104,14 +110,15 @@ def _mail(receiver: Receiver, message: Message, environment: Mapping[str, str]) 
             return
         except errors.BackstayError:
             pass  # a service in a sandbox cannot write into sendmail's queue, but can reach the mail server of the host
-    _in_time(receiver, partial(_smtp, receiver, mail, f"localhost:{_MAIL_PORT}", environment))
+    _deliver_with_timeout(receiver, partial(_send_smtp, receiver, mail, f"localhost:{_MAIL_PORT}", environment))
 
 
-def _smtp(receiver: Receiver, mail: EmailMessage, server: str, environment: Mapping[str, str]) -> None:
+def _send_smtp(receiver: Receiver, mail: EmailMessage, server: str, environment: Mapping[str, str]) -> None:
     host, _, port = server.partition(":")
-    user, password = environment.get("BACKSTAY_SMTP_USER", ""), environment.get("BACKSTAY_SMTP_PASSWORD", "")
+    user = environment.get("BACKSTAY_SMTP_USER", "")
+    password = environment.get("BACKSTAY_SMTP_PASSWORD", "")
     try:
-        with _connected(host, int(port or _MAIL_PORT)) as connection:
+        with _connect(host, int(port or _MAIL_PORT)) as connection:
             connection.ehlo()
             is_private = is_loopback(host) or isinstance(connection, smtplib.SMTP_SSL)
             if connection.has_extn("starttls") and not is_private:
@@ -120,18 +127,18 @@ def _smtp(receiver: Receiver, mail: EmailMessage, server: str, environment: Mapp
                 is_private = True
             if user and password:
                 if not is_private:
-                    raise _unsent(receiver, f"{host} does not offer TLS, so the password was not sent")
+                    raise _unsent_error(receiver, f"{host} does not offer TLS, so the password was not sent")
                 connection.login(user, password)
             connection.send_message(mail)
     except (OSError, smtplib.SMTPException, ValueError) as problem:
-        raise _unsent(receiver, f"the mail server {server} did not accept the message: {problem}") from problem
+        raise _unsent_error(receiver, f"the mail server {server} did not accept the message: {problem}") from problem
 
 
-def _connected(host: str, port: int) -> smtplib.SMTP:
+def _connect(host: str, port: int) -> smtplib.SMTP:
     if port == _TLS_PORT:
         return smtplib.SMTP_SSL(host, port, timeout=PATIENCE_SECONDS, context=ssl.create_default_context())
     return smtplib.SMTP(host, port, timeout=PATIENCE_SECONDS)
 
 
-def _unsent(receiver: Receiver, why: str) -> errors.BackstayError:
+def _unsent_error(receiver: Receiver, why: str) -> errors.BackstayError:
     return errors.ALERT_UNSENT.error("the alert was not sent", where=str(receiver), why=why)

@@ -23,7 +23,8 @@ _LONGEST_CARD = 8000
 """Teams refuses a message of more than 28 kB."""
 _FIRING_FOR = {"failing": timedelta(days=2), "test": timedelta(minutes=5), "ok": timedelta(0)}
 """Alertmanager ends an alert that is not repeated within minutes, unless it has its own end. Ours are repeated once a day."""
-_JSON, _TEXT = {"Content-Type": "application/json"}, {"Content-Type": "text/plain; charset=utf-8"}
+_JSON = {"Content-Type": "application/json"}
+_TEXT = {"Content-Type": "text/plain; charset=utf-8"}
 
 
 @dataclass(frozen=True, slots=True)

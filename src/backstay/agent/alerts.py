@@ -71,35 +71,35 @@ class Topic:
 
 
 BACKUPS = Topic(
-    "BackstayBackupFailed",
-    "Backups of {} fail",
-    "Backups of {} work again",
-    "The last run on {} saved and verified everything that was due.\n",
+    name="BackstayBackupFailed",
+    failing="Backups of {} fail",
+    ok="Backups of {} work again",
+    ok_text="The last run on {} saved and verified everything that was due.\n",
 )
 CHECKS = Topic(
-    "BackstayCheckFailed",
-    "Backups of {} fail their checks",
-    "Backups of {} pass their checks again",
-    "On {}, the last verification and the last test restore have passed.\n",
+    name="BackstayCheckFailed",
+    failing="Backups of {} fail their checks",
+    ok="Backups of {} pass their checks again",
+    ok_text="On {}, the last verification and the last test restore have passed.\n",
 )
 MAINTENANCE = replace(CHECKS, name="BackstayMaintenanceFailed")
 RETENTION = Topic(
-    "BackstayRetentionFailed",
-    "Old backups of {} are not deleted as planned",
-    "Old backups of {} are deleted as planned again",
-    "On {}, the retention rules were applied without a problem.\n",
+    name="BackstayRetentionFailed",
+    failing="Old backups of {} are not deleted as planned",
+    ok="Old backups of {} are deleted as planned again",
+    ok_text="On {}, the retention rules were applied without a problem.\n",
 )
 BREAKS = Topic(
-    "BackstayHistoryBreak",
-    "The etcd of {} has lost data",
-    "The loss of data in {} is settled",
-    "On {}, no backup is held because of a break any more.\n",
+    name="BackstayHistoryBreak",
+    failing="The etcd of {} has lost data",
+    ok="The loss of data in {} is settled",
+    ok_text="On {}, no backup is held because of a break any more.\n",
 )
 ARCHIVE = Topic(
-    "BackstayArchiveFailed",
-    "The archive of {} fails",
-    "The archive of {} works again",
-    "On {}, the archive stores every change again.\n",
+    name="BackstayArchiveFailed",
+    failing="The archive of {} fails",
+    ok="The archive of {} works again",
+    ok_text="On {}, the archive stores every change again.\n",
 )
 STALLED_ARCHIVE = replace(
     ARCHIVE, name="BackstayArchiveStalled", failing="The archive of {} has stopped", patience=timedelta(minutes=10)
@@ -118,19 +118,23 @@ class LastAlert:
 
 
 def due_message(
-    cluster: str, trouble: Trouble, told: LastAlert, now: datetime, topic: Topic = BACKUPS
+    cluster: str, trouble: Trouble, last: LastAlert, now: datetime, topic: Topic = BACKUPS
 ) -> Message | None:
     """The message about the present `trouble` that is due now, if any."""
     if not trouble.codes:
         text = topic.ok_text.format(socket.gethostname())
-        return Message(cluster, "ok", topic.ok.format(cluster), text, topic.name) if told.codes else None
-    is_known = set(trouble.codes) == set(told.codes)
-    if is_known and told.time is not None and timedelta(0) <= now - told.time < REMIND_AFTER:
+        return (
+            Message(cluster=cluster, state="ok", subject=topic.ok.format(cluster), text=text, name=topic.name)
+            if last.codes
+            else None
+        )
+    is_known = set(trouble.codes) == set(last.codes)
+    if is_known and last.time is not None and timedelta(0) <= now - last.time < REMIND_AFTER:
         return None
     look = suggest(OWN, "backstay status --cluster {}", cluster)
     where = f"Still on {socket.gethostname()}:" if is_known else f"On {socket.gethostname()}:"
     text = "\n".join([where, *trouble.lines, "", f"The state of all copies: {look}", ""])
-    return Message(cluster, "failing", topic.failing.format(cluster), text, topic.name)
+    return Message(cluster=cluster, state="failing", subject=topic.failing.format(cluster), text=text, name=topic.name)
 
 
 def has_trouble(directory: Path) -> bool:
@@ -143,7 +147,10 @@ class Alarm:
 
     def __init__(self, receiver: Receiver, file: Path, cluster: str, disk: Disk, topic: Topic = BACKUPS) -> None:
         self._topic = topic
-        self._receiver, self._file, self._cluster, self._disk = receiver, file, cluster, disk
+        self._receiver = receiver
+        self._file = file
+        self._cluster = cluster
+        self._disk = disk
 
     @property
     def last(self) -> LastAlert:
@@ -189,12 +196,18 @@ class Alarm:
 def read_alert(file: Path) -> LastAlert:
     """The state in `file`; empty if there is none, or if the file is damaged: one message too many does no harm."""
     try:
-        said = json.loads(file.read_bytes())
-        codes = tuple(map(str, said["codes"]))
-        present = said.get("present", dict.fromkeys(codes, "The failure that the last message reported continues."))
+        stored = json.loads(file.read_bytes())
+        codes = tuple(map(str, stored["codes"]))
+        present = stored.get("present", dict.fromkeys(codes, "The failure that the last message reported continues."))
         time, since, checked = (
-            datetime.fromisoformat(said[name]) if name in said else None for name in ("time", "since", "checked")
+            datetime.fromisoformat(stored[name]) if name in stored else None for name in ("time", "since", "checked")
         )
-        return LastAlert(codes, time, Trouble.of((code, str(line)) for code, line in present.items()), since, checked)
+        return LastAlert(
+            codes=codes,
+            time=time,
+            present=Trouble.of((code, str(line)) for code, line in present.items()),
+            since=since,
+            checked=checked,
+        )
     except (OSError, ValueError, TypeError, KeyError, AttributeError):
         return LastAlert()

@@ -1,10 +1,10 @@
 """The interface of one place for copies of a cluster: a repository, a folder of plain files, or a simulation in tests.
 
-with copy.open() as place:      raises the errors of the storage, before the cluster is read
-    place.newest(now)           the time of the newest point; if it is recent enough, the agent skips the place
-    place.store(source, taken)  make a point; it is complete when this returns
-    place.care(now, last)       verify points, and mark those that the policy no longer keeps
-    place.state(now)            the newest point and its verification, for `status`
+with copy.open() as opened:            raises the errors of the storage, before the cluster is read
+    opened.newest(now)                 the time of the newest point; if it is recent enough, the agent skips the copy
+    opened.store(source, taken)        make a point; it is complete when this returns
+    opened.check_and_mark(now, last)   verify points, and mark those that the policy no longer keeps
+    opened.state(now)                  the newest point and its verification, for `status`
 """
 
 from __future__ import annotations
@@ -65,7 +65,7 @@ class Verified:
 
 
 @dataclass(frozen=True, slots=True)
-class Care:
+class CheckResult:
     """The result of verifying and marking the points of one copy.
 
     `waiting_since` is when the point with the oldest verification was last verified, or made if it was never verified.
@@ -82,7 +82,7 @@ class Care:
     """How many points the copy lists."""
     disputed: int = 0
     """How many points are marked or listed as deleted, although the policy keeps them."""
-    marked_here: int = 0
+    marked_since: int = 0
     """How many points were marked since the last time, as the policy allows."""
     recalled: int = 0
     """How many points this host had marked, and has brought back because the policy has changed."""
@@ -109,16 +109,16 @@ class OwnMaintenance:
         return self.drill_failure is not None or any(found.severity is Severity.ERROR for found in self.findings)
 
 
-def compared(care: Care, before: int | None) -> Care:
+def with_vanished_finding(check: CheckResult, before: int | None) -> CheckResult:
     """Add a finding if far fewer points are listed than `before`."""
     if (
-        care.points is None
+        check.points is None
         or before is None
-        or before - care.points - care.marked_here <= max(LARGEST_LOSS * before, 1)
+        or before - check.points - check.marked_since <= max(LARGEST_LOSS * before, 1)
     ):
-        return care
-    found = POINTS_VANISHED.at("points", f"backups at the last run: {before}; backups now: {care.points}")
-    return replace(care, findings=(*care.findings, found))
+        return check
+    found = POINTS_VANISHED.at("points", f"backups at the last run: {before}; backups now: {check.points}")
+    return replace(check, findings=(*check.findings, found))
 
 
 @dataclass(frozen=True, slots=True)
@@ -169,7 +169,7 @@ class CopyState:
 class MaintenanceResult:
     """What a maintainer did at one copy: verified points, merged runs, and deleted points."""
 
-    care: Care
+    check: CheckResult
     merged: int
     swept: int
     freed_bytes: int
@@ -187,7 +187,7 @@ class OpenCopy(Protocol[Source]):
         """Make a point of `source`, which was read at `taken`."""
         ...
 
-    def care(self, now: datetime, last: datetime | None) -> Care:
+    def check_and_mark(self, now: datetime, last: datetime | None) -> CheckResult:
         """Verify points to the highest level possible on this host, and mark old ones.
 
         `last` is the time of the previous call.

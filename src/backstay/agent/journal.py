@@ -42,13 +42,13 @@ _UNREADABLE = (OSError, ValueError, TypeError, KeyError, AttributeError, Recursi
 class CopyMemory:
     """The memory of one copy.
 
-    `problem` is the code of the last failure, empty after a success. `cared` is when points were last verified. `seen` is the
-    latest time of any point, even if it was in the future. The other fields are as in `Care`.
+    `problem` is the code of the last failure, empty after a success. `checked` is when points were last verified. `seen` is the
+    latest time of any point, even if it was in the future. The other fields are as in `CheckResult`.
     """
 
     runs: tuple[Run, ...] = ()
     problem: str = ""
-    cared: datetime | None = None
+    checked: datetime | None = None
     levels: Mapping[str, datetime] = field(default_factory=dict)
     waiting_since: datetime | None = None
     rebuilt_seconds: float | None = None
@@ -121,18 +121,18 @@ class RunMemory:
             copies[name] = replace(copy if copy.location in ("", location) else CopyMemory(), location=location)
         return replace(self, copies=copies)
 
-    def learned_since(self, before: RunMemory, now: RunMemory) -> RunMemory:
+    def merged_into(self, before: RunMemory, now: RunMemory) -> RunMemory:
         """Apply the changes between `before` and this memory to `now`, which another run has stored meanwhile."""
-        copies = {name: _learned(copy, before.of(name), now.of(name)) for name, copy in self.copies.items()}
-        return replace(_changed(self, before, now), copies={**now.copies, **copies})
+        copies = {name: _merge_copy(copy, before.of(name), now.of(name)) for name, copy in self.copies.items()}
+        return replace(_merge_fields(self, before, now), copies={**now.copies, **copies})
 
 
-def _learned(copy: CopyMemory, before: CopyMemory, now: CopyMemory) -> CopyMemory:
+def _merge_copy(copy: CopyMemory, before: CopyMemory, now: CopyMemory) -> CopyMemory:
     levels = {level: time for level, time in copy.levels.items() if before.levels.get(level) != time}
-    return replace(_changed(copy, before, now), levels={**now.levels, **levels})
+    return replace(_merge_fields(copy, before, now), levels={**now.levels, **levels})
 
 
-def _changed(new: Memory, before: Memory, now: Memory) -> Memory:
+def _merge_fields(new: Memory, before: Memory, now: Memory) -> Memory:
     """`now`, with the values of `new` in all fields in which `new` differs from `before`."""
     names = (attribute.name for attribute in fields(new))
     return replace(now, **{name: getattr(new, name) for name in names if getattr(new, name) != getattr(before, name)})
@@ -147,7 +147,7 @@ class RunJournal:
         self._disk = disk
 
     @contextlib.contextmanager
-    def alone(self, *, is_maintainer: bool = False, waits: bool = False) -> Iterator[None]:
+    def lock(self, *, is_maintainer: bool = False, waits: bool = False) -> Iterator[None]:
         """Hold the lock.
 
         Raises `RUN_AT_WORK` if another run holds it, unless this one `waits`. If the disk is full or read-only, the block runs
@@ -161,7 +161,7 @@ class RunJournal:
                 os.close(descriptor)
 
     @contextlib.contextmanager
-    def staying(self, configuration: Path, *, is_maintainer: bool = False) -> Iterator[None]:
+    def lock_service(self, configuration: Path, *, is_maintainer: bool = False) -> Iterator[None]:
         """Hold the lock of a command that makes all backups of `configuration` from now on.
 
         Raises `RUN_AT_WORK` if another one does that. Another configuration may have other places for the same cluster.
@@ -200,15 +200,15 @@ class RunJournal:
         """
         with translated(self._directory):
             self._directory.mkdir(parents=True, exist_ok=True, mode=0o700)
-        with self.alone(waits=True):
+        with self.lock(waits=True):
             rewrite(self._disk, self._directory / _REQUEST, b"", mode=0o600)  # an earlier request may still be there
 
     @property
     def is_requested(self) -> bool:
-        """Whether `request` was called since the last `fulfil`."""
+        """Whether `request` was called since the last `clear_request`."""
         return (self._directory / _REQUEST).exists()
 
-    def fulfil(self) -> None:
+    def clear_request(self) -> None:
         """Forget the request, because a run has made the backups or reported why it could not."""
         with contextlib.suppress(OSError):
             (self._directory / _REQUEST).unlink()
@@ -232,7 +232,7 @@ class RunJournal:
             with contextlib.suppress(OSError):  # a file system without locks
                 fcntl.flock(descriptor, fcntl.LOCK_EX)
             if before is not None:
-                memory = memory.learned_since(before, self.load())
+                memory = memory.merged_into(before, self.load())
             self._write(memory)
         finally:
             os.close(descriptor)
@@ -262,7 +262,7 @@ def encode(memory: RunMemory) -> bytes:
                 "runs": [[_text(run.started), _text(run.ended), run.good] for run in copy.runs],
                 "run_problems": [run.problem for run in copy.runs],
                 "problem": copy.problem,
-                "cared": _text(copy.cared),
+                "cared": _text(copy.checked),
                 "levels": {level: _text(time) for level, time in copy.levels.items()},
                 "waiting_since": _text(copy.waiting_since),
                 "rebuilt_seconds": copy.rebuilt_seconds,
@@ -289,9 +289,9 @@ def decode(data: bytes) -> RunMemory:
     if value["format"] != _FORMAT:
         raise ValueError("another release of backstay wrote the file")
     return RunMemory(
-        {name: _copy(copy) for name, copy in value["copies"].items()},
-        _time(value["maintained"]),
-        str(value["source_problem"]),
+        copies={name: _copy(copy) for name, copy in value["copies"].items()},
+        maintained=_time(value["maintained"]),
+        source_problem=str(value["source_problem"]),
     )
 
 
@@ -302,23 +302,23 @@ def _copy(value: Mapping[str, Any]) -> CopyMemory:
     points = value.get("points")  # earlier releases did not store it
     problems = itertools.chain(map(str, value.get("run_problems", ())), itertools.repeat(""))
     return CopyMemory(
-        tuple(
-            Run(started, ended, good, problem)
+        runs=tuple(
+            Run(started=started, ended=ended, good=good, problem=problem)
             for (started, ended, good), problem in zip(runs, problems, strict=False)
             if started and ended
         ),
-        str(value["problem"]),
-        _time(value["cared"]),
-        {level: time for level, time in levels.items() if time is not None},
-        _time(value["waiting_since"]),
-        None if seconds is None else float(seconds),
-        _time(value["seen"]),
-        None if points is None else int(points),
-        int(value.get("disputed", 0)),
-        _time(value.get("own")),
-        str(value.get("location", "")),
-        tuple((str(path), str(why)) for path, why in value.get("left_out", ())),
-        bool(value.get("failed_drill")),
+        problem=str(value["problem"]),
+        checked=_time(value["cared"]),
+        levels={level: time for level, time in levels.items() if time is not None},
+        waiting_since=_time(value["waiting_since"]),
+        rebuilt_seconds=None if seconds is None else float(seconds),
+        seen=_time(value["seen"]),
+        points=None if points is None else int(points),
+        disputed=int(value.get("disputed", 0)),
+        own=_time(value.get("own")),
+        location=str(value.get("location", "")),
+        left_out=tuple((str(path), str(why)) for path, why in value.get("left_out", ())),
+        has_failed_drill=bool(value.get("failed_drill")),
     )
 
 

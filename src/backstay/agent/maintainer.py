@@ -5,6 +5,7 @@ A failure at one copy does not stop the others. The report lists all failures, a
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, replace
@@ -12,14 +13,16 @@ from datetime import datetime, timedelta
 from typing import Protocol
 
 from backstay import errors
-from backstay.agent.destination import MaintenanceResult, OpenMaintainableCopy, compared
+from backstay.agent.destination import MaintenanceResult, OpenMaintainableCopy, with_vanished_finding
 from backstay.agent.journal import CopyMemory, RunMemory
 from backstay.agent.objectives import Promised
 from backstay.errors import ExitStatus
 from backstay.errors.findings import Severity, worst
 from backstay.runtime.clock import Clock
 from backstay.runtime.workers import unexpected
+from backstay.telemetry.log import describe_failure
 
+_log = logging.getLogger(__name__)
 _SEVERE = (ExitStatus.TAMPERED, ExitStatus.VERIFICATION_FAILED)
 
 
@@ -60,13 +63,13 @@ class MaintenanceReport:
         """The status of the worst failure or finding."""
         failures = [outcome.failure for outcome in self.outcomes if outcome.failure is not None]
         statuses = [failure.kind.exit_status for failure in failures]
-        found = [finding for outcome in self.outcomes if outcome.result for finding in outcome.result.findings]
-        severity = worst(found)
+        findings = [finding for outcome in self.outcomes if outcome.result for finding in outcome.result.findings]
+        severity = worst(findings)
         if severity is Severity.ERROR:
             statuses.append(ExitStatus.VERIFICATION_FAILED)
-        for loud in _SEVERE:
-            if loud in statuses:
-                return loud
+        for status in _SEVERE:
+            if status in statuses:
+                return status
         if failures and len(failures) == len(self.outcomes):
             return failures[0].kind.exit_status
         return ExitStatus.WARNINGS if statuses or severity is Severity.WARNING else ExitStatus.OK
@@ -76,17 +79,19 @@ def maintain(
     promised: Promised, copies: Sequence[MaintainedCopy], memory: RunMemory, *, clock: Clock
 ) -> MaintenanceReport:
     """Maintain every copy."""
-    now, began = clock.now(), clock.monotonic()
+    now = clock.now()
+    began = clock.monotonic()
     outcomes: list[MaintenanceOutcome] = []
     for copy in copies:
         try:
             with copy.open_for_maintenance() as opened:
                 rebuild = wants_rebuild(promised, memory.of(copy.name), now)
                 result = opened.maintain(now, rebuild=rebuild, within=promised.verified_within)
-                care = compared(result.care, memory.of(copy.name).points)
-                found = tuple(dict.fromkeys((*result.findings, *care.findings)))
-                result = replace(result, care=care, findings=found)
+                check = with_vanished_finding(result.check, memory.of(copy.name).points)
+                findings = tuple(dict.fromkeys((*result.findings, *check.findings)))
+                result = replace(result, check=check, findings=findings)
         except Exception as defect:
+            _log.info("the maintenance of %s failed: %s", copy.name, describe_failure(defect))
             problem = defect if isinstance(defect, errors.BackstayError) else unexpected(defect)
             outcomes.append(MaintenanceOutcome(copy.name, failure=problem))
             continue
@@ -94,7 +99,13 @@ def maintain(
         memory = memory.with_copy(copy.name, _updated_memory(memory.of(copy.name), result))
     if all(outcome.failure is None for outcome in outcomes):
         memory = replace(memory, maintained=now)
-    return MaintenanceReport(promised.cluster, now, clock.monotonic() - began, tuple(outcomes), memory)
+    return MaintenanceReport(
+        cluster=promised.cluster,
+        started=now,
+        seconds=clock.monotonic() - began,
+        outcomes=tuple(outcomes),
+        memory=memory,
+    )
 
 
 def wants_rebuild(promised: Promised, memory: CopyMemory, now: datetime) -> bool:
@@ -104,12 +115,12 @@ def wants_rebuild(promised: Promised, memory: CopyMemory, now: datetime) -> bool
 
 
 def _updated_memory(memory: CopyMemory, result: MaintenanceResult) -> CopyMemory:
-    care = result.care
+    check = result.check
     return replace(
         memory,
-        levels={**memory.levels, **care.levels},
-        waiting_since=care.waiting_since if care.waiting_since is not None else memory.waiting_since,
-        rebuilt_seconds=care.rebuilt_seconds if care.rebuilt_seconds is not None else memory.rebuilt_seconds,
-        points=care.points,
-        disputed=care.disputed,
+        levels={**memory.levels, **check.levels},
+        waiting_since=check.waiting_since if check.waiting_since is not None else memory.waiting_since,
+        rebuilt_seconds=check.rebuilt_seconds if check.rebuilt_seconds is not None else memory.rebuilt_seconds,
+        points=check.points,
+        disputed=check.disputed,
     )

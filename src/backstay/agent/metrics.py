@@ -36,8 +36,10 @@ class Sample:
     value: float
 
 
-AGENT, MAINTAINER = "agent", "maintainer"
-_CLUSTER, _COPY = ("cluster",), ("cluster", "copy")
+AGENT = "agent"
+MAINTAINER = "maintainer"
+_CLUSTER = ("cluster",)
+_COPY = ("cluster", "copy")
 
 RPO_PROMISED = Metric(
     "backstay_promised_rpo_seconds", "The RPO of the tier: you may lose at most this many seconds of changes.", _CLUSTER
@@ -107,10 +109,26 @@ ARCHIVE_HOLES = Metric(
 )
 
 METRICS = (
-    RPO_PROMISED, RTO_PROMISED, INTERVAL, LAST_RUN, NEXT_RUN, SOURCE_UP, LAST_SUCCESS, COPY_UP, COPY_FAILURES,
-    COPIES_MISSING, LAST_VERIFIED, WAITING, RTO_MEASURED, POINTS, DISPUTED,
-    MAINTAINED, ARCHIVED, ARCHIVE_WAITING, ARCHIVE_HOLES,
-)  # fmt: skip
+    RPO_PROMISED,
+    RTO_PROMISED,
+    INTERVAL,
+    LAST_RUN,
+    NEXT_RUN,
+    SOURCE_UP,
+    LAST_SUCCESS,
+    COPY_UP,
+    COPY_FAILURES,
+    COPIES_MISSING,
+    LAST_VERIFIED,
+    WAITING,
+    RTO_MEASURED,
+    POINTS,
+    DISPUTED,
+    MAINTAINED,
+    ARCHIVED,
+    ARCHIVE_WAITING,
+    ARCHIVE_HOLES,
+)
 
 
 def samples(

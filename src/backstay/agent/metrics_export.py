@@ -65,7 +65,8 @@ def push(address: str, groups: Iterable[tuple[str, str]], text: str, *, replace:
     """
     try:
         parts = urlsplit(address)
-        host, port = parts.hostname or "", parts.port
+        host = parts.hostname or ""
+        port = parts.port
     except ValueError as problem:
         raise errors.METRICS_UNSENT.error("the address of the Pushgateway is invalid", why=str(problem)) from problem
     if parts.scheme not in ("http", "https") or not host:

@@ -14,13 +14,14 @@ from backstay.policy.retention.policy import Policy
 from backstay.policy.schedule import Timing, usual_interval
 from backstay.policy.tiers import BUILT_IN, Tier
 
-CARE_EVERY = timedelta(hours=6)
+CHECK_EVERY = timedelta(hours=6)
 CATCH_UP = timedelta(hours=1)
 REBUILD_EVERY = timedelta(hours=24)
 OVERDUE_AFTER = 3
 """Drills and deletions are overdue after so many times `rebuild_every`."""
 VERIFIED_WITHIN = timedelta(days=30)
-LONGEST_PATIENCE, LEAST_PATIENCE = timedelta(hours=1), timedelta(seconds=10)
+LONGEST_PATIENCE = timedelta(hours=1)
+LEAST_PATIENCE = timedelta(seconds=10)
 LEAST_REACH = timedelta(seconds=5)
 
 
@@ -28,7 +29,7 @@ LEAST_REACH = timedelta(seconds=5)
 class Promised:
     """The promised intervals of one cluster.
 
-    `care_every` is how often points are verified and old ones marked. `catch_up` is the longest pause before a failed
+    `check_every` is how often points are verified and old ones marked. `catch_up` is the longest pause before a failed
     copy is tried again while others are up to date. `rebuild_every` is how often the newest point is rebuilt, which
     measures the RTO. `verified_within` is the longest time without a verification of a point.
     """
@@ -41,7 +42,7 @@ class Promised:
     keep: timedelta
     retention: Policy
     timing: Timing = field(default_factory=Timing)
-    care_every: timedelta = CARE_EVERY
+    check_every: timedelta = CHECK_EVERY
     catch_up: timedelta = CATCH_UP
     rebuild_every: timedelta = REBUILD_EVERY
     verified_within: timedelta = VERIFIED_WITHIN
@@ -111,21 +112,21 @@ def promised(
 ) -> Promised:
     """The intervals of `tier`, divided by `times` for a demonstration. Retention is not scaled. `paces` is as in `Promised`."""
     return Promised(
-        cluster,
-        site,
-        tier.every.length / times,
-        tier.rpo.length / times,
-        tier.rto.length / times,
-        tier.keep.length,
-        tier.retention,
-        Timing().faster(times),
-        CARE_EVERY / times,
-        CATCH_UP / times,
-        REBUILD_EVERY / times,
-        VERIFIED_WITHIN / times,
-        {name: every / times for name, every in (paces or {}).items()},
-        tier.archive is not None,
-        tier.name not in BUILT_IN,
-        tier.schedule,
-        maintains,
+        cluster=cluster,
+        site=site,
+        every=tier.every.length / times,
+        rpo=tier.rpo.length / times,
+        rto=tier.rto.length / times,
+        keep=tier.keep.length,
+        retention=tier.retention,
+        timing=Timing().faster(times),
+        check_every=CHECK_EVERY / times,
+        catch_up=CATCH_UP / times,
+        rebuild_every=REBUILD_EVERY / times,
+        verified_within=VERIFIED_WITHIN / times,
+        paces={name: every / times for name, every in (paces or {}).items()},
+        has_archive=tier.archive is not None,
+        is_own_tier=tier.name not in BUILT_IN,
+        schedule=tier.schedule,
+        maintains=maintains,
     )

@@ -29,21 +29,23 @@ _EARLY = 5 / 6
 
 def is_due(outcome: CopyOutcome) -> bool:
     """Whether a copy is maintained after this outcome: after its backups were verified, and when it has no room for a new one."""
-    return outcome.care is not None or isinstance(outcome.failure, errors.StorageFull)
+    return outcome.check is not None or isinstance(outcome.failure, errors.StorageFull)
 
 
 def maintain_own(
     promised: Promised, copies: Sequence[RepositoryCopy], report: AgentReport, clock: Clock
 ) -> AgentReport:
     """Maintain the copies that are due. Returns `report` with the results."""
-    outcomes, memory = {outcome.name: outcome for outcome in report.outcomes}, report.memory
+    outcomes = {outcome.name: outcome for outcome in report.outcomes}
+    memory = report.memory
     done = list[OwnMaintenance]()
     for copy in copies:
-        outcome, now = outcomes.get(copy.name), clock.now()
+        outcome = outcomes.get(copy.name)
+        now = clock.now()
         if outcome is None or not is_due(outcome):
             continue
         is_wanted = report.due[copy.name] is Why.REQUESTED or _is_drill_due(promised, memory.of(copy.name), now)
-        result = _maintained(copy, outcome.stored.point if outcome.stored is not None and is_wanted else "", now)
+        result = _maintain_copy(copy, outcome.stored.point if outcome.stored is not None and is_wanted else "", now)
         done.append(result)
         outcomes[copy.name] = replace(outcome, maintenance=result)
         memory = memory.with_copy(copy.name, _updated_memory(memory.of(copy.name), result))
@@ -52,7 +54,7 @@ def maintain_own(
     return replace(report, outcomes=tuple(outcomes.values()), memory=memory)
 
 
-def _maintained(copy: RepositoryCopy, point: str, now: datetime) -> OwnMaintenance:
+def _maintain_copy(copy: RepositoryCopy, point: str, now: datetime) -> OwnMaintenance:
     def maintain() -> OwnMaintenance:
         with copy.open() as opened:
             return opened.maintain_own(point, now)

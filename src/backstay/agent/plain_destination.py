@@ -13,7 +13,7 @@ from datetime import datetime, timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from backstay.agent.destination import Care, CopyState, MaintenanceResult, Stored, Verified
+from backstay.agent.destination import CheckResult, CopyState, MaintenanceResult, Stored, Verified
 from backstay.durable import Disk
 from backstay.errors.findings import Finding, Severity, declare
 from backstay.history.last_backups import LastBackups
@@ -90,7 +90,8 @@ class OpenPlainCopy:
     """An open place with plain files."""
 
     def __init__(self, copy: PlainCopy, destination: Destination) -> None:
-        self._copy, self._place = copy, destination
+        self._copy = copy
+        self._destination = destination
         self._names = [blob.name for blob in destination.store.list(PREFIX)]
         self._cluster = Origin(name=copy.cluster)
         self._arrived = ""
@@ -103,20 +104,25 @@ class OpenPlainCopy:
         """
         copy = self._copy
         if copy.state_directory is not None:
-            own = LastBackups(copy.state_directory, copy.cluster, self._place.store.location, copy.disk).read()
+            own = LastBackups(copy.state_directory, copy.cluster, self._destination.store.location, copy.disk).read()
             if not own or self.breaks():
                 return None
-            self._cluster = replace(self._cluster, cluster=origin_at(self._place, own[-1].name).cluster)
-        return next((saved for _, saved, whose in self._whole(now, _LOOKED_AT) if whose is Whose.OWN), None)
+            self._cluster = replace(self._cluster, cluster=origin_at(self._destination, own[-1].name).cluster)
+        return next((saved for _, saved, whose in self._recorded_backups(now, _LOOKED_AT) if whose is Whose.OWN), None)
 
     def store(self, source: ReadCluster, taken: datetime) -> Stored:
         copy = self._copy
         parcel = pack(
-            source.saved, source.scratch / f"sealed-{copy.name}", free_time(taken, self._names), copy.sealing,
-            disk=copy.disk, progress=SilentProgress(), cluster_name=copy.cluster,
-        )  # fmt: skip
+            source.saved,
+            source.scratch / f"sealed-{copy.name}",
+            free_time(taken, self._names),
+            copy.sealing,
+            disk=copy.disk,
+            progress=SilentProgress(),
+            cluster_name=copy.cluster,
+        )
         self._cluster = parcel.cluster
-        bring(self._place, parcel, taken, copy.retention)
+        bring(self._destination, parcel, taken, copy.retention)
         self._arrived = parcel.record.file
         with open_file(source.path) as store:
             saved = SavedState(
@@ -125,78 +131,80 @@ class OpenPlainCopy:
                 state_directory=copy.state_directory,
                 max_key_loss=copy.max_key_loss,
             )
-        hold_before_break(self._place, parcel, saved, taken, copy.disk)
+        hold_before_break(self._destination, parcel, saved, taken, copy.disk)
         return Stored(parcel.record.file, parcel.record.size, findings=self.breaks())
 
     def breaks(self) -> tuple[Finding, ...]:
         """The breaks about which nobody has decided."""
-        return tuple(break_findings(self._place, self._copy.name, self._cluster))
+        return tuple(break_findings(self._destination, self._copy.name, self._cluster))
 
-    def care(self, now: datetime, last: datetime | None) -> Care:
+    def check_and_mark(self, now: datetime, last: datetime | None) -> CheckResult:
         """Read some backups back and compare their SHA-256, and delete old backups."""
-        care = self._read_back(now, last)
-        cleanup = clean(self._place, now, self._copy.retention, self._cluster, arrived=self._arrived)
+        check = self._read_back(now, last)
+        cleanup = clean(self._destination, now, self._copy.retention, self._cluster, arrived=self._arrived)
         if cleanup.failure is not None:
             raise cleanup.failure
-        return replace(care, removed=len(cleanup.removed))
+        return replace(check, removed=len(cleanup.removed))
 
     def maintain(self, now: datetime, *, rebuild: bool, within: timedelta) -> MaintenanceResult:
-        """Read backups back, as `care` does. Nothing more is verified, because maintenance does not decrypt plain files."""
-        return MaintenanceResult(self._read_back(now, None), 0, 0, 0)
+        """Read some backups back. Nothing more is verified, because maintenance does not decrypt plain files."""
+        return MaintenanceResult(check=self._read_back(now, None), merged=0, swept=0, freed_bytes=0)
 
     def state(self, now: datetime) -> CopyState:
         newest: tuple[str, datetime] | None = None
-        for name, saved, whose in self._whole(now):
+        for name, saved, whose in self._recorded_backups(now):
             if whose is Whose.OWN:
                 newest = name, saved
                 break
             if whose is Whose.UNKNOWN and newest is None:
                 newest = name, saved  # made by an earlier release, which did not record the cluster
         if newest is None:
-            return CopyState("", None, None, None)
+            return CopyState(point="", newest=None, verified=None, rebuilt=None)
         name, saved = newest
         # Each backup is read back when it is made, so the time in its name is that of a verification.
-        return CopyState(name, saved, Verified(name, INTACT, saved, ENGINE), None, breaks=self.breaks())
+        return CopyState(
+            point=name,
+            newest=saved,
+            verified=Verified(point=name, level=INTACT, time=saved, engine=ENGINE),
+            rebuilt=None,
+            breaks=self.breaks(),
+        )
 
-    def _whole(self, now: datetime, at_most: int | None = None) -> Iterator[tuple[str, datetime, Whose]]:
+    def _recorded_backups(self, now: datetime, at_most: int | None = None) -> Iterator[tuple[str, datetime, Whose]]:
         """The backups with a record, newest first, and whether they belong to this cluster. Backups from the future come last."""
-        there = set(self._names)
+        stored = set(self._names)
         parsed = [
-            plain_name for plain_name in map(parse_name, there) if plain_name is not None and not plain_name.is_record
+            plain_name for plain_name in map(parse_name, stored) if plain_name is not None and not plain_name.is_record
         ]
         found = [
-            (plain_name.backup, plain_name.saved) for plain_name in parsed if record_name(plain_name.backup) in there
+            (plain_name.backup, plain_name.saved) for plain_name in parsed if record_name(plain_name.backup) in stored
         ]
         for name, saved in sorted(found, key=lambda backup: (backup[1] <= now, *reversed(backup)), reverse=True)[
             :at_most
         ]:
-            yield name, saved, self._cluster.whose(origin_at(self._place, name))
+            yield name, saved, self._cluster.whose(origin_at(self._destination, name))
 
-    def _read_back(self, now: datetime, last: datetime | None) -> Care:
-        every = examine(self._place, self._cluster).backups
-        held = {
-            held_backup.file.name: held_backup for held_backup in every if held_backup.file.whose is not Whose.ANOTHER
-        }
+    def _read_back(self, now: datetime, last: datetime | None) -> CheckResult:
+        every = examine(self._destination, self._cluster).backups
+        held = {backup.file.name: backup for backup in every if backup.file.whose is not Whose.ANOTHER}
         half = self._copy.within / 2
         since = last if last is not None and last <= now else now - min(timedelta(days=1), half)
         # The time of the last reading is not stored. So a backup is read again each time its age has grown by half of
         # the promised time.
         chosen = [
-            held_backup
-            for held_backup in held.values()
-            if held_backup.record is not None
-            and (now - held_backup.file.saved) // half > max((since - held_backup.file.saved) // half, 0)
+            backup
+            for backup in held.values()
+            if backup.record is not None
+            and (now - backup.file.saved) // half > max((since - backup.file.saved) // half, 0)
         ]
         # A backup without a record is still arriving, or another program made it.
-        flaws = {
-            name: held_backup.flaw for name, held_backup in held.items() if held_backup.flaw and held_backup.has_record
-        }
+        flaws = {name: backup.flaw for name, backup in held.items() if backup.flaw and backup.has_record}
         for backup in chosen:
             assert backup.record is not None
-            if flaw := flaw_of_bytes(self._place.store, backup.record):
+            if flaw := flaw_of_bytes(self._destination.store, backup.record):
                 flaws[backup.file.name] = flaw
         # Another agent may have removed a backup meanwhile; that is not damage.
-        there = {blob.name for blob in self._place.store.list(PREFIX)} if flaws else frozenset()
-        found = [PLAIN_COPY_BAD.at(name, flaw) for name, flaw in flaws.items() if {name, record_name(name)} <= there]
+        stored = {blob.name for blob in self._destination.store.list(PREFIX)} if flaws else frozenset()
+        found = [PLAIN_COPY_BAD.at(name, flaw) for name, flaw in flaws.items() if {name, record_name(name)} <= stored]
         levels = {INTACT: now} if chosen and not found else {}
-        return Care(len(chosen), findings=tuple(found), levels=levels)
+        return CheckResult(len(chosen), findings=tuple(found), levels=levels)

@@ -40,18 +40,18 @@ def copy_state_of(points: Sequence[Manifest], facts: Sequence[Fact], now: dateti
     drills = [both for both in own if rank(both[1].wanted) >= rank(str(Level.REBUILT))]
     drill = max(reversed(drills), key=lambda both: both[0].time, default=None)
     return CopyState(
-        heads.newest[-1].id if heads.newest else "",
-        newest_time(heads, now),
-        newest_of(good),
-        _verified(*max(restored, key=lambda both: both[0].time)) if restored else None,
-        newest_of(bad),
+        point=heads.newest[-1].id if heads.newest else "",
+        newest=newest_time(heads, now),
+        verified=newest_of(good),
+        rebuilt=_verified(*max(restored, key=lambda both: both[0].time)) if restored else None,
+        failed=newest_of(bad),
         failed_drill=_verified(*drill) if drill and rank(drill[1].level) < rank(drill[1].wanted) else None,
     )
 
 
 def _verified(fact: Fact, point: PointFact) -> Verified:
     seconds = None if point.milliseconds is None else point.milliseconds / 1000
-    return Verified(point.point, point.level, fact.time, fact.engine, seconds)
+    return Verified(point=point.point, level=point.level, time=fact.time, engine=fact.engine, seconds=seconds)
 
 
 def newest_time(heads: Heads, now: datetime) -> datetime | None:

@@ -28,23 +28,38 @@ _NAME = "test"
 
 def restore_as_test(source: ReadCluster, tools: Tools) -> RestoredPoint:
     """Back up `source`, verify the backup, and restore it to a file. Raises the errors of all these steps."""
-    directory, operator, disk = source.scratch / _NAME, identity_of(tools.entropy(32)), LocalDisk()
+    directory = source.scratch / _NAME
+    operator = identity_of(tools.entropy(32))
+    disk = LocalDisk()
     (directory / "repository").mkdir(parents=True)
     store = LocalStore(directory / "repository")
     made = found(
-        store, InitOptions(_NAME, ((_NAME, operator.public),)),
-        clock=tools.clock, entropy=tools.entropy, random_source=random.Random(),
-    )  # fmt: skip
+        store,
+        InitOptions(_NAME, ((_NAME, operator.public),)),
+        clock=tools.clock,
+        entropy=tools.entropy,
+        random_source=random.Random(),
+    )
     repository = open_repository(store, (operator,))
     with open_file(source.path) as opened:
         report = create_backup.run(
-            repository, opened, BackupOptions(_NAME, source.described),
+            repository,
+            opened,
+            BackupOptions(_NAME, source.described),
             WriterState(directory / "state", repository.id, disk, made.writer),
-            clock=tools.clock, entropy=tools.entropy, spill=source.scratch, progress=SilentProgress(),
-            proven=source.saved.hash_kv, computing=source.computing,
-        )  # fmt: skip
+            clock=tools.clock,
+            entropy=tools.entropy,
+            spill=source.scratch,
+            progress=SilentProgress(),
+            proven=source.saved.hash_kv,
+            computing=source.computing,
+        )
     point = PointReader(repository, report.point.manifest)
     return restore(
-        point, plan_restore(point, directory / "restored.db"),
-        disk=disk, clock=tools.clock, entropy=tools.entropy, progress=SilentProgress(),
-    )  # fmt: skip
+        point,
+        plan_restore(point, directory / "restored.db"),
+        disk=disk,
+        clock=tools.clock,
+        entropy=tools.entropy,
+        progress=SilentProgress(),
+    )

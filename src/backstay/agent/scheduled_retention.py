@@ -7,6 +7,7 @@ the oldest first.
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Collection, Sequence
 from datetime import datetime
 from functools import partial
@@ -40,6 +41,7 @@ RETENTION_WAITS = declare(
     "read the output of `backstay retention plan REPO`; if these backups may be deleted, run `backstay retention "
     "apply REPO --plan HASH` with the hash from that output, and with --allow CHECK for each safety check that failed",
 )
+_log = logging.getLogger(__name__)
 HEAD_LEVEL = "intact"
 """The level that the newest point needs before older ones are marked. An agent has no identity, so it cannot verify more."""
 _BUSY = (errors.LeaseHeld, errors.RetentionChanged)
@@ -47,7 +49,7 @@ _BUSY = (errors.LeaseHeld, errors.RetentionChanged)
 
 
 @dataclass(frozen=True, slots=True)
-class Done:
+class RetentionResult:
     """The number of changes, the freed bytes, and the problems."""
 
     count: int = 0
@@ -69,7 +71,7 @@ def mark(
     now: datetime,
     state: WriterState,
     copied: Collection[str] | None = None,
-) -> Done:
+) -> RetentionResult:
     """Mark the points of `cluster` that `policy` no longer keeps, and drop the history of old ones.
 
     If `copied` is given, only these points are changed.
@@ -95,26 +97,30 @@ def mark(
             f"backups that were not marked: {len(plan.decision.drop) + len(plan.remove_history_of)}; safety checks: "
             f"{', '.join(guard.value for guard in plan.refused)}"
         )
-        return Done(findings=(RETENTION_WAITS.at(repository.store.location, waits),))
+        _log.info("%s", waits)
+        return RetentionResult(findings=(RETENTION_WAITS.at(repository.store.location, waits),))
     if not plan.decision.drop and not plan.remove_history_of:
-        return Done()
+        return RetentionResult()
     try:
         applied = apply(repository, plan, key, now=now)
-    except _BUSY:
-        return Done()
+    except _BUSY as problem:
+        _log.info("left to the next run: %s", problem)
+        return RetentionResult()
     state.remember_marks(applied.manifests)
-    return Done(len(applied.points))
+    _log.info("marked for deletion: %s", ", ".join(applied.points) or "nothing")
+    return RetentionResult(len(applied.points))
 
 
 def recall(
     repository: Repository, catalogue: Catalogue, points: Sequence[Manifest], key: SigningKey, *, clock: Clock
-) -> Done:
+) -> RetentionResult:
     """Remove the marks of `points`, which the policy keeps since it has changed."""
     try:
         undelete(repository, catalogue, points, "the retention rules keep it now", key, now=clock.now(), clock=clock)
-    except _BUSY:
-        return Done()
-    return Done(len(points))
+    except _BUSY as problem:
+        _log.info("left to the next run: %s", problem)
+        return RetentionResult()
+    return RetentionResult(len(points))
 
 
 def merge(
@@ -128,7 +134,7 @@ def merge(
     progress: Progress,
     epoch: EpochKey | None = None,
     state: WriterState,
-) -> Done:
+) -> RetentionResult:
     """Merge the runs between kept points, and remember which merged runs are proven."""
     try:
         merged = retention_merge.merge(
@@ -143,9 +149,10 @@ def merge(
             proven=state.proven_merges(),
         )
         state.remember_merges(merged.merges.rows)
-    except _BUSY:
-        return Done()
-    return Done(merged.replaced, findings=merged.merges.findings)
+    except _BUSY as problem:
+        _log.info("left to the next run: %s", problem)
+        return RetentionResult()
+    return RetentionResult(merged.replaced, findings=merged.merges.findings)
 
 
 def sweep(
@@ -158,7 +165,7 @@ def sweep(
     progress: Progress,
     state: WriterState,
     copied: Collection[str] | None = None,
-) -> Done:
+) -> RetentionResult:
     """Delete points that were marked long enough ago. `policy` is checked again, because any agent can mark points."""
     try:
         policies = [retention_sweep.ClusterPolicy(policy, cluster, copied)]
@@ -166,6 +173,13 @@ def sweep(
             repository, key, clock=clock, progress=progress, policies=policies, proven=state.proven_merges()
         )
         state.remember_merges(swept.merges.rows)
-    except _BUSY:
-        return Done()
-    return Done(swept.removed, swept.freed_bytes, swept.merges.findings, len(swept.points), swept.waiting)
+    except _BUSY as problem:
+        _log.info("left to the next run: %s", problem)
+        return RetentionResult()
+    return RetentionResult(
+        count=swept.removed,
+        freed_bytes=swept.freed_bytes,
+        findings=swept.merges.findings,
+        points=len(swept.points),
+        waiting=swept.waiting,
+    )

@@ -4,7 +4,7 @@
     reach     ask the due places first: if none needs a backup, or none answers, the cluster is not read
     read      read the source once, and close the connection to it before anything is sent
     store     make one backup at every place, independently
-    care      every few hours, verify backups and mark old ones
+    check     every few hours, verify backups and mark old ones
 
 A failed place is tried again soon. While other places have a fresh backup, it is tried less often, because each try
 reads the cluster. If a place fails, the report has its error, and the run continues.
@@ -12,6 +12,7 @@ reads the cluster. If a place fails, the report has its error, and the run conti
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import replace
@@ -20,7 +21,7 @@ from functools import partial
 from typing import Generic, TypeVar
 
 from backstay import errors
-from backstay.agent.destination import Care, Copy, OwnMaintenance, Stored, compared
+from backstay.agent.destination import CheckResult, Copy, OwnMaintenance, Stored, with_vanished_finding
 from backstay.agent.journal import CopyMemory, RunMemory
 from backstay.agent.objectives import LEAST_PATIENCE, Promised
 from backstay.backup.companions.collect import LACKS
@@ -30,14 +31,16 @@ from backstay.policy.schedule import NextRun, Run, Why, exposure, next_run
 from backstay.runtime.clock import Clock
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.runtime.workers import Workers, unexpected
+from backstay.telemetry.log import describe_failure
 
+_log = logging.getLogger(__name__)
 Source = TypeVar("Source")
 _JOINS_EARLY = 10
 """A copy that is due within a tenth of its interval gets its backup now, together with the others."""
 _SAME_POINT = 20
 """If the newest backup is later than this host's own by more than a twentieth of the interval, another host made it."""
 _ROUNDS_WITHOUT_OWN = 4
-"""If other hosts make the backups, a host still makes one itself after four times `care_every`."""
+"""If other hosts make the backups, a host still makes one itself after four times `check_every`."""
 _SEVERE = (ExitStatus.TAMPERED, ExitStatus.VERIFICATION_FAILED)
 """Errors of one copy that decide the exit status, although other copies succeeded."""
 
@@ -53,22 +56,22 @@ class CopyOutcome:
     name: str
     stored: Stored | None = None
     failure: errors.BackstayError | None = None
-    care: Care | None = None
-    care_failure: errors.BackstayError | None = None
+    check: CheckResult | None = None
+    check_failure: errors.BackstayError | None = None
     seconds: float = 0.0
     maintenance: OwnMaintenance | None = None
 
     @property
     def findings(self) -> tuple[Finding, ...]:
         """The findings about the new point, and about the older points that were verified."""
-        parts = (self.stored, self.care, self.maintenance)
+        parts = (self.stored, self.check, self.maintenance)
         return tuple(finding for part in parts if part is not None for finding in part.findings)
 
     @property
     def later_failures(self) -> tuple[errors.BackstayError, ...]:
         """The errors of verifying, drilling and deleting."""
         own = self.maintenance or OwnMaintenance()
-        return tuple(filter(None, (self.care_failure, own.drill_failure, own.delete_failure)))
+        return tuple(filter(None, (self.check_failure, own.drill_failure, own.delete_failure)))
 
 
 @dataclass(frozen=True, slots=True)
@@ -104,9 +107,9 @@ class AgentReport:
         severity = worst(found for outcome in self.outcomes for found in outcome.findings)
         if severity is Severity.ERROR:
             statuses.append(ExitStatus.VERIFICATION_FAILED)
-        for loud in _SEVERE:
-            if loud in statuses:
-                return loud
+        for status in _SEVERE:
+            if status in statuses:
+                return status
         if failures and len(failures) == len(self.copies):
             return failures[0].kind.exit_status
         return ExitStatus.WARNINGS if statuses or severity is Severity.WARNING else ExitStatus.OK
@@ -116,15 +119,15 @@ class AgentReport:
 class AgentPlan:
     """The plan of a run at `now`.
 
-    `serve` has the copies that would get a point, each with the reason. `patience` is the longest time to wait for them.
+    `due` has the copies that would get a point, each with the reason. `timeout` is the longest time to wait for them.
     """
 
     now: datetime
     plans: Mapping[str, NextRun]
-    serve: Mapping[str, Why]
+    due: Mapping[str, Why]
     unreachable: Mapping[str, errors.BackstayError]
     memory: RunMemory
-    patience: timedelta
+    timeout: timedelta
 
     @property
     def next_start(self) -> datetime:
@@ -152,7 +155,8 @@ class Agent(Generic[Source]):
         self._promised = promised
         self._copies = {copy.name: copy for copy in copies}
         self._open_source = open_source
-        self._clock, self._workers = clock, workers
+        self._clock = clock
+        self._workers = workers
 
     def plan(self, memory: RunMemory) -> AgentPlan:
         """Find the copies that are due now. Changes nothing. If `memory` has no run for a place, the place is asked."""
@@ -161,8 +165,8 @@ class Agent(Generic[Source]):
         plan = self._decide(memory, now, unreachable)
         working = [name for name in self._copies if not memory.of(name).failures]  # the others have their own pace
         if working and self._has_other_history():
-            serve = {**plan.serve, **dict.fromkeys(working, Why.HISTORY)}
-            return replace(plan, serve=serve, patience=self._promised.copy_timeout)
+            due = {**plan.due, **dict.fromkeys(working, Why.HISTORY)}
+            return replace(plan, due=due, timeout=self._promised.copy_timeout)
         return plan
 
     def run(self, memory: RunMemory, *, at_once: bool = False) -> AgentReport:
@@ -171,64 +175,90 @@ class Agent(Generic[Source]):
         plan = self.plan(memory)
         outcomes: dict[str, CopyOutcome] = {}
         if at_once:
-            unverified = {name: replace(plan.memory.of(name), cared=None) for name in self._copies}
-            serve = dict.fromkeys(self._copies, Why.REQUESTED)
-            plan = replace(plan, serve=serve, memory=replace(plan.memory, copies={**plan.memory.copies, **unverified}))
-        elif plan.serve and Why.HISTORY not in plan.serve.values():
+            unverified = {name: replace(plan.memory.of(name), checked=None) for name in self._copies}
+            due = dict.fromkeys(self._copies, Why.REQUESTED)
+            plan = replace(plan, due=due, memory=replace(plan.memory, copies={**plan.memory.copies, **unverified}))
+        elif plan.due and Why.HISTORY not in plan.due.values():
             plan, outcomes = self._ask_due_copies(plan)
-        memory, source_failure = plan.memory, None
-        ready = [name for name in plan.serve if name not in outcomes]
-        taken, read_from = self._clock.now(), self._clock.monotonic()
+        for name, why in plan.due.items():
+            _log.info("a backup is due in %s: %s", name, why.value)
+        if not plan.due:
+            _log.info("no backup of %s is due before %s", self._promised.cluster, plan.next_start)
+        memory = plan.memory
+        source_failure = None
+        ready = [name for name in plan.due if name not in outcomes]
+        taken = self._clock.now()
+        read_from = self._clock.monotonic()
         if ready:
-            try:
-                with self._open_source() as source:
-                    saved: dict[str, CopyOutcome] = {}
-                    jobs = {name: self._serve(name, source, taken, read_from, memory.of(name), saved) for name in ready}
-                    left = plan.patience.total_seconds() - (self._clock.monotonic() - began)
-                    done = self._workers.work(jobs, max(left, LEAST_PATIENCE.total_seconds()))
-                    outcomes |= {name: _outcome(name, result, saved.get(name)) for name, result in done.items()}
-            except errors.BackstayError as problem:
-                source_failure = problem
-            except Exception as defect:
-                source_failure = unexpected(defect)
+            source_failure = self._back_up(plan, ready, outcomes, taken=taken, began=began, read_from=read_from)
             memory = replace(memory, source_problem=source_failure.kind.code if source_failure is not None else "")
         seconds = self._clock.monotonic() - read_from
-        for name in plan.serve:
+        for name in plan.due:
             remembered = _updated_memory(memory.of(name), outcomes.get(name), source_failure, taken, seconds)
             memory = memory.with_copy(name, remembered)
         following = plans_of(self._promised, {name: memory.of(name) for name in self._copies}, self._clock.now())
         return AgentReport(
-            self._promised.cluster,
-            plan.now,
-            self._clock.monotonic() - began,
-            plan.serve,
-            source_failure,
-            tuple(outcomes[name] for name in plan.serve if name in outcomes),
-            min(planned.start for planned in following.values()),
-            memory,
-            tuple(self._copies),
+            cluster=self._promised.cluster,
+            started=plan.now,
+            seconds=self._clock.monotonic() - began,
+            due=plan.due,
+            source_failure=source_failure,
+            outcomes=tuple(outcomes[name] for name in plan.due if name in outcomes),
+            next_start=min(planned.start for planned in following.values()),
+            memory=memory,
+            copies=tuple(self._copies),
         )
 
+    def _back_up(
+        self,
+        plan: AgentPlan,
+        names: Sequence[str],
+        outcomes: dict[str, CopyOutcome],
+        *,
+        taken: datetime,
+        began: float,
+        read_from: float,
+    ) -> errors.BackstayError | None:
+        """Read the cluster once, store it in these copies, and add their `outcomes`. Returns the error of reading, if any."""
+        try:
+            with self._open_source() as source:
+                saved: dict[str, CopyOutcome] = {}
+                jobs = {
+                    name: self._backup_job(name, source, taken, read_from, plan.memory.of(name), saved)
+                    for name in names
+                }
+                seconds_left = plan.timeout.total_seconds() - (self._clock.monotonic() - began)
+                results = self._workers.work(jobs, max(seconds_left, LEAST_PATIENCE.total_seconds()))
+                for name, result in results.items():
+                    outcomes[name] = _outcome(name, result, saved.get(name))
+        except Exception as defect:
+            _log.info("etcd could not be read: %s", describe_failure(defect))
+            return defect if isinstance(defect, errors.BackstayError) else unexpected(defect)
+        return None
+
     def _decide(self, memory: RunMemory, now: datetime, unreachable: Mapping[str, errors.BackstayError]) -> AgentPlan:
-        promised, timeout = self._promised, self._promised.copy_timeout
+        promised = self._promised
+        timeout = self._promised.copy_timeout
         plans = plans_of(promised, {name: memory.of(name) for name in self._copies}, now)
         due = {name: plan.why for name, plan in plans.items() if plan.due(now)}
-        away = min((plan.start - now for name, plan in plans.items() if name not in due), default=promised.interval)
-        if any(why is not Why.RETRY for why in due.values()) or (due and away < promised.interval / _JOINS_EARLY):
+        until_due = min(
+            (plan.start - now for name, plan in plans.items() if name not in due), default=promised.interval
+        )
+        if any(why is not Why.RETRY for why in due.values()) or (due and until_due < promised.interval / _JOINS_EARLY):
             # Copies that are due soon join this run. Otherwise the cluster would be read once more for them.
             joining = [name for name, plan in plans.items() if name not in due and self._joins(name, plan.start - now)]
             due = {name: due.get(name, Why.INTERVAL) for name in self._copies if name in due or name in joining}
         elif due:
             # Waiting for a copy that failed before must not delay the others.
-            timeout = min(timeout, away)
-        return AgentPlan(now, plans, due, unreachable, memory, timeout)
+            timeout = min(timeout, until_due)
+        return AgentPlan(now=now, plans=plans, due=due, unreachable=unreachable, memory=memory, timeout=timeout)
 
-    def _joins(self, name: str, away: timedelta) -> bool:
-        """Whether a copy that is due after the time `away` already gets its point in this run."""
+    def _joins(self, name: str, until_due: timedelta) -> bool:
+        """Whether a copy that is due after the time `until_due` already gets its point in this run."""
         if self._promised.schedule is not None:
             return False
         interval = self._promised.interval_of(name)
-        return interval <= self._promised.interval or away < interval / _JOINS_EARLY
+        return interval <= self._promised.interval or until_due < interval / _JOINS_EARLY
 
     def _ask_due_copies(self, plan: AgentPlan) -> tuple[AgentPlan, dict[str, CopyOutcome]]:
         """Ask the due places for their newest point.
@@ -236,7 +266,7 @@ class Agent(Generic[Source]):
         Returns the plan without the places that another host has served, and the outcomes of places that did not answer.
         """
         answers = self._workers.work(
-            {name: self._ask(name, plan.now) for name in plan.serve}, self._promised.reach.total_seconds()
+            {name: self._newest_job(name, plan.now) for name in plan.due}, self._promised.reach.total_seconds()
         )
         failed = {
             name: _failed(name, result) for name, result in answers.items() if isinstance(result, errors.BackstayError)
@@ -244,16 +274,20 @@ class Agent(Generic[Source]):
         memory = plan.memory
         for name, answer in answers.items():
             if isinstance(answer, datetime) and self._is_from_other_host(memory.of(name), name, answer, plan.now):
+                _log.info("another host has made a backup in %s at %s", name, answer)
                 memory = memory.with_copy(name, memory.of(name).with_point_of_other_host(answer))
         if memory is not plan.memory:
             following = self._decide(memory, plan.now, plan.unreachable)
-            plan = replace(following, serve={name: why for name, why in following.serve.items() if name in plan.serve})
-        return plan, {name: outcome for name, outcome in failed.items() if name in plan.serve}
+            plan = replace(following, due={name: why for name, why in following.due.items() if name in plan.due})
+        return plan, {name: outcome for name, outcome in failed.items() if name in plan.due}
 
     def _is_from_other_host(self, memory: CopyMemory, name: str, newest: datetime, now: datetime) -> bool:
         # Points of other hosts may be false: a thief may have a key, or another cluster may have the same name. So a
         # host relies on them only after it has made a point itself, and for a day at most.
-        if memory.own is None or not timedelta(0) <= now - memory.own < _ROUNDS_WITHOUT_OWN * self._promised.care_every:
+        if (
+            memory.own is None
+            or not timedelta(0) <= now - memory.own < _ROUNDS_WITHOUT_OWN * self._promised.check_every
+        ):
             return False
         # The time in a file name is rounded to seconds, so our own point may look a little newer.
         tolerance = self._promised.interval_of(name) / _SAME_POINT
@@ -268,7 +302,7 @@ class Agent(Generic[Source]):
         """
         unknown = [name for name in self._copies if not memory.of(name).runs]
         asked = self._workers.work(
-            {name: self._ask(name, now) for name in unknown}, self._promised.reach.total_seconds()
+            {name: self._newest_job(name, now) for name in unknown}, self._promised.reach.total_seconds()
         )
         unreachable: dict[str, errors.BackstayError] = {}
         for name, answer in asked.items():
@@ -278,14 +312,14 @@ class Agent(Generic[Source]):
                 memory = memory.with_copy(name, memory.of(name).with_point_of_other_host(answer))
         return memory, unreachable
 
-    def _ask(self, name: str, now: datetime) -> Callable[[], datetime | None]:
+    def _newest_job(self, name: str, now: datetime) -> Callable[[], datetime | None]:
         def ask() -> datetime | None:
             with self._copies[name].open() as opened:
                 return opened.newest(now)
 
         return ask
 
-    def _serve(
+    def _backup_job(
         self,
         name: str,
         source: Source,
@@ -299,23 +333,28 @@ class Agent(Generic[Source]):
         It adds the point to `saved` at once, because the later steps may take longer than the caller waits.
         """
 
-        def serve() -> CopyOutcome:
+        def back_up() -> CopyOutcome:
             with self._copies[name].open() as opened:
                 stored = opened.store(source, taken)
+                _log.info("stored %s in %s: %s", stored.point, name, stored.note or f"{stored.bytes} bytes")
                 saved[name] = outcome = CopyOutcome(name, stored, seconds=self._clock.monotonic() - read_from)
-                if not self._is_care_due(memory, taken):
+                if not self._is_check_due(memory, taken):
                     return outcome
                 try:
-                    return replace(outcome, care=compared(opened.care(self._clock.now(), memory.cared), memory.points))
+                    check = opened.check_and_mark(self._clock.now(), memory.checked)
                 except errors.BackstayError as problem:
-                    return replace(outcome, care_failure=problem)
+                    _log.info("the check of %s failed: %s", name, describe_failure(problem))
+                    return replace(outcome, check_failure=problem)
+                return replace(outcome, check=with_vanished_finding(check, memory.points))
 
-        return serve
+        return back_up
 
-    def _is_care_due(self, memory: CopyMemory, now: datetime) -> bool:
-        # If `cared` is in the future, the clock was wrong when it was stored.
-        early = timedelta(0) if self._promised.schedule is None else self._promised.care_every / _JOINS_EARLY
-        return memory.cared is None or memory.cared > now or now - memory.cared >= self._promised.care_every - early
+    def _is_check_due(self, memory: CopyMemory, now: datetime) -> bool:
+        # If `checked` is in the future, the clock was wrong when it was stored.
+        early = timedelta(0) if self._promised.schedule is None else self._promised.check_every / _JOINS_EARLY
+        return (
+            memory.checked is None or memory.checked > now or now - memory.checked >= self._promised.check_every - early
+        )
 
 
 def plans_of(promised: Promised, copies: Mapping[str, CopyMemory], now: datetime) -> Mapping[str, NextRun]:
@@ -345,7 +384,7 @@ def _failed(name: str, problem: errors.BackstayError) -> CopyOutcome:
 def _outcome(name: str, result: CopyOutcome | errors.BackstayError, saved: CopyOutcome | None) -> CopyOutcome:
     if not isinstance(result, errors.BackstayError):
         return result
-    return _failed(name, result) if saved is None else replace(saved, care_failure=result)
+    return _failed(name, result) if saved is None else replace(saved, check_failure=result)
 
 
 def _updated_memory(
@@ -363,15 +402,15 @@ def _updated_memory(
         found = outcome.findings if outcome is not None else ()
         left_out = tuple((finding.subject, finding.evidence) for finding in found if finding.code in LACKS)
         memory = replace(memory, own=taken, left_out=left_out)
-    if outcome is None or outcome.care is None:
+    if outcome is None or outcome.check is None:
         return memory
-    care = outcome.care
+    check = outcome.check
     return replace(
         memory,
-        cared=taken,
-        levels={**memory.levels, **care.levels},
-        waiting_since=care.waiting_since,
-        points=care.points,
-        disputed=care.disputed,
-        rebuilt_seconds=care.rebuilt_seconds if care.rebuilt_seconds is not None else memory.rebuilt_seconds,
+        checked=taken,
+        levels={**memory.levels, **check.levels},
+        waiting_since=check.waiting_since,
+        points=check.points,
+        disputed=check.disputed,
+        rebuilt_seconds=check.rebuilt_seconds if check.rebuilt_seconds is not None else memory.rebuilt_seconds,
     )

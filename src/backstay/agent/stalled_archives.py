@@ -20,13 +20,15 @@ def stalled_archives(state: Path, cluster: str, copies: Sequence[RepositoryCopy]
 
     A repository is asked only if this host has no fresh report about it: another host may keep the archive.
     """
-    reports, failing = read_reports(state, cluster), present_problems(state, cluster, now)
-    found, unchecked = list[tuple[str, str]](), list(failing)  # an archive that is running sends its own alerts
+    reports = read_reports(state, cluster)
+    failing = present_problems(state, cluster, now)
+    found = list[tuple[str, str]]()
+    unchecked = list(failing)  # an archive that is running sends its own alerts
     for copy in copies:
         until = reports[copy.name].until if copy.name in reports else None
         if copy.name in failing or _is_fresh(until, now):
             continue
-        end = outcome(partial(_archived, copy))
+        end = outcome(partial(_archive_end, copy))
         if isinstance(end, errors.BackstayError):
             unchecked.append(copy.name)
         elif not _is_fresh(end, now):
@@ -42,6 +44,6 @@ def _is_fresh(time: datetime | None, now: datetime) -> bool:
     return time is not None and abs(now - time) <= ARCHIVE_PAUSE
 
 
-def _archived(copy: RepositoryCopy) -> datetime | None:
+def _archive_end(copy: RepositoryCopy) -> datetime | None:
     with copy.open() as opened:
         return opened.archived()

@@ -269,8 +269,8 @@ def judge(
     found = [finding for copy in copies if copy.state is not None for finding in copy.state.breaks]
     newest = _newest(copies)
     for copy in copies:
-        found += _of_copy(copy, promised, newest, now)
-        found += [_of_attempts(copy.name, copy.attempts)] if copy.attempts is not None else []
+        found += _copy_findings(copy, promised, newest, now)
+        found += [_attempts_finding(copy.name, copy.attempts)] if copy.attempts is not None else []
     if newest is None and any(copy_status.state is not None for copy_status in copies):
         found.append(
             NOTHING_SAVED.at(
@@ -279,16 +279,32 @@ def judge(
         )
     wanted: tuple[str, ...] = ()
     if promised is not None:
-        status = ClusterStatus(cluster, now, promised, tuple(copies), next_start, (), ())
-        found += _of_promise(status, promised)
+        status = ClusterStatus(
+            cluster=cluster,
+            now=now,
+            promised=promised,
+            copies=tuple(copies),
+            next_start=next_start,
+            missing=(),
+            findings=(),
+        )
+        found += _promise_findings(status, promised)
         wanted = missing_now(promised, copies)
         if wanted:
             is_safe = sum(_keeps_up(copy_status, promised, newest) for copy_status in copies) >= ENOUGH_COPIES
-            found.append(_graded(COPIES_MISSING.at(cluster, f"missing: {'; '.join(wanted)}"), is_advice=is_safe))
-    return ClusterStatus(cluster, now, promised, tuple(copies), next_start, wanted, tuple(found))
+            found.append(_as_note_if(COPIES_MISSING.at(cluster, f"missing: {'; '.join(wanted)}"), is_advice=is_safe))
+    return ClusterStatus(
+        cluster=cluster,
+        now=now,
+        promised=promised,
+        copies=tuple(copies),
+        next_start=next_start,
+        missing=wanted,
+        findings=tuple(found),
+    )
 
 
-def _of_attempts(name: str, attempts: FailedAttempts) -> Finding:
+def _attempts_finding(name: str, attempts: FailedAttempts) -> Finding:
     kind = errors.catalogue().get(attempts.code)
     evidence = f"the last attempt failed at {attempts.time:%Y-%m-%d %H:%M} UTC with the error {attempts.code}"
     if attempts.count > 1:
@@ -298,7 +314,7 @@ def _of_attempts(name: str, attempts: FailedAttempts) -> Finding:
     )
 
 
-def _graded(finding: Finding, *, is_advice: bool) -> Finding:
+def _as_note_if(finding: Finding, *, is_advice: bool) -> Finding:
     """The finding, as a note if it is only advice. A note does not change the exit status."""
     return replace(finding, severity=Severity.NOTE) if is_advice else finding
 
@@ -323,11 +339,14 @@ def is_current(own: datetime | None, newest: datetime | None, interval: timedelt
     return own is not None and newest is not None and newest - own < interval
 
 
-def _of_copy(copy: CopyStatus, promised: Promised | None, newest: datetime | None, now: datetime) -> list[Finding]:
+def _copy_findings(
+    copy: CopyStatus, promised: Promised | None, newest: datetime | None, now: datetime
+) -> list[Finding]:
     if copy.failure is not None:
         tampered = copy.failure.kind.exit_status in (ExitStatus.TAMPERED, ExitStatus.VERIFICATION_FAILED)
         return [(COPY_TAMPERED if tampered else COPY_UNREACHABLE).at(copy.name, str(copy.failure))]
-    state, found = copy.state, list[Finding]()
+    state = copy.state
+    found = list[Finding]()
     assert state is not None
     if state.disputed:
         found.append(
@@ -386,9 +405,11 @@ def _of_copy(copy: CopyStatus, promised: Promised | None, newest: datetime | Non
     return found
 
 
-def _of_promise(status: ClusterStatus, promised: Promised) -> list[Finding]:
+def _promise_findings(status: ClusterStatus, promised: Promised) -> list[Finding]:
     found: list[Finding] = []
-    lost, rebuilt, patience = status.lost_now, status.rebuilt, OVERDUE_AFTER * promised.rebuild_every
+    lost = status.lost_now
+    rebuilt = status.rebuilt
+    patience = OVERDUE_AFTER * promised.rebuild_every
     # The tier promises backups, so a fresh archive does not excuse missing ones.
     if lost is not None and status.newest is not None and (age := status.now - status.newest) > promised.rpo:
         what = f"the writes of {span_text(lost)} would be lost"
@@ -403,7 +424,7 @@ def _of_promise(status: ClusterStatus, promised: Promised) -> list[Finding]:
             unmeasured = RTO_UNMEASURED.at(
                 status.cluster, "no backup was ever restored as a test", remedy=_remedy(promised)
             )
-            found.append(_graded(unmeasured, is_advice=is_new and not promised.is_own_tier))
+            found.append(_as_note_if(unmeasured, is_advice=is_new and not promised.is_own_tier))
     elif rebuilt.seconds > promised.rto.total_seconds():
         took = span_text(timedelta(seconds=rebuilt.seconds))
         evidence = f"{rebuilt.point} took {took} on {rebuilt.time:%Y-%m-%d}, the tier allows {span_text(promised.rto)}"

@@ -24,8 +24,8 @@ def of_backups(report: AgentReport) -> Trouble | None:
         if report.source_failure is not None:
             yield report.source_failure.kind.code, f"etcd could not be read: {report.source_failure}"
         for outcome in report.outcomes:
-            yield from _failed(outcome.name, outcome.failure)
-            yield from _found(outcome.name, _errors(outcome.stored.findings if outcome.stored else ()))
+            yield from _error_problems(outcome.name, outcome.failure)
+            yield from _finding_problems(outcome.name, _errors(outcome.stored.findings if outcome.stored else ()))
 
     tried = {outcome.name for outcome in report.outcomes}
     return Trouble.of(problems(), (name for name in report.copies if name not in tried)) if report.due else None
@@ -35,7 +35,9 @@ def of_breaks(report: AgentReport) -> Trouble | None:
     """The breaks about which nobody has decided."""
 
     def problems(outcome: CopyOutcome) -> Problems:
-        yield from _found(outcome.name, (found for found in outcome.findings if found.code == HISTORY_BREAK.code))
+        yield from _finding_problems(
+            outcome.name, (found for found in outcome.findings if found.code == HISTORY_BREAK.code)
+        )
 
     return _of_copies(report, problems, lambda outcome: outcome.stored is not None)
 
@@ -44,23 +46,23 @@ def of_checks(report: AgentReport) -> Trouble | None:
     """The verifications and drills that have failed."""
 
     def problems(outcome: CopyOutcome) -> Problems:
-        yield from _failed(outcome.name, outcome.care_failure)
-        yield from _found(outcome.name, _errors(outcome.care.findings if outcome.care else ()))
+        yield from _error_problems(outcome.name, outcome.check_failure)
+        yield from _finding_problems(outcome.name, _errors(outcome.check.findings if outcome.check else ()))
         if outcome.maintenance is not None:
-            yield from _failed(outcome.name, outcome.maintenance.drill_failure)
-            yield from _found(outcome.name, _errors(outcome.maintenance.findings))
+            yield from _error_problems(outcome.name, outcome.maintenance.drill_failure)
+            yield from _finding_problems(outcome.name, _errors(outcome.maintenance.findings))
 
-    return _of_copies(report, problems, lambda outcome: bool(outcome.care or outcome.care_failure))
+    return _of_copies(report, problems, lambda outcome: bool(outcome.check or outcome.check_failure))
 
 
 def of_retention(report: AgentReport) -> Trouble | None:
     """Why expired backups stay, and backups that leave although they should stay."""
 
     def problems(outcome: CopyOutcome) -> Problems:
-        yield from _found(outcome.name, (found for found in outcome.findings if found.code in _OF_RETENTION))
-        yield from _failed(outcome.name, outcome.maintenance.delete_failure if outcome.maintenance else None)
+        yield from _finding_problems(outcome.name, (found for found in outcome.findings if found.code in _OF_RETENTION))
+        yield from _error_problems(outcome.name, outcome.maintenance.delete_failure if outcome.maintenance else None)
 
-    return _of_copies(report, problems, lambda outcome: outcome.care is not None)
+    return _of_copies(report, problems, lambda outcome: outcome.check is not None)
 
 
 def of_maintenance(report: MaintenanceReport) -> Trouble:
@@ -68,8 +70,8 @@ def of_maintenance(report: MaintenanceReport) -> Trouble:
 
     def problems() -> Problems:
         for outcome in report.outcomes:
-            yield from _found(outcome.name, _errors(outcome.result.findings if outcome.result else ()))
-            yield from _failed(outcome.name, outcome.failure)
+            yield from _finding_problems(outcome.name, _errors(outcome.result.findings if outcome.result else ()))
+            yield from _error_problems(outcome.name, outcome.failure)
 
     return Trouble.of(problems())
 
@@ -87,14 +89,14 @@ def _of_copies(
     return Trouble.of(found, (name for name in report.copies if name not in checked)) if checked else None
 
 
-def _failed(copy: str, problem: errors.BackstayError | None) -> Problems:
+def _error_problems(copy: str, problem: errors.BackstayError | None) -> Problems:
     if problem is not None:
         # A storage that is down refuses one connection and lets the next one wait. That is one trouble.
         kind = errors.STORAGE_UNREACHABLE if problem.kind is errors.COPY_LATE else problem.kind
         yield f"{copy} {kind.code}", f"{copy}: {problem}\nNext: {problem.next_step}"
 
 
-def _found(copy: str, findings: Iterable[Finding]) -> Problems:
+def _finding_problems(copy: str, findings: Iterable[Finding]) -> Problems:
     return ((f"{copy} {finding.code}", f"{copy}: {finding}\nNext: {finding.remedy}") for finding in findings)
 
 

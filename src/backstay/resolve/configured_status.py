@@ -48,7 +48,7 @@ def configured_statuses(
         chosen = [named_cluster(configuration, cluster, file)] if cluster else list(configuration.clusters.values())
         if not chosen:
             reporter.warn(f"{file} has no cluster to check; add a section [clusters.NAME] for each cluster")
-        wiring = Wiring(own, reporter, usual_tools(own, reporter))
+        wiring = Wiring(access=own, reporter=reporter, tools=usual_tools(own, reporter))
         jobs += [partial(_of_cluster, configured, promised_to(configured, scale), wiring) for configured in chosen]
     if cluster and not jobs:
         raise errors.USAGE.error(
@@ -107,7 +107,7 @@ def _with_attempts(copy: CopyStatus, memory: CopyMemory) -> CopyStatus:
     newest = copy.state.newest if copy.state is not None else None
     if last is None or not memory.failures or (newest is not None and newest > last):
         return copy
-    return replace(copy, attempts=FailedAttempts(memory.failures, last, memory.problem))
+    return replace(copy, attempts=FailedAttempts(count=memory.failures, time=last, code=memory.problem))
 
 
 def _asking(copy: ConfiguredCopy) -> Callable[[], CopyState]:
@@ -120,6 +120,8 @@ def _asking(copy: ConfiguredCopy) -> Callable[[], CopyState]:
 
 def _copy_status(copy: Copy, answer: CopyState | errors.BackstayError, archive_problem: str) -> CopyStatus:
     if isinstance(answer, errors.BackstayError):
-        return CopyStatus(copy.name, copy.form.value, copy.location, copy.place, None, answer)
+        return CopyStatus(
+            name=copy.name, form=copy.form.value, location=copy.location, place=copy.place, state=None, failure=answer
+        )
     state = replace(answer, archive_problem=archive_problem)
-    return CopyStatus(copy.name, copy.form.value, copy.location, copy.place, state)
+    return CopyStatus(name=copy.name, form=copy.form.value, location=copy.location, place=copy.place, state=state)

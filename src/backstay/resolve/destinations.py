@@ -71,15 +71,15 @@ class Wiring:
                 return self._open_destination(entry.location, retry_policy)
 
             return PlainCopy(
-                entry.name,
-                storage,
-                promise.keep if entry.keep is None else entry.keep.length,
-                sealing,
-                promise.verified_within,
-                opened_place,
-                LocalDisk(),
-                cluster.name,
-                promise.retention if entry.keep is None and cluster.tier.thinning is not None else None,
+                name=entry.name,
+                place=storage,
+                keep=promise.keep if entry.keep is None else entry.keep.length,
+                sealing=sealing,
+                within=promise.verified_within,
+                opened=opened_place,
+                disk=LocalDisk(),
+                cluster=cluster.name,
+                policy=promise.retention if entry.keep is None and cluster.tier.thinning is not None else None,
                 state_directory=self.access.state_directory,
                 max_key_loss=cluster.max_key_loss,
             )
@@ -93,19 +93,21 @@ class Wiring:
             if repository.form is Form.REPOSITORY and repository is not entry
         ]
         return RepositoryCopy(
-            entry.name,
-            storage,
-            promise.cluster,
-            entry.retention(cluster.tier),
-            promise.verified_within,
-            opener(entry.location),
-            self._state_of,
-            self.tools,
-            entry.lock,
-            tuple(opener(repository_entry.location) for repository_entry in others) if entry.requires_copy else (),
-            promise.keep,
-            promise.has_archive,
-            self.documents.setdefault(entry.location, {}),
+            name=entry.name,
+            place=storage,
+            cluster=promise.cluster,
+            retention=entry.retention(cluster.tier),
+            within=promise.verified_within,
+            opened=opener(entry.location),
+            state_of=self._state_of,
+            tools=self.tools,
+            lock=entry.lock,
+            others=tuple(opener(repository_entry.location) for repository_entry in others)
+            if entry.requires_copy
+            else (),
+            promised=promise.keep,
+            has_archive=promise.has_archive,
+            documents=self.documents.setdefault(entry.location, {}),
             max_key_loss=cluster.max_key_loss,
         )
 
@@ -127,4 +129,4 @@ def promised_to(cluster: Cluster, times: float = 1) -> Promised:
 
 def usual_tools(access: Access, reporter: Reporter, scratch: Path | None = None) -> Tools:
     """The usual `Tools`: the system clock, the machine's entropy, a directory for temporary files, and the progress display."""
-    return Tools(SystemClock(), os.urandom, access.scratch(scratch), reporter.watch())
+    return Tools(clock=SystemClock(), entropy=os.urandom, spill=access.scratch(scratch), progress=reporter.watch())

@@ -5,15 +5,17 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
+from datetime import datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, TypeAlias
 
-from backstay import errors
+from backstay import __version__, errors
 from backstay.errors.findings import Finding
 from backstay.repository import object_names
 from backstay.repository.archive.index import is_log
 from backstay.repository.lineage.catalogue import Catalogue
 from backstay.repository.lineage.manifest import Manifest
+from backstay.repository.notes.verification_results import Fact, PointFact
 from backstay.repository.points.reader import PointReader
 from backstay.repository.repository import Entropy, Repository
 from backstay.repository.retention.pins import pinned
@@ -89,6 +91,21 @@ def verify(
             seconds = clock.monotonic() - began if clock is not None else None
             verified.append(replace(outcome, seconds=seconds))
     return RepositoryVerification(tuple(verified), tuple(found))
+
+
+def fact_of(verified: RepositoryVerification, now: datetime, level: str) -> Fact:
+    """The record of a verification. It contains how long each rebuild took, so that `restore --plan` can estimate a restore."""
+    servers = sorted({point.server for point in verified.points if point.server})
+    return Fact(
+        now,
+        ", ".join([f"backstay {__version__}", *servers]),
+        tuple(
+            PointFact(
+                point.manifest.lineage, point.manifest.sequence, point.level, point.tried(level), point.milliseconds
+            )
+            for point in verified.points
+        ),
+    )
 
 
 def _drilled(

@@ -15,7 +15,7 @@ from typing import Any
 import pytest
 
 from backstay import errors
-from backstay.agent.destination import Care, CopyState, MaintenanceResult, Stored
+from backstay.agent.destination import CheckResult, CopyState, MaintenanceResult, Stored
 from backstay.agent.journal import CopyMemory, RunJournal, RunMemory, decode, encode
 from backstay.agent.maintainer import maintain
 from backstay.agent.objectives import promised
@@ -49,7 +49,7 @@ class FakeCopy:
     place: CopyStorage = PLACE
     opening: Callable[[], None] = lambda: None
     storing: Callable[[], None] = lambda: None
-    caring: Callable[[], Care] = Care
+    caring: Callable[[], CheckResult] = CheckResult
     stored: list[datetime] = field(default_factory=list)
 
     @contextmanager
@@ -65,7 +65,7 @@ class FakeCopy:
         self.stored.append(taken)
         return Stored("point", 1)
 
-    def care(self, now: datetime, last: datetime | None) -> Care:
+    def check_and_mark(self, now: datetime, last: datetime | None) -> CheckResult:
         return self.caring()
 
     def state(self, now: datetime) -> CopyState:
@@ -159,7 +159,7 @@ class _Kept:
         yield self
 
     def maintain(self, now: datetime, *, rebuild: bool, within: timedelta) -> MaintenanceResult:
-        return MaintenanceResult(Care(), 0, 0, 0)
+        return MaintenanceResult(CheckResult(), 0, 0, 0)
 
 
 def test_a_defect_in_one_copy_does_not_keep_the_others_from_their_maintenance() -> None:
@@ -220,13 +220,13 @@ def test_several_hosts_that_run_for_one_cluster_share_the_work() -> None:
 
 
 def test_verification_that_fails_does_not_undo_the_point() -> None:
-    def fail() -> Care:
+    def fail() -> CheckResult:
         raise errors.STORAGE_UNREACHABLE.error("it fails")
 
     report = once(FakeCopy("near", caring=fail))
     assert report.exit_status is ExitStatus.WARNINGS
     assert report.memory.of("near").last_good is not None
-    assert report.memory.of("near").cared is None
+    assert report.memory.of("near").checked is None
 
 
 def test_a_point_counts_although_the_care_for_older_ones_takes_longer_than_anybody_waits() -> None:
@@ -239,7 +239,7 @@ def test_a_point_counts_although_the_care_for_older_ones_takes_longer_than_anybo
     report = Agent(PROMISE, [FakeCopy("near")], source, clock=SteppingClock(), workers=Impatient()).run(RunMemory())
     (outcome,) = report.outcomes
     assert outcome.stored is not None and outcome.failure is None
-    assert outcome.care_failure is not None and outcome.care_failure.kind is errors.COPY_LATE
+    assert outcome.check_failure is not None and outcome.check_failure.kind is errors.COPY_LATE
     assert report.exit_status is ExitStatus.WARNINGS
     assert not report.memory.of("near").failures
 
@@ -289,8 +289,8 @@ def test_runs_of_a_clock_that_was_ahead_are_forgotten_when_it_is_right_again() -
 def test_the_journal_round_trips_and_a_damaged_one_counts_as_empty(tmp_path: Path) -> None:
     journal = RunJournal(tmp_path, "prod", LocalDisk())
     assert journal.load() == RunMemory()
-    care = Care(1, 0, (), {"intact": NOW}, NOW, 1.5)
-    report = once(FakeCopy("near", caring=lambda: care))
+    check = CheckResult(1, 0, (), {"intact": NOW}, NOW, 1.5)
+    report = once(FakeCopy("near", caring=lambda: check))
     for _ in range(3):
         journal.save(report.memory)
     assert journal.load() == report.memory
@@ -316,22 +316,27 @@ def test_only_one_command_stays_to_make_the_backups(tmp_path: Path) -> None:
     """Otherwise cron would start one more `backstay run` every hour."""
     journal = RunJournal(tmp_path, "eu", LocalDisk())
     near, far = tmp_path / "near.toml", tmp_path / "far.toml"
-    with journal.staying(near), journal.staying(near, is_maintainer=True), journal.staying(far), journal.alone():
-        with pytest.raises(errors.BackstayError) as caught, journal.staying(near):
+    with (
+        journal.lock_service(near),
+        journal.lock_service(near, is_maintainer=True),
+        journal.lock_service(far),
+        journal.lock(),
+    ):
+        with pytest.raises(errors.BackstayError) as caught, journal.lock_service(near):
             pass
         assert caught.value.kind is errors.RUN_AT_WORK
         assert "`backstay run --once`" in caught.value.next_step
-    with journal.staying(near):
+    with journal.lock_service(near):
         pass
 
 
 def test_a_run_that_began_earlier_does_not_remove_a_request(tmp_path: Path) -> None:
     journal = RunJournal(tmp_path, "prod", LocalDisk())
     asking = threading.Thread(target=journal.request)
-    with journal.alone():
+    with journal.lock():
         asking.start()
         asking.join(0.1)
-        journal.fulfil()
+        journal.clear_request()
     asking.join()
     assert journal.is_requested
 
@@ -341,13 +346,13 @@ def test_a_backup_may_be_requested_again_before_it_was_made(tmp_path: Path) -> N
     for _ in range(2):
         journal.request()
         assert journal.is_requested
-    journal.fulfil()
+    journal.clear_request()
     assert not journal.is_requested
 
 
 def test_two_runs_at_once_are_refused(tmp_path: Path) -> None:
     journal = RunJournal(tmp_path, "prod", LocalDisk())
-    with journal.alone(), pytest.raises(errors.BackstayError) as caught, journal.alone():
+    with journal.lock(), pytest.raises(errors.BackstayError) as caught, journal.lock():
         pass
     assert caught.value.kind is errors.RUN_AT_WORK
 
@@ -355,10 +360,10 @@ def test_two_runs_at_once_are_refused(tmp_path: Path) -> None:
 def test_long_maintenance_delays_no_backup_and_both_runs_keep_each_others_state(tmp_path: Path) -> None:
     """`deploy systemd --identity` has both on one host."""
     journal = RunJournal(tmp_path, "prod", LocalDisk())
-    with journal.alone(is_maintainer=True):
+    with journal.lock(is_maintainer=True):
         at_first = journal.load()
-        with journal.alone():
-            report = once(FakeCopy("near", caring=lambda: Care(1, levels={"intact": NOW}, points=7)))
+        with journal.lock():
+            report = once(FakeCopy("near", caring=lambda: CheckResult(1, levels={"intact": NOW}, points=7)))
             journal.save(report.memory, journal.load())
         near = replace(at_first.of("near"), levels={"rebuilt": NOW}, rebuilt_seconds=3.0)
         journal.save(replace(at_first.with_copy("near", near), maintained=NOW), at_first)

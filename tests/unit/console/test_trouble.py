@@ -67,7 +67,7 @@ def test_a_failed_attempt_is_shown_until_a_backup_follows_it(directory: Path, mi
 @pytest.mark.skipif(not Path("/proc/locks").exists(), reason="only Linux lists its locks")
 def test_a_running_backup_is_noticed(tmp_path: Path) -> None:
     journal = RunJournal(tmp_path, "prod", LocalDisk())
-    with journal.alone():
+    with journal.lock():
         assert journal.is_running
     assert not journal.is_running
 

@@ -121,8 +121,8 @@ def test_with_roles_the_maintainer_marks_and_an_agent_only_verifies(repo: Mainta
         )  # fmt: skip
 
     with copy_of(repo.writer, readable=False).open() as agent:
-        care = agent.care(repo.now, None)
-    assert (care.verified, care.removed, care.points) == (POINTS + 1, 0, POINTS + 1)
+        check = agent.check_and_mark(repo.now, None)
+    assert (check.verified, check.removed, check.points) == (POINTS + 1, 0, POINTS + 1)
     assert not repo.catalogue().expired
     with copy_of(MAINTAINER, readable=True).open_for_maintenance() as maintainer:
         maintainer.maintain(repo.now, rebuild=False, within=timedelta(days=30))

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from backstay import errors
-from backstay.agent.destination import Care, CopyState, compared
+from backstay.agent.destination import CheckResult, CopyState, with_vanished_finding
 from backstay.agent.status import CopyStatus, judge
 from backstay.blobs.interface import Content
 from backstay.crypto.object_encryption import EpochId
@@ -85,5 +85,5 @@ def test_backups_marked_by_a_thief_are_reported_by_status_metrics_and_runs(tmp_p
     standing = judge("prod", None, [CopyStatus("near", "repository", "/srv", nowhere, look)], repo.now)
     assert [each.code for each in standing.findings] == ["points-disputed"]
     assert standing.exit_status is ExitStatus.WARNINGS
-    assert [each.code for each in compared(Care(points=0), 3).findings] == ["points-vanished"]
-    assert not compared(Care(points=80), 100).findings
+    assert [each.code for each in with_vanished_finding(CheckResult(points=0), 3).findings] == ["points-vanished"]
+    assert not with_vanished_finding(CheckResult(points=80), 100).findings

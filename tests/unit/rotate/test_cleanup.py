@@ -181,5 +181,5 @@ def test_a_backup_that_arrives_or_goes_meanwhile_is_not_called_bad() -> None:
     )
     with copy.open() as place:
         store.gone = old
-        care = place.maintain(NOW, rebuild=False, within=keep).care
-    assert [each.subject for each in care.findings] == [bad]
+        check = place.maintain(NOW, rebuild=False, within=keep).check
+    assert [each.subject for each in check.findings] == [bad]

@@ -37,7 +37,7 @@ def test_the_versions_file_names_one_release_per_line_of_etcd() -> None:
 def test_the_versions_file_names_the_other_servers_that_tests_need() -> None:
     tools = {release.name: release for release in catalogue.wanted() if not release.is_etcd}
     assert set(tools) == {
-        "age", "axe-core", "azurite", "helm", "kubernetes", "kubernetes-1.22", "kubernetes-1.30", "kubernetes-1.34",
+        "age", "axe-core", "azurite", "helm", "minio", "kubernetes", "kubernetes-1.22", "kubernetes-1.30", "kubernetes-1.34",
         "promtool", "postfix", "alertmanager", "python-clients", "rclone", "restic", "sshd", "transit", "versitygw",
     }  # fmt: skip
     gateway = tools["versitygw"]

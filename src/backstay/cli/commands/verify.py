@@ -12,7 +12,7 @@ from typing import Any
 
 import click
 
-from backstay import __version__, errors
+from backstay import errors
 from backstay.cli.command_groups import TextType
 from backstay.cli.options.repository import RepositoryCall, at_option, cluster_option, repository_command
 from backstay.cli.options.shared import switch_option
@@ -26,11 +26,11 @@ from backstay.errors import ExitStatus
 from backstay.errors.findings import Severity, worst
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.lineage.manifest import Manifest
-from backstay.repository.notes.verification_results import DRILLED, Fact, PointFact, put_fact, rank, read_facts
+from backstay.repository.notes.verification_results import DRILLED, Fact, put_fact, rank, read_facts
 from backstay.repository.points.selection import choose_point
 from backstay.repository.repository import Repository
 from backstay.resolve.repositories import Access, state_of
-from backstay.restore.verify import RepositoryVerification, verify
+from backstay.restore.verify import RepositoryVerification, fact_of, verify
 from backstay.restore.verify_archive import archive_findings
 from backstay.runtime.clock import SystemClock
 from backstay.snapshot.verify import Level
@@ -196,21 +196,6 @@ def due_first(points: Sequence[Manifest], facts: Sequence[Fact], level: str) -> 
             if rank(point.level) >= rank(level):
                 last[point.point] = fact.time
     return sorted(points, key=lambda manifest: (last.get(manifest.id, _NEVER), manifest.time))
-
-
-def fact_of(verified: RepositoryVerification, now: datetime, level: str) -> Fact:
-    """The record of a verification. It contains how long each rebuild took, so that `restore --plan` can estimate a restore."""
-    servers = sorted({point.server for point in verified.points if point.server})
-    return Fact(
-        now,
-        ", ".join([f"backstay {__version__}", *servers]),
-        tuple(
-            PointFact(
-                point.manifest.lineage, point.manifest.sequence, point.level, point.tried(level), point.milliseconds
-            )
-            for point in verified.points
-        ),
-    )
 
 
 def as_data(verified: RepositoryVerification) -> dict[str, Plain]:

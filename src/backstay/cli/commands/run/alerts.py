@@ -71,7 +71,11 @@ def send_test(receiver: Receiver, cluster: str, environment: Mapping[str, str], 
     """Send a test message. Returns whether it was sent."""
     text = f"This is a test. From now on you are told when backups of {cluster} fail, and when they work again.\n"
     try:
-        send(receiver, Message(cluster, "test", f"A test of the alerts about {cluster}", text), environment)
+        send(
+            receiver,
+            Message(cluster=cluster, state="test", subject=f"A test of the alerts about {cluster}", text=text),
+            environment,
+        )
     except errors.BackstayError as problem:
         reporting.warn(str(problem), code=problem.kind.code)
         return False
@@ -105,7 +109,9 @@ class Alerts:
     ) -> None:
         self._receiver = None if is_silent else chosen_receiver(configuration, access.environment)
         self._directory = access.state_directory / "clusters" / cluster
-        self._cluster, self._environment, self._reporting = cluster, access.environment, reporting
+        self._cluster = cluster
+        self._environment = access.environment
+        self._reporting = reporting
         self._of_errors = MAINTENANCE if access.is_given else BACKUPS
         self._is_expecting = False
         self.status = ExitStatus.OK
@@ -126,7 +132,9 @@ class Alerts:
         """Note a trouble that the next run tells, unless this one lives to call `tell_results`."""
         if (alarm := self._alarm(CHECKS)) is not None:
             self._is_expecting = True
-            alarm.note(Trouble(("interrupted",), (_INTERRUPTED,), report.copies), SystemClock().now())
+            alarm.note(
+                Trouble(codes=("interrupted",), lines=(_INTERRUPTED,), unchecked=report.copies), SystemClock().now()
+            )
 
     def tell_results(self, report: AgentReport | MaintenanceReport) -> None:
         """Tell how verification and maintenance have ended. Healthchecks also gets a message after each good backup."""
@@ -142,13 +150,15 @@ class Alerts:
     def tell_stalled_archive(self, look: Callable[[], Trouble]) -> None:
         """Tell whether the archives have stopped. `look` may ask the storages, so most runs do not call it."""
         if (alarm := self._alarm(STALLED_ARCHIVE)) is not None:
-            checked, now = alarm.last.checked, SystemClock().now()
+            checked = alarm.last.checked
+            now = SystemClock().now()
             is_due = checked is None or not checked <= now < checked + STALLED_ARCHIVE.patience
             self.tell(STALLED_ARCHIVE, look() if is_due else None)
 
     def tell(self, topic: Topic, trouble: Trouble | None) -> bool:
         """Send the message that is due about `topic`. Returns whether one was due. `trouble` is None if there is no news."""
-        alarm, now = self._alarm(topic), SystemClock().now()
+        alarm = self._alarm(topic)
+        now = SystemClock().now()
         if alarm is None:
             return False
         if self.status is not ExitStatus.OK:  # the receiver has just failed, and each attempt can take half a minute
@@ -179,7 +189,11 @@ class Alerts:
     def _send_good_news(self, subject: str, text: str) -> None:
         if self._receiver is not None and self.status is ExitStatus.OK and not has_trouble(self._directory):
             try:
-                send(self._receiver, Message(self._cluster, "ok", subject, text, BACKUPS.name), self._environment)
+                send(
+                    self._receiver,
+                    Message(cluster=self._cluster, state="ok", subject=subject, text=text, name=BACKUPS.name),
+                    self._environment,
+                )
             except errors.BackstayError as problem:
                 self._warn(problem)
 

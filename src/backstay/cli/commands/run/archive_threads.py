@@ -48,7 +48,9 @@ class Archives(Closing):
     """One thread for each archive, until `close`. If an archive fails, its thread reports the error and retries after a minute."""
 
     def __init__(self, reporting: Reporting, clock: Clock, *, scale: float = 1.0) -> None:
-        self._reporting, self._clock, self._scale = reporting, clock, scale
+        self._reporting = reporting
+        self._clock = clock
+        self._scale = scale
         self._is_over = threading.Event()
         self._threads: dict[tuple[str, str], threading.Thread] = {}
         self._reports: dict[str, list[_Reports]] = {}
@@ -97,7 +99,8 @@ class Archives(Closing):
         told: dict[str, tuple[tuple[str, ...], float]] = {}
         is_over = False
         while not is_over:
-            is_over, now = self._is_over.wait(1 / self._scale), self._clock.monotonic()
+            is_over = self._is_over.wait(1 / self._scale)
+            now = self._clock.monotonic()
             for cluster, own in list(self._reports.items()):
                 trouble = _trouble_of(own, now - _ALERT_SECONDS / self._scale)
                 codes, at = told.get(cluster, (None, now))
@@ -112,12 +115,23 @@ class Archives(Closing):
             try:
                 pace = Pace().faster(self._scale)
                 job = ArchiveJob(
-                    cluster, copy.opened, copy.state_of, options(), copy.tools.spill, pace, copy.max_key_loss
+                    cluster=cluster,
+                    opened=copy.opened,
+                    state_of=copy.state_of,
+                    options=options(),
+                    scratch=copy.tools.spill,
+                    pace=pace,
+                    max_key_loss=copy.max_key_loss,
                 )
                 keep_archive(
-                    job, self._is_over.is_set, clock=self._clock, entropy=os.urandom, report=reports.status,
-                    backed_up=reports.backup, began=reports.first_backup,
-                )  # fmt: skip
+                    job,
+                    self._is_over.is_set,
+                    clock=self._clock,
+                    entropy=os.urandom,
+                    report=reports.status,
+                    backed_up=reports.backup,
+                    began=reports.first_backup,
+                )
             except Exception as defect:  # any error: the other archives and the backups must continue
                 problem = defect if isinstance(defect, errors.BackstayError) else unexpected(defect)
                 reports.stopped(problem)
@@ -144,8 +158,11 @@ class _Reports:
     """Reports one archive: problems to the user, and the state to the file for metrics and `status`."""
 
     def __init__(self, cluster: str, copy: str, state: Path, reporting: Reporting, clock: Clock) -> None:
-        self._cluster, self.copy, self._state = cluster, copy, state
-        self._reporting, self._clock = reporting, clock
+        self._cluster = cluster
+        self.copy = copy
+        self._state = state
+        self._reporting = reporting
+        self._clock = clock
         self._reported = set[str]()
         """The problems since the archive last worked. With several members, they alternate."""
         self._put: tuple[float, str] = (float("-inf"), "")
@@ -177,7 +194,8 @@ class _Reports:
         """Warn of each new problem once, and write a report every ten seconds."""
         if resent := resent_text(self._status, status):
             self._reporting.warn(f"{self._cluster} (copy {self.copy}): {resent}", code=errors.OBJECT_MISSING.code)
-        self._status, self.problem = status, status.problem
+        self._status = status
+        self.problem = status.problem
         self.is_working = status.problem is None and status.until is not None
         problem = "" if status.problem is None else str(status.problem)
         self.failing_since = min(self.failing_since, self._clock.monotonic()) if problem else float("inf")
@@ -188,17 +206,22 @@ class _Reports:
             self._reporting.warn(
                 f"the archive of {self._cluster} in the repository {self.copy} has a problem: {problem}"
             )
-        now, (put_at, known) = self._clock.monotonic(), self._put
+        now = self._clock.monotonic()
+        (put_at, known) = self._put
         if now - put_at >= _REPORT_SECONDS or bool(problem) != bool(known):
             self._put = (now, problem)
-            self._last = ArchiveReport(status.until, status.waiting_bytes, self._holes, problem)
+            self._last = ArchiveReport(
+                until=status.until, waiting_bytes=status.waiting_bytes, holes=self._holes, problem=problem
+            )
             self._put_report()
 
     def stopped(self, problem: errors.BackstayError) -> None:
         """Warn that the archive has stopped. It is started again after a minute."""
         what = f"the archive of {self._cluster} (copy {self.copy}) stopped, and restarts in a minute"
         self._reporting.warn(f"{what}: {problem}", code=problem.kind.code)
-        self.problem, self.failing_since, self.is_working = problem, float("-inf"), False
+        self.problem = problem
+        self.failing_since = float("-inf")
+        self.is_working = False
         self._last = replace(self._last, problem=str(problem))
         self._put_report()
 

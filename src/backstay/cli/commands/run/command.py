@@ -243,7 +243,7 @@ def _run(
                     plan = agent.plan(memory)
                     show(plan_plain(plan), output, lambda: plan_text(plan))
                 return ExitStatus.OK
-            with journal.alone(is_maintainer=is_maintainer, waits=tests):
+            with journal.lock(is_maintainer=is_maintainer, waits=tests):
                 with contextlib.suppress(OSError):  # a drill that was killed has left its backup unencrypted
                     remove_leftovers(tools.spill)
                 before = journal.load()
@@ -253,7 +253,7 @@ def _run(
                     report = agent.run(before, at_once=tests or is_requested or journal.is_requested)
                 memory, remembered = _remember(journal, report, before, reporting)
                 if isinstance(report, AgentReport):
-                    journal.fulfil()
+                    journal.clear_request()
                     alerts.tell_backups(report, _missed_since(promise, before, report.started))
                     if promise.maintains and any(map(is_due, report.outcomes)):
                         alerts.expect_maintenance(report)

@@ -26,14 +26,14 @@ def plan_plain(plan: AgentPlan) -> dict[str, Plain]:
     """The plan of a run for JSON and YAML."""
     return {
         "now": time_plain(plan.now),
-        "due": bool(plan.serve),
+        "due": bool(plan.due),
         "next_run": time_plain(plan.next_start),
         "copies": [
             {
                 "name": name,
                 "start": time_plain(next_run.start),
                 "why": next_run.why.value,
-                "served": name in plan.serve,
+                "served": name in plan.due,
                 "deadline": None if next_run.deadline is None else time_plain(next_run.deadline),
                 "problem": str(plan.unreachable[name]) if name in plan.unreachable else None,
             }
@@ -45,8 +45,8 @@ def plan_plain(plan: AgentPlan) -> dict[str, Plain]:
 def plan_text(plan: AgentPlan) -> str:
     """The plan of a run for people."""
     head = (
-        f"Would save now: {', '.join(plan.serve)}"
-        if plan.serve
+        f"Would save now: {', '.join(plan.due)}"
+        if plan.due
         else f"Nothing is due before {plan.next_start:%H:%M:%S} UTC"
     )
     rows = [(name, time_plain(next_run.start), next_run.why.value) for name, next_run in plan.plans.items()]
@@ -80,15 +80,15 @@ def _restored_plain(restored: RestoredPoint) -> dict[str, Plain]:
 
 
 def _outcome_plain(outcome: CopyOutcome) -> dict[str, Plain]:
-    stored, care = outcome.stored, outcome.care
+    stored, check = outcome.stored, outcome.check
     problem, own = outcome.failure or next(iter(outcome.later_failures), None), outcome.maintenance
     return {
         "name": outcome.name,
         "point": None if stored is None else stored.point,
         "bytes": None if stored is None else stored.bytes,
         "note": "" if stored is None else stored.note,
-        "verified": None if care is None else care.verified,
-        "marked": None if care is None else care.removed,
+        "verified": None if check is None else check.verified,
+        "marked": None if check is None else check.removed,
         "maintenance": None if own is None else _own_plain(own),
         "findings": findings_plain(outcome.findings),
         "problem": None if problem is None else _problem_plain(problem),
@@ -161,16 +161,18 @@ def agent_text(report: AgentReport, restored: RestoredPoint | None = None) -> st
         assert outcome.stored is not None
         note = f" ({outcome.stored.note})" if outcome.stored.note else ""
         lines.append(f"  {outcome.name}: {outcome.stored.point}, {size_text(outcome.stored.bytes)}{note}")
-        if outcome.care is not None:
-            lines.append(f"    verified: {outcome.care.verified}; old ones marked for deletion: {outcome.care.removed}")
-            if outcome.care.recalled:
+        if outcome.check is not None:
+            lines.append(
+                f"    verified: {outcome.check.verified}; old ones marked for deletion: {outcome.check.removed}"
+            )
+            if outcome.check.recalled:
                 lines.append(
-                    f"    no longer marked, because the retention rules keep them now: {outcome.care.recalled}"
+                    f"    no longer marked, because the retention rules keep them now: {outcome.check.recalled}"
                 )
         lines += _own_lines(outcome.maintenance)
         lines += [f"    {found}" for found in outcome.findings if found.severity > Severity.NOTE]
-        if outcome.care_failure is not None:
-            lines.append(f"    saved, but not verified, and no old one marked: {outcome.care_failure}")
+        if outcome.check_failure is not None:
+            lines.append(f"    saved, but not verified, and no old one marked: {outcome.check_failure}")
     return "\n".join(lines)
 
 
@@ -188,8 +190,8 @@ def _maintenance_as_plain(outcome: MaintenanceOutcome) -> dict[str, Plain]:
     result, failure = outcome.result, outcome.failure
     return {
         "name": outcome.name,
-        "verified": None if result is None else result.care.verified,
-        "rebuilt_seconds": None if result is None else result.care.rebuilt_seconds,
+        "verified": None if result is None else result.check.verified,
+        "rebuilt_seconds": None if result is None else result.check.rebuilt_seconds,
         "merged": None if result is None else result.merged,
         "swept": None if result is None else result.swept,
         "freed_bytes": None if result is None else result.freed_bytes,
@@ -205,14 +207,14 @@ def maintenance_text(report: MaintenanceReport) -> str:
         if outcome.result is None:
             lines.append(f"  {outcome.name}: {outcome.failure}")
             continue
-        care = outcome.result.care
+        check = outcome.result.check
         rebuilt = (
-            f", the newest restored as a test in {care.rebuilt_seconds:.1f} s"
-            if care.rebuilt_seconds is not None
+            f", the newest restored as a test in {check.rebuilt_seconds:.1f} s"
+            if check.rebuilt_seconds is not None
             else ""
         )
         swept = f"{outcome.result.swept} deleted, {size_text(outcome.result.freed_bytes)} freed"
-        lines.append(f"  {outcome.name}: {care.verified} verified{rebuilt}; {outcome.result.merged} merged; {swept}")
+        lines.append(f"  {outcome.name}: {check.verified} verified{rebuilt}; {outcome.result.merged} merged; {swept}")
         lines += [f"    {found}" for found in outcome.result.findings if found.severity > Severity.NOTE]
     return "\n".join(lines)
 

@@ -55,5 +55,5 @@ def _only_one(cluster: str, access: Access) -> Iterator[None]:
     configuration = load(file)
     configured = named_cluster(configuration, cluster, file)
     journal = RunJournal(access.of(configuration).state_directory, configured.name, LocalDisk())
-    with journal.staying(file, is_maintainer=access.is_given):
+    with journal.lock_service(file, is_maintainer=access.is_given):
         yield
