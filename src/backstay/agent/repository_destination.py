@@ -56,7 +56,7 @@ from backstay.repository.points.store_keys import newest_store_keys
 from backstay.repository.repository import Documents, Entropy, Repository
 from backstay.repository.retention.break_holds import break_findings
 from backstay.restore.verify import Drill, RepositoryVerification, fact_of, verify
-from backstay.retention.object_lock import extend, lock
+from backstay.retention.object_lock import extend, lock, lock_earlier
 from backstay.retention.other_copies import Opened, held_elsewhere
 from backstay.retention.policy_check import disputed_points, marks_of, overdue_points
 from backstay.runtime.clock import Clock
@@ -458,7 +458,10 @@ class OpenRepositoryCopy:
         return held_elsewhere(own, others, promised=self._copy.promised) if others else None
 
     def _extend_locks(self, points: Sequence[Manifest], now: datetime) -> tuple[Finding, ...]:
-        return extend(self._repository, points, self._copy.retention, now=now) if self._copy.lock else ()
+        if not self._copy.lock:
+            return ()
+        failures = lock_earlier(self._repository, points, self._copy.retention, now=now)
+        return extend(self._repository, points, self._copy.retention, now=now) or failures
 
     def _points(self, catalogue: Catalogue) -> list[Manifest]:
         return [point for point in catalogue.points if point.cluster == self._copy.cluster]
