@@ -50,7 +50,7 @@ def test_a_backup_in_a_repository_proves_that_the_disk_was_emptied(
         assert run(["backup", "near", "--from", str(saved), "--quiet"], {}) == 0
         with etcd.client() as client:
             client.kv.put(b"/registry/namespaces/default", b"new")
-        assert run(["backup", "near", "--quiet"], {}) == 0  # as the schedule goes on
+        assert run(["backup", "near", "--quiet"], {}) == 3  # as the schedule goes on
         capsys.readouterr()
         run(["doctor", "--only", "clusters", "-o", "json", "--quiet"], {"BACKSTAY_HOST_ROOT": str(host)})
     said = json.loads(capsys.readouterr().out)

@@ -9,6 +9,7 @@ import pytest
 
 from backstay.cli.app import run
 from tests.docs.shop_scenes import shop
+from tests.support.repository_cli import forget_daily_keys
 
 
 def test_a_first_restore_names_each_mistake_and_the_command_after_it(
@@ -30,6 +31,7 @@ def test_a_first_restore_names_each_mistake_and_the_command_after_it(
 
     said("init", "near", "--recovery-kit", "kit.txt", status=0, BACKSTAY_PASSPHRASE="right")
     said("backup", "near", "--from", files / "backup.db", "--cluster", "shop", status=0)
+    forget_daily_keys(tmp_path / "state")
     wanted = ("restore", "near", "--to", "new/")
     assert "the passphrase is wrong" in said(*wanted, status=7, BACKSTAY_PASSPHRASE="wrong")
     assert "none of the given keys" in said("list", "near", status=0, BACKSTAY_PASSPHRASE="wrong")

@@ -25,7 +25,7 @@ MAY_LOAD = {
     "snapshot save": CLIENT,
     "snapshot status": "",
     "snapshot restore": OWNER,
-    "backup": f"{CLIENT} {REPOSITORY} .restore",
+    "backup": f"{CLIENT} {REPOSITORY} .history .policy .restore",
     "restore": f"{OWNER} {REPOSITORY} .restore",
     "restore --to": f".https {REPOSITORY} .restore",
 }

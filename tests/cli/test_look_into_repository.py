@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from backstay.sources import key_text
-from tests.support.repository_cli import RepositoryCli
+from tests.support.repository_cli import RepositoryCli, forget_daily_keys
 from tests.support.sample_repository import CANARY, Cluster
 
 
@@ -66,6 +66,7 @@ def test_selecting_a_backup_is_refused_if_the_source_is_not_a_repository(cli: Re
     assert cli.run("keys", cli.directory / "2.db", "--at", "latest") == 2
     assert "is not a repository" in cli.err
     assert cli.run("keys", f"{cli.place}@first", "--at", "latest", "-i", cli.key) == 2
+    forget_daily_keys(cli.state)
     assert cli.run("keys", cli.place) == 7
 
 

@@ -7,9 +7,9 @@ import itertools
 import json
 import os
 import random
+import re
 import shlex
 import shutil
-import time
 from collections.abc import Callable
 from contextlib import closing
 from datetime import UTC, datetime
@@ -23,9 +23,12 @@ from backstay import errors
 from backstay.blobs import open_store, parse_location
 from backstay.deploy.environment import environment_file
 from backstay.errors import ExitStatus
+from backstay.formats.mvcc import encode_key_value
 from backstay.kube.objects import Settings, open_objects
 from backstay.kube.objects.revision_times import moments_around
+from backstay.recover.bootstrap.survivors import end_of_log
 from backstay.resolve.point_in_time import dated_revision
+from backstay.sources import Selection
 from backstay.sources.open import open_direct
 from backstay.text.values import Revision
 from tests.support import golden, peers
@@ -36,6 +39,7 @@ from tests.support.etcd_process import free_ports
 from tests.support.kubelet import PKI, ControlPlane, Ports
 from tests.support.protected_host import ProtectedHost
 from tests.support.recoveries import fill, save
+from tests.support.repository_cli import forget_daily_keys
 from tests.support.sampling import Sample
 
 HOUR = 3600
@@ -88,7 +92,7 @@ def past(tmp_path_factory: pytest.TempPathFactory) -> Past:
         def saved(name: str, revision: int, *, in_repository: bool = False) -> None:
             revisions[name] = revision
             save(plane, place / name)
-            assert not in_repository or host.run("backup", "near") == 0
+            assert not in_repository or host.run("backup", "near") == (3 if name == "empty.db" else 0)
 
         def restored(source: Path, target: Path, *options: str) -> None:
             member = (f"--name={plane.name}", f"--initial-advertise-peer-urls={plane.peer_url}")
@@ -106,6 +110,7 @@ def past(tmp_path_factory: pytest.TempPathFactory) -> Past:
         saved("first.db", written([f"/registry/secrets/shop/first-{n}" for n in range(5)]), in_repository=True)
         saved("last.db", written([f"/registry/secrets/shop/last-{n}" for n in range(5)]), in_repository=True)
         revisions["crashed"] = written([f"/registry/secrets/shop/late-{n}" for n in range(LATE)])
+        save(plane, place / "flushed.db")  # a snapshot makes etcd write its database
         stopped("crashed")
         shutil.rmtree(plane.data)
         started()
@@ -154,9 +159,21 @@ class Host(ProtectedHost):
     def has_repository(self, *, with_key: bool = True) -> None:
         """Give the host its backstay.toml, its repository and its memory of the backups."""
         copy(self.past.place / "keys", self.place)
+        for remembered in self.place.glob("state/history/*/*/*"):
+            remembered.write_bytes(
+                remembered.read_bytes().replace(bytes(self.past.place / "keys"), bytes(self.place), 1)
+            )
         self.configure()
         if not with_key:
             self.key.unlink()
+            forget_daily_keys(self.place / "state")
+
+    def offered(self) -> list[int]:
+        """The revision that `recover` takes, or those of the commands with which it asks."""
+        if self.run("recover", "--plan", "--yes") != errors.SOURCE_UNCLEAR.exit_status:
+            return [self.plan()["revision_before"]]
+        commands = re.findall(r"`sudo backstay recover (--from [^`]+)`", self.err)
+        return sorted(self.plan(*shlex.split(options))["revision_before"] for options in commands)
 
 
 @pytest.fixture
@@ -248,7 +265,10 @@ def test_a_database_without_a_log_is_better_than_an_older_backup(host: Host) -> 
 def test_the_best_source_is_the_same_whatever_else_lies_around(
     past: Past, tmp_path: Path, capsys: pytest.CaptureFixture[str], sample: Sample
 ) -> None:
-    """Each subset of misleading sources, and each of the member's states, gives the newest data of the real cluster."""
+    """Each subset of misleading sources, and each of the member's states, gives the newest data of the real cluster.
+
+    If somebody has written to the cluster on the emptied disk, both are offered.
+    """
     misleading: dict[str, Callable[[Host], object]] = {
         "an older backup that was copied here just now": lambda host: host.has_file("first.db", -9),
         "a raised revision": lambda host: host.has_file("raised.db", -5),
@@ -273,7 +293,8 @@ def test_the_best_source_is_the_same_whatever_else_lies_around(
         for name in chosen:
             misleading[name](host)
         expected = past.revisions["crashed" if has_old or own == "crashed" else "last.db"]
-        assert host.plan()["revision_before"] == expected, (chosen, own, has_old)
+        rival = [past.revisions["used.db"]] if own == "used" or "a later backup of it" in chosen else []
+        assert host.offered() == [expected, *rival], (chosen, own, has_old)
         shutil.rmtree(directory)
 
 
@@ -293,12 +314,38 @@ def test_a_directory_that_was_moved_aside_never_proves_that_nothing_is_lost(host
     assert "was moved aside or copied" in plan["why_incomplete"]
 
 
-def test_nobody_guesses_between_two_filled_clusters_until_one_has_lasted(host: Host) -> None:
-    last, filled = host.has_file("last.db", 2), host.has_file("filled.db", 1)
+@pytest.mark.parametrize("hours", [-5, 2, 30 * 24])
+def test_nobody_guesses_between_two_filled_clusters(host: Host, hours: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    last, filled = host.has_file("last.db", hours), host.has_file("filled.db", 1)
     assert host.run("recover", "--plan") == errors.SOURCE_UNCLEAR.exit_status
     assert all(f"`sudo backstay recover --from {path}`" in host.err for path in (last, filled))
-    host.has_file("last.db", 30 * 24)
-    assert host.plan()["source"] == str(filled)
+    assert f"keys: {ORDERS + 10}, only here, or with another value: {ORDERS + 10}" in host.err
+    monkeypatch.setattr("sys.stdin.isatty", lambda: True)
+    monkeypatch.setattr("click.prompt", lambda *_, **__: 2)
+    assert host.plan()["source"] == str(last)
+    assert host.run("recover", "--yes") == errors.SOURCE_UNCLEAR.exit_status
+
+
+def test_a_chosen_directory_does_not_lose_nothing_while_a_backup_has_other_data(host: Host) -> None:
+    host.has_repository(with_key=False)
+    host.has_directory("used")
+    assert host.run("recover", "--yes") == errors.SOURCE_UNCLEAR.exit_status
+    plan = host.plan("--from", host.data)
+    assert "has other data" in plan["why_incomplete"]
+    assert plan["missing_keys"] == ORDERS + 10
+
+
+@pytest.mark.parametrize(("key", "hint"), [(b"default/00031", "before the log"), (b"late-7", "after the backup")])
+@pytest.mark.parametrize("is_named", [False, True])
+def test_a_damaged_value_comes_from_the_backup_or_the_log(host: Host, key: bytes, hint: str, is_named: bool) -> None:
+    database = host.has_directory("crashed") / "member/snap/db"
+    with open_direct(str(database)) as source:
+        item = next(item for item in source.items(Selection()) if item.key.endswith(key))
+    right, wrong = (encode_key_value(one) for one in (item, item._replace(value=bytes(len(item.value)))))
+    database.write_bytes(database.read_bytes().replace(right, wrong))
+    last = host.has_file("last.db", 1)
+    plan = host.plan(*(("--from", host.data) if is_named else ()))
+    assert (plan["source"], plan["why_incomplete"]) == (f"{last} + the log of {host.data}", ""), hint
 
 
 def test_the_backup_of_an_installation_with_another_authority_is_not_chosen(host: Host) -> None:
@@ -321,6 +368,11 @@ def test_the_backup_of_an_installation_with_another_authority_is_not_chosen(host
         ("last=1,5 revision=60 hash=0 compacted=7 data=whole", ""),
         ("last=1,5 revision=1 hash=0 compacted=7 data=whole", "only the logs of 1 of 3 members could be compared"),
         ("last=1,5 revision=0 hash=0 compacted=-1 data=damaged", "only the logs of 1 of 3 members could be compared"),
+        ("last={term},5 revision=0 hash=0 compacted=-1 data=damaged log=whole", ""),
+        (
+            "member=2 last=1,5 revision=60 hash=0 compacted=7 data=whole",
+            "only the logs of 1 of 3 members could be compared",
+        ),
         ("last=9,900 revision=0 hash=0 compacted=-1 data=damaged", "the log of cp2 goes further"),
     ],
 )
@@ -332,7 +384,10 @@ def test_with_several_members_nothing_is_promised_without_the_sound_logs_of_a_ma
     host.plane.write_manifest("etcd", host.plane.etcd_command(initial_cluster=members))
     host.has_directory("crashed", is_damaged=True)
     host.has_file("last.db", 1)
-    plan = host.plan("--seen", f"cp2 member=2 cluster=1 {line} state=stopped")
+    end = end_of_log(host.data / "member/wal")  # the source lists only this member, so the other one borrows its id
+    plan = host.plan(
+        "--seen", f"cp2 member={end.owner.node_id:x} cluster=1 {line.format(term=end.last[0])} state=stopped"
+    )
     assert (plan["why_incomplete"], plan["sources"][0]["lost_revisions"]) == (why, None if why else 0)
 
 
@@ -379,14 +434,15 @@ def test_a_key_is_asked_for_only_if_the_best_source_needs_it(host: Host, monkeyp
         terminal.setattr("sys.stdin.isatty", lambda: True)
         terminal.setattr("click.prompt", lambda *_, **__: str(host.kit))
         assert host.plan()["revision_before"] == host.past.revisions["crashed"]
-    shutil.rmtree(host.place / "state")  # it remembers the empty cluster, which this host never had
-    host.has_directory("crashed", (NOW - time.time()) / HOUR, is_damaged=True)
     packed = host.plane.path("/backup/etcd-snapshot.db.gz")
     packed.write_bytes(gzip.compress(host.has_file("first.db", 2).read_bytes()))
     packed.with_name("first.db").unlink()
     plan = host.plan()
     assert plan["source"] == f"{packed} + the log of {host.data}"
-    assert set(problems(plan).values()) == {"not checked, because it needs a key"}
+    assert not plan["why_incomplete"]  # the fingerprints show that the backups have nothing more
+    shutil.rmtree(host.place / "state")
+    assert host.run("recover", "--plan") == errors.KEY_UNAVAILABLE.exit_status
+    assert f"`sudo backstay recover --from {packed} --roll-forward`" in host.err
 
 
 def test_a_source_that_cannot_be_reached_is_named(host: Host) -> None:
@@ -395,7 +451,8 @@ def test_a_source_that_cannot_be_reached_is_named(host: Host) -> None:
     host.has_file("first.db", 2)
     plan = host.plan()
     assert "does not exist" in problems(plan)["near"]
-    assert plan["notices"][0].startswith("near may have newer data, but cannot be read")
+    assert plan["notices"][0].startswith("near has newer data")
+    assert plan["missing_keys"] == 5
     host.config.write_text("[repositories")
     assert "backstay.toml" in problems(host.plan())
 
@@ -454,7 +511,7 @@ def test_plain_copies_in_a_bucket_are_read_with_the_credentials_of_the_units(hos
         plan = host.plan()
         assert plan["source"].endswith(f"/etcd-backup-20231114-200000.db + the log of {host.data}")
         assert "not checked, because it needs a key" in problems(plan).values()
-        assert host.plan(*shlex.split(plan["sources"][0]["options"]))["why_incomplete"] == ""
+        assert host.plan(*shlex.split(plan["sources"][0]["options"]))["why_incomplete"].endswith("it needs a key")
 
 
 @pytest.mark.parametrize("option", ["--from", "--join", "--leave"])

@@ -12,7 +12,7 @@ from backstay.blobs.wrappers.rate_limit import Rate
 from backstay.crypto.key_slots import identity_of
 from backstay.snapshot.opened import open_file
 from tests.support import golden
-from tests.support.repository_cli import RepositoryCli
+from tests.support.repository_cli import RepositoryCli, forget_daily_keys
 from tests.support.sample_repository import CANARY, small_history
 
 
@@ -64,6 +64,7 @@ def test_a_golden_snapshot_and_its_data_directory_come_back(cli: RepositoryCli) 
 def test_without_an_identity_times_and_sizes_show_and_nothing_else(cli: RepositoryCli) -> None:
     cli.found()
     made = cli.back_up(small_history())
+    forget_daily_keys(cli.state)
     (listed,) = cli.json("list", cli.place)
     assert listed["sealed"]
     assert "revision" not in listed
@@ -318,6 +319,7 @@ def test_a_record_from_an_untrusted_writer_is_ignored(cli: RepositoryCli) -> Non
 def test_a_drill_without_an_identity_says_nothing_about_the_backup(cli: RepositoryCli) -> None:
     cli.found()
     cli.back_up(small_history())
+    forget_daily_keys(cli.state)
     assert cli.run("drill", cli.place) == 7
     assert "none of the given private keys can decrypt this backup" in cli.err
     assert not (cli.place / "facts").exists()
@@ -371,6 +373,7 @@ def test_another_host_is_admitted_by_the_root_key_and_by_nothing_else(cli: Repos
     assert admitted["changed"]
     assert cli.run("admit", cli.place, "--root-key", cli.kit, "--writer", "third", **second) != 0
     assert cli.json("backup", cli.place, "--from", path, **second)["base"]
+    assert "today's key" in cli.back_up(cluster)["base_reason"]  # a change of the trusted hosts begins a new key
     assert not cli.back_up(cluster)["base"]
     assert cli.run("verify", cli.place, "--all", "--level", "rebuilt", "-i", cli.key) == 0
     root = cli.kit.read_text().splitlines()[-1].encode()

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from backstay.crypto.key_slots import identity_of
-from tests.support.repository_cli import RepositoryCli
+from tests.support.repository_cli import RepositoryCli, forget_daily_keys
 from tests.support.sample_repository import Cluster, small_history
 
 AUDIT = identity_of(b"\6" * 32)
@@ -94,6 +94,7 @@ def test_a_rewrap_follows_the_recipients(cli: RepositoryCli) -> None:
     assert (len(planned["missing"]), planned["stale"], planned["changed"], stored(cli)) == (1, [], False, before)
     assert cli.run("recipient", "rewrap", cli.place, "-i", cli.key, "--dry-run") == 0
     assert "1 key file, for audit" in cli.out
+    forget_daily_keys(cli.state)
     assert cli.run("recipient", "rewrap", cli.place) == 7
     assert cli.json("recipient", "rewrap", cli.place, "-i", cli.key)["added"] == 1
     cli.json("recipient", "remove", cli.place, "operator", "--root-key", cli.kit)

@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 
 from backstay.cli.app import run
+from tests.support.repository_cli import forget_daily_keys
 from tests.support.sample_repository import Cluster, small_history
 
 TEXT = """\
@@ -56,6 +57,7 @@ def test_a_name_selects_location_state_identity_and_cluster(root: Path, capsys: 
     cluster: Cluster = small_history()
     made = answer(capsys, "backup", "near", "--from", cluster.file(root / "1.db"))
     assert made["cluster"] == "eu"
+    forget_daily_keys(root / "state")
     (listed,) = answer(capsys, "list", "near")
     assert not listed["sealed"]  # the configured identity opened it
     (root / "operator.key").rename(root / "elsewhere")

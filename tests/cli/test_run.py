@@ -17,6 +17,7 @@ from backstay.store.encryption.key_file import new_key_file
 from backstay.testing import Etcd
 from tests.support import fake_member
 from tests.support.fake_member import FakeMember
+from tests.support.repository_cli import forget_daily_keys
 from tests.support.snapshot_saves import content_of
 
 RECIPIENT = "age1mwp9q5q40wk7kczq4txyh9t4nkckc0vmzlt0p2ec87ml7uykcq6qtljyct"
@@ -276,6 +277,7 @@ def test_a_manual_verify_also_measures_the_rto(host: Host) -> None:
 def test_verify_without_an_identity_checks_less_and_records_no_failure(host: Host) -> None:
     """A level that could not be tried must not be stored as a failed verification."""
     host.once()
+    forget_daily_keys(host.root / "state")
     host.say("verify", "near", "--level", "rebuilt", status=3)
     assert "verification-failed" not in {each["code"] for each in host.status(0)["findings"]}
     (run_file,) = (host.root / "near").glob("runs/*/base/*/*/*/*")
@@ -339,7 +341,7 @@ def test_keys_beside_the_state_sign_where_the_state_is_lost(host: Host) -> None:
     keys = host.root / "keys"
     keys.write_text("".join(path.read_text() for path in (host.root / "state").glob("*/signing.key")))
     shutil.rmtree(host.root / "state")
-    assert host.once()["due"] == {}  # what the places hold is fresh
+    assert host.once("--signing-key", keys)["due"] == {}  # its own backups are fresh
     soon = ("--scale", "100000")
     without = by_name(host.once(*soon, status=3))
     assert without["near"]["problem"]["code"] == "signing-key-invalid"

@@ -18,6 +18,7 @@ from tests.support.kubelet import MEMBER_NAME, ControlPlane
 from tests.support.peers import Peer
 from tests.support.protected_host import ProtectedHost
 from tests.support.recoveries import break_database, fill, outgrow_the_first_segment, save
+from tests.support.repository_cli import forget_daily_keys
 from tests.support.sampling import few
 from tests.support.three_hosts import Hosts, recover, refused
 
@@ -67,6 +68,16 @@ def test_no_acknowledged_write_is_lost_with_a_destroyed_database(
         assert served(plane) == acknowledged
         assert len(list(plane.data.parent.iterdir())) == 3  # the data, the old data, and the journals
 
+        host.key.unlink()
+        acknowledged |= write(plane, "again", 5)
+        plane.kubelet.pause()
+        plane.kubelet.kill_all()
+        break_database(plane)
+        plane.kubelet.go_on()
+        assert host.json("recover", "--yes")["lost_nothing"]
+        assert served(plane) == acknowledged
+        assert host.json("hold", "list", "near", "--ended") == []
+
 
 def test_a_second_recovery_neither_undoes_the_first_nor_repeats_its_revisions(
     newest_peer: Peer, tmp_path: Path, capsys: pytest.CaptureFixture[str]
@@ -114,11 +125,13 @@ def test_the_empty_cluster_and_its_backup_are_replaced_by_the_directory_that_was
         with plane.client() as client:
             for _ in range(50):
                 client.kv.put(b"/registry/leases/kube-system/kube-scheduler", os.urandom(8))
-        assert host.run("backup", "near") == 0, host.err
+        assert host.run("backup", "near") == 3, host.err
 
         assert host.run("recover", "--yes") == errors.CLUSTER_HEALTHY.exit_status
         report = host.json("recover", "--yes", "--cluster-name", MEMBER_NAME)
         assert served(plane) == acknowledged
+        assert len(report["backups"]) == 1
+        assert host.json("hold", "list", "near") == []
         assert not report["lost_nothing"]
         assert report["loss"]["why_unknown"]
 
@@ -190,6 +203,7 @@ def test_the_archive_has_what_a_lost_disk_had(
 
         shutil.rmtree(plane.data)
         host.key.unlink()
+        forget_daily_keys(host.place / "state")
         assert host.run("recover", "--plan") == errors.KEY_UNAVAILABLE.exit_status
         plane.kubelet.go_on()
         plane.wait_ready()

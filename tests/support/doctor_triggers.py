@@ -36,6 +36,7 @@ from backstay.host.discovery import Discovery, Installation, InstallationKind, K
 from backstay.host.discovery.search import INSTALLATION_UNREADABLE
 from backstay.host.silent_mounts import Mount
 from backstay.recover.bootstrap.survivors import LogEnd
+from backstay.repository.retention.break_holds import HISTORY_BREAK
 from backstay.snapshot.contents import Contents
 from backstay.snapshot.inspect import Inspection
 from backstay.text.values import ClusterId, MemberId, Revision
@@ -219,6 +220,11 @@ TRIGGERS: dict[str, Callable[[], Facts]] = {
     "even-members": lambda: facts(live=live([health()], members=(member(2), member(3, name="two")))),
     "two-clusters": lambda: facts(peers=(peer("cp2", OTHER_URL, True, True, frozenset({77, 78})),)),
     "cluster-emptied": lambda: facts(earlier=EarlierHistory(10**9, Path("/backup/monday.db"), "it is of this host")),
+    "history-break": lambda: facts(breaks=(HISTORY_BREAK.at("nas", "the revision fell from 900 to 1"),)),
+    "members-not-joined": lambda: facts(
+        live=replace(healthy.FACTS.live, answers=(replace(healthy.FACTS.own_answer, revision=10**9),)),
+        peers=(peer("cp2", OTHER_URL),),
+    ),
     "member-removed": lambda: facts(**REMOVED),
     "manifest-unsealed": lambda: facts(
         installation=replace(INSTALLATION, flags={"initial-cluster": "a=https://10.0.0.1:2380,b=https://10.0.0.2:2380"})

@@ -12,6 +12,12 @@ from backstay.cli.app import run
 from tests.support.sample_repository import Cluster
 
 
+def forget_daily_keys(state: Path) -> None:
+    """Make the host with this state directory as blind as it is for the backups of earlier days."""
+    for key in state.glob("*/epoch-*"):
+        key.unlink()
+
+
 class RepositoryCli:
     """A directory with a repository's place, keys and state, and the commands with it."""
 

@@ -103,11 +103,12 @@ class OpenPlainCopy:
         newest one may have another history.
         """
         copy = self._copy
+        if self.breaks():
+            return None
         if copy.state_directory is not None:
             own = LastBackups(copy.state_directory, copy.cluster, self._destination.store.location, copy.disk).read()
-            if not own or self.breaks():
-                return None
-            self._cluster = replace(self._cluster, cluster=origin_at(self._destination, own[-1].name).cluster)
+            if own:
+                self._cluster = replace(self._cluster, cluster=origin_at(self._destination, own[-1].name).cluster)
         return next((saved for _, saved, whose in self._recorded_backups(now, _LOOKED_AT) if whose is Whose.OWN), None)
 
     def store(self, source: ReadCluster, taken: datetime) -> Stored:

@@ -53,11 +53,15 @@ def find_continuity(
     remembered: Sequence[LastBackup],
     memory: WriterMemory | None,
     *,
+    scope: str,
     cluster_id: str,
     max_key_loss: float,
     reading: tuple[datetime, datetime],
 ) -> Continuity:
-    """Compare `state` with the last backups of this host. `reading` is the time in which `state` was read and checked."""
+    """Compare `state` with the last backups of this host.
+
+    `scope` has the id of the repository and the name of the cluster. `reading` is the time in which `state` was read.
+    """
     last = remembered[-1] if remembered else None
     if last is not None:
         previous = last.id
@@ -82,7 +86,7 @@ def find_continuity(
                     previous=previous, broken=broken, differs=differs, lineage=_lineage_of(older.id), continued=older
                 )
     if is_recovered and not any(state.recoveries[-1] in older.state.recoveries for older in remembered):
-        lineage = _lineage_after_recovery(state, cluster_id)
+        lineage = _lineage_after_recovery(state, scope, cluster_id)
         return Continuity(previous=previous, broken=broken, differs="the cluster was recovered", lineage=lineage)
     if has_left or is_recovered:
         return Continuity(previous=previous, broken=broken, differs=_why_left(state, before))
@@ -93,7 +97,7 @@ def first_lineage(repository: Repository, state: Fingerprint, cluster: str, clus
     """The lineage for a host that remembers no backup. Raises as `newest_lineage` does."""
     newest = newest_lineage(repository, cluster, cluster_id)
     if state.recoveries and (not newest or newest in state.recoveries[-1].lineages):
-        return _lineage_after_recovery(state, cluster_id)
+        return _lineage_after_recovery(state, f"{repository.id} {cluster}", cluster_id)
     return newest or lineage_id(entropy(8), cluster_id)
 
 
@@ -131,6 +135,7 @@ def release_settled_breaks(
     state: Fingerprint,
     host: WriterState,
     *,
+    cluster: str,
     max_key_loss: float,
     now: datetime,
     entropy: Entropy,
@@ -143,7 +148,7 @@ def release_settled_breaks(
     if not state.recoveries and not returned_to:
         return
     with contextlib.suppress(errors.BackstayError):
-        for hold in open_breaks(repository):
+        for hold in open_breaks(repository, cluster):
             if hold.points == (returned_to,):
                 reason = "etcd has the data of this backup again"
             elif all(is_accepted(state, point, max_key_loss) for point in hold.points):
@@ -165,9 +170,9 @@ def _why_left(state: Fingerprint, before: Fingerprint) -> str:
     return "the data of the cluster does not continue the last backup"
 
 
-def _lineage_after_recovery(state: Fingerprint, cluster_id: str) -> str:
+def _lineage_after_recovery(state: Fingerprint, scope: str, cluster_id: str) -> str:
     """All hosts of a recovered cluster compute the same id, so that they go on sharing one lineage."""
-    return lineage_id(state.recoveries[-1].member.encode(), cluster_id)
+    return lineage_id(f"{scope} {state.recoveries[-1].member}".encode(), cluster_id)
 
 
 def _lineage_of(backup: str) -> str:

@@ -202,6 +202,7 @@ def run(
         fingerprint,
         state.last_backups(options.cluster).read(),
         memory,
+        scope=f"{repository.id} {options.cluster}",
         cluster_id=cluster_id,
         max_key_loss=options.max_key_loss,
         reading=(options.began or now, clock.now()),
@@ -258,7 +259,14 @@ def _record_continuity(
 ) -> tuple[Finding, ...]:
     """Update the holds for breaks, and remember the fingerprint. A failure is only a finding, because the backup exists."""
     release_settled_breaks(
-        repository, continuity, new.state, state, max_key_loss=options.max_key_loss, now=new.time, entropy=entropy
+        repository,
+        continuity,
+        new.state,
+        state,
+        cluster=new.cluster,
+        max_key_loss=options.max_key_loss,
+        now=new.time,
+        entropy=entropy,
     )
     try:
         if continuity.broken is not None:

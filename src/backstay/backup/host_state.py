@@ -5,7 +5,7 @@
     STATE/<repository>/signing.key.next                         a new key, which replaces signing.key when the repository trusts it
     STATE/<repository>/epoch-<epoch>                            the key of today, or of the last backup: trust number, key in hex
     STATE/<repository>/point-<cluster>-<lineage>-<sequence>     the memory of the last point (repository.points.memory)
-    STATE/<repository>/earlier-<cluster>-<revision>             the time of an older point with a higher revision than the last
+    STATE/<repository>/earlier-<cluster>-<revision>             up to 0.3.0: the time of an older point with a higher revision
     STATE/<repository>/companions-<cluster>-<random>            the last companions (`StoredCompanions`): digest, base, run, size
     STATE/<repository>/seen-<lineage>-<sequence>                SHA-256 of the newest known manifest of a lineage
     STATE/<repository>/trust-<number>                           SHA-256 of the newest trust document that a backup used
@@ -254,11 +254,7 @@ class WriterState:
                 yield RememberedPoint(int(path.name.rpartition("-")[2]), made)
 
     def remember(self, memory: WriterMemory) -> None:
-        """Store the memory of a committed point, and remove the memory of older points.
-
-        If a cluster started again on an emptied disk, its revisions are lower than before. Then a file `earlier-...` keeps the
-        highest older revision, so that `doctor` can report the loss.
-        """
+        """Store the memory of a committed point, and remove the memory of older points."""
         self._make()
         before = self._points(memory.cluster)
         path = self._directory / f"point-{memory.cluster}-{memory.lineage}-{memory.sequence:016d}"
@@ -267,13 +263,13 @@ class WriterState:
         with durable_file(self._disk, path) as file:
             for piece in encode_memory(memory):
                 file.write([piece])
-        furthest = max(self.remembered(memory.cluster), default=None)
-        if furthest is not None and furthest.revision > memory.revision:
-            note = self._directory / f"earlier-{memory.cluster}-{furthest.revision}"
-            self._note(note, f"{furthest.time.isoformat()}\n")
         for old in before:
             self._remove(old)
         self._remove_old_epochs(memory.based_at)
+        epochs = list(self._epochs())
+        for epoch, trust, _ in epochs:
+            if any(trust < later for _, later, _ in epochs):  # the keys were rotated
+                self._remove(epoch)
 
     def companions(self, cluster: str) -> StoredCompanions | None:
         """The companions that this host stored last. If this is None, the next backup stores them again."""

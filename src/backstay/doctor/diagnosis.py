@@ -12,7 +12,7 @@ from backstay.doctor.repairs.steps import Repair
 from backstay.doctor.rule import Advice, Check, Decision, Rule
 from backstay.doctor.subjects import disk, installation, quota
 from backstay.errors.findings import Finding, Severity
-from backstay.errors.suggest import OWN, Command, options, suggest
+from backstay.errors.suggest import OWN, Command, fragment, options, suggest
 from backstay.errors.unknown import Unknown
 
 NONE = "none"
@@ -133,9 +133,8 @@ def _advised(diagnosis: Diagnosis, advice: Advice, explained: set[str]) -> Diagn
             f"find out {advice.what}, then run doctor again before you change anything", advice.look, advice
         )
     if isinstance(advice, Repair):
-        fix = suggest(
-            OWN, "sudo backstay doctor --fix{}", options("--cause", [] if advice.is_safe else [diagnosis.cause])
-        )
+        cause = options("--cause", [] if advice.is_safe else [diagnosis.cause])
+        fix = suggest(OWN, "sudo backstay doctor --fix{}{}", cause, fragment(" --yes" if advice.is_requested else ""))
         diagnosis = replace(diagnosis, next_command=fix, repair=advice)
     elif isinstance(advice, Command):
         diagnosis = replace(diagnosis, next_command=advice)

@@ -23,6 +23,7 @@ from backstay.etcd.health import EndpointHealth
 from backstay.etcd.messages.results import HashKV, Member, MemberStatus
 from backstay.formats.membership import Member as StoredMember
 from backstay.formats.wal import Metadata
+from backstay.history.last_backups import LastBackup
 from backstay.host import ClockState, Connection, DiskSpace, Listener, LockHolder, Process, UnitState
 from backstay.host.discovery import EtcdHost, Installation, InstallationKind, KubernetesServer
 from backstay.host.images import ImageState
@@ -187,10 +188,10 @@ class OtherStore(NamedTuple):
 
 
 class EarlierHistory(NamedTuple):
-    """A backup from before etcd's disk was emptied. `source` is None if it is in a repository; `why` proves whose it is."""
+    """A backup that the running cluster does not continue, or whose keys it has lost. `why` has the evidence."""
 
     revision: int
-    source: Path | None
+    source: Path | str
     why: str
 
 
@@ -312,6 +313,13 @@ class Facts:
     """The directories of --backups, which `recover` does not search."""
     repositories: tuple[str, ...] = ()
     earlier: Maybe[EarlierHistory | None] = None
+    is_empty: Maybe[bool] | None = None
+    """Whether an etcd whose data is not mounted has only what a control plane writes by itself."""
+    last_backups: tuple[LastBackup, ...] = ()
+    """The newest backup that this host has made of its etcd, for each destination."""
+    remembered_members: tuple[StoredMember, ...] = ()
+    breaks: Maybe[tuple[Finding, ...]] = ()
+    """The breaks in the backups about which nobody has decided."""
 
     # The members
     live: LiveFacts | None = None
@@ -347,6 +355,11 @@ class Facts:
     def server(self) -> KubernetesServer | None:
         """The k3s or RKE2 of this host."""
         return self.discovery.server if self.discovery is not None else None
+
+    @property
+    def is_data_unmounted(self) -> bool:
+        """Whether etcd's data exists only inside its container."""
+        return self.installation is not None and "data-dir" in self.installation.unmounted
 
     @property
     def is_pod(self) -> bool:

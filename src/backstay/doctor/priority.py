@@ -133,6 +133,7 @@ RULES = (
     tls.not_loaded,
     api_server.not_ready,
     # Warnings that block somebody's work, or that will at the next start
+    members.history_break,
     kubelet.manifest_copy,
     settings.forced,
     members.default_address,

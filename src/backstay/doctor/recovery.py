@@ -88,7 +88,7 @@ def restore_alone(facts: Facts) -> Advice:
     """Create the cluster again on this host, from its own files or from a backup."""
     source = _best_source(facts)
     distribution = distribution_of(facts.discovery) if facts.discovery is not None else None
-    if distribution is None and is_recoverable(facts) and source is None and not facts.repositories:
+    if distribution is None and is_recoverable(facts) and source is None and not _may_have_source(facts):
         task = "doctor has found no backup: bring one to this host, and run `sudo backstay recover --from SOURCE`"
         return Decision(task, suggest(OWN, "sudo backstay recover --plan{}", _which_etcd(facts), note="searches again"))
     if (distribution is None and is_recoverable(facts)) or (distribution is not None and source is None):
@@ -109,6 +109,12 @@ def restore_alone(facts: Facts) -> Advice:
     why = f"this prepares the restore of {distribution.title}, and prints its steps"
     prepare = suggest(OWN, "sudo backstay recover --from {}", _with_options(source), note=why)
     return fragment("{} && {}", stop_command(distribution, facts.root), prepare) if is_in_use else prepare
+
+
+def _may_have_source(facts: Facts) -> bool:
+    """Whether `recover` may find what doctor does not read: a repository, or the readable pages of a damaged database."""
+    has_pages = isinstance(facts.stored, StoredFacts) and facts.stored.inspection is not None
+    return bool(facts.repositories or facts.last_backups or has_pages)
 
 
 def _restore_beside(facts: Facts, source: RestoreSource | None, *, is_in_use: bool) -> Advice:
@@ -155,7 +161,20 @@ def ask_the_others(facts: Facts) -> Decision:
     if first.listens:
         task = f"etcd runs on {names}, but does not answer this host: let this host reach the client port, or run doctor there"
     unknown = Unknown(f"the state of {names}", first.answer.why) if isinstance(first.answer, Unknown) else None
-    return Decision(task, doctor_on(first.host, facts), unknown)
+    if not _is_damaged(facts) or first.listens or facts.installation is None or not is_recoverable(facts):
+        return Decision(task, doctor_on(first.host, facts), unknown)
+    # Each damaged host names the next one in the alphabet, so that the advice does not go in a circle.
+    task = (
+        f"start etcd on {names}, as doctor there advises. If their data is damaged too, run `sudo backstay recover --look` on "
+        "each host, and then doctor here with --seen LINE for each: it chooses the host with the newest data"
+    )
+    following = next((peer for peer in silent if peer.name > facts.installation.name), None)
+    look = doctor_on(following.host, facts) if following else suggest(OWN, "sudo backstay recover --look")
+    return Decision(task, look, unknown)
+
+
+def _is_damaged(facts: Facts) -> bool:
+    return isinstance(facts.stored, StoredFacts) and facts.stored.is_damaged
 
 
 def bootstrap_from_survivors(facts: Facts) -> Command:
@@ -164,7 +183,7 @@ def bootstrap_from_survivors(facts: Facts) -> Command:
     again = "the command below prints a new --seen option; run `backstay doctor` here again, with that option"
     if (running := _in_use(facts)) is not None:
         return _on(running, facts, suggest(OWN, "sudo backstay recover --stand-by --for {}", running.name, note=again))
-    chosen = chosen or facts.survivors[0]
+    chosen = chosen or max(facts.survivors, key=lambda survivor: (survivor.log.last, -survivor.log.owner.node_id))
     others = [survivor for survivor in facts.survivors if survivor is not chosen]
     if (free := next((survivor for survivor in others if not survivor.stands_by), None)) is not None:
         return _on(free, facts, suggest(OWN, "sudo backstay recover --stand-by --for {}", chosen.name, note=again))

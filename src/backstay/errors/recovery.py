@@ -41,8 +41,8 @@ class SourceUnclear(BackstayError):
         code="source-unclear",
         exit_status=ExitStatus.USAGE,
         side=Side.YOU,
-        meaning="The data directory and the backups that `backstay recover` found come from two different clusters. Neither "
-        "cluster is empty, so backstay does not guess which one you want.",
+        meaning="Several of the sources that `backstay recover` found have data that the others lack: etcd was emptied or "
+        "restored, or somebody has deleted many keys. backstay does not guess which data you want, not even with --yes.",
         next_step="specify the source with `backstay recover --from SOURCE`; `backstay kube diff A B` compares the two",
     )
 

@@ -26,6 +26,27 @@ class RecoveryRecord:
     files: tuple[str, ...] = ()
     """A digest for each file and directory among which the source was chosen."""
 
+    @classmethod
+    def of(
+        cls, compared: Iterable[str], *, member: str, source_revision: int, raised_to: int, keys: int
+    ) -> RecoveryRecord:
+        """The record of a recovery that has chosen among the sources `compared`, which are named as for `covers`."""
+        lineages: dict[str, int] = {}
+        files = set()
+        for name, _, sequence in (source.partition("-") for source in compared):
+            if sequence:
+                lineages[name] = max(int(sequence), lineages.get(name, 0))
+            else:
+                files.add(name)
+        return cls(
+            member=member,
+            source_revision=source_revision,
+            raised_to=raised_to,
+            keys=keys,
+            lineages=lineages,
+            files=tuple(sorted(files)),
+        )
+
     def covers(self, backup: str) -> bool:
         """Whether this recovery has decided about a backup. `backup` is its id in a repository, or the digest of a file."""
         lineage, _, sequence = backup.partition("-")

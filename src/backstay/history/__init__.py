@@ -3,6 +3,7 @@
 fingerprint    what a comparison needs of one state: numbers and hashes, but no key and no value
 relation       `compare`: same, ahead, behind, diverged, unrelated or unknown
 breaks         whether a state fails to continue a backup, or has lost most of its keys
+heads          the states that no other state contains
 mass_deletion  finds the last revision before most keys were deleted
 last_backups   the fingerprints of this host's last backups, in its state directory
 """

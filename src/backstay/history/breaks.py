@@ -8,6 +8,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from enum import Enum
 
+from backstay.formats.recovery_record import RecoveryRecord
 from backstay.history.fingerprint import LASTING, Fingerprint, KeyKind
 from backstay.history.relation import may_continue, missing_keys
 from backstay.policy.key_loss import MAX_KEY_LOSS
@@ -61,9 +62,13 @@ def is_accepted(state: Fingerprint, backup_id: str, max_key_loss: float, since: 
     `since` is the fingerprint of the backup, if it is known.
     """
     recoveries = state.recoveries if since is None else state.recoveries_since(since)
-    if not recoveries or not recoveries[-1].covers(backup_id):
-        return False
-    recovery = recoveries[-1]
+    # A later recovery may not have seen a backup about which an earlier one has decided.
+    is_covered = any(recovery.covers(backup_id) for recovery in recoveries)
+    return is_covered and has_data_of(state, recoveries[-1], max_key_loss)
+
+
+def has_data_of(state: Fingerprint, recovery: RecoveryRecord, max_key_loss: float) -> bool:
+    """Whether `state`, which `recovery` has made, has not lost most of its keys since."""
     return state.keys is None or state.keys.count(*LASTING) >= (1 - max_key_loss) * recovery.keys
 
 

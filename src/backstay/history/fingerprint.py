@@ -9,7 +9,7 @@ import hashlib
 import re
 from array import array
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import IntEnum
 
 from backstay.formats import schema
@@ -171,6 +171,17 @@ def fingerprint_of(store: OpenedStore, records: RecordIndex | None = None) -> Fi
         recoveries=recoveries_of(store),
         encryption=hashlib.sha256(sealing).hexdigest()[:16] if sealing else "",
     )
+
+
+def before_unused_bump(state: Fingerprint, store: OpenedStore) -> Fingerprint:
+    """The state that was restored, if another tool has raised the revision and nobody has written since; otherwise `state`."""
+    if state.raised_to != state.revision or any(own.raised_to == state.revision for own in state.recoveries):
+        return state
+    written = max((record.revision.main for record in store.records() if record.item.key), default=1)
+    assert state.records is not None
+    old = state.records
+    records = RecordIndex(mains=old.mains[:-1], marks=old.marks[:-1], digests=old.digests[:-1], keys=old.keys[:-1])
+    return replace(state, revision=written, compact_revision=written, raft_index=None, records=records)
 
 
 def raft_index_of(store: OpenedStore) -> int:

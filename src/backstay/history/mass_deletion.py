@@ -1,4 +1,4 @@
-"""Finds the last revision before a mass deletion in the history of a store."""
+"""Finds the last revision before a mass deletion in the history of a store or of an archive."""
 
 from __future__ import annotations
 
@@ -6,25 +6,25 @@ from bisect import bisect_right
 from collections import Counter
 
 from backstay.history.fingerprint import LASTING, Fingerprint, KeyKind, kind_of
-from backstay.snapshot.opened import OpenedStore
-from backstay.sources.stored import StoredSource
+from backstay.sources.selection import Selection
+from backstay.sources.source import Source
 from backstay.text.values import Revision
 
 
-def revision_before_deletion(store: OpenedStore, state: Fingerprint, since: int, max_key_loss: float) -> int | None:
+def revision_before_deletion(source: Source, state: Fingerprint, since: int, max_key_loss: float) -> int | None:
     """The last revision from `since` on that had the most of the keys which are deleted now; None if these are too few.
 
-    `state` is the fingerprint of `store`. The deletion may have taken many revisions. Raises `FormatError`.
+    `state` is the fingerprint of `source`. The deletion may have taken many revisions. Raises the errors of reading.
     """
     assert state.records is not None and state.keys is not None
-    start = Revision(max(since, state.compact_revision, 1))
-    deletions = sum(mark & 1 for mark in state.records.marks[bisect_right(state.records.mains, start) :])
+    start = Revision(max(since, source.compact_revision, 1))
     # A few keys that came and went while the store was young are not a mass deletion.
     allowed = max_key_loss * state.keys.count(*LASTING) if state.keys.count(KeyKind.USER) else 0
-    if deletions <= allowed:
+    deletions = sum(mark & 1 for mark in state.records.marks[bisect_right(state.records.mains, start) :])
+    if start >= state.revision or (state.compact_revision <= start and deletions <= allowed):
         return None
     changes: Counter[int] = Counter()
-    for created, deleted in _lives_of_deleted_keys(store, start):
+    for created, deleted in _lives_of_deleted_keys(source, start):
         changes[created] += 1
         changes[deleted] -= 1
     existing = most = best = 0
@@ -36,15 +36,15 @@ def revision_before_deletion(store: OpenedStore, state: Fingerprint, since: int,
     return best if most > allowed else None
 
 
-def _lives_of_deleted_keys(store: OpenedStore, start: Revision) -> list[tuple[int, int]]:
+def _lives_of_deleted_keys(source: Source, start: Revision) -> list[tuple[int, int]]:
     """The revisions at which each lasting key that no longer exists was last created, and deleted."""
-    existing = {
-        key: created
-        for key, created, _, _, lease, _ in StoredSource(store).key_fields(start)
-        if kind_of(key, lease) in LASTING
+    existing: dict[bytes, int] = {
+        entry.key: entry.create_revision
+        for entry in source.keys(Selection(), start, sizes=False)
+        if kind_of(entry.key, entry.lease) in LASTING
     }
     deleted: dict[bytes, tuple[int, int]] = {}
-    for revision, item in store.records(Revision(start + 1)):
+    for revision, item in source.records(Selection(), Revision(start + 1)):
         created = existing.pop(item.key, None)
         deleted.pop(item.key, None)
         if revision.tombstone and created is not None:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from array import array
 from bisect import bisect_right
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from enum import Enum
 
@@ -66,6 +66,17 @@ def missing_keys(state: Fingerprint, other: Fingerprint) -> int | None:
         return None
     present = set(state.keys.hashes)
     return sum(key not in present for key in other.keys.hashes_of(*LASTING))
+
+
+def unique_keys(state: Fingerprint, among: Iterable[Fingerprint]) -> int:
+    """How many keys of `state` have a value that no other of these states has now."""
+
+    def current(records: RecordIndex | None) -> set[int]:
+        rows = zip(records.keys, records.marks, records.digests, strict=True) if records else ()
+        newest = {key: 0 if mark & 1 else digest for key, mark, digest in rows if key != BUMP_KEY}
+        return set(newest.values()) - {0}
+
+    return len(current(state.records).difference(*(current(other.records) for other in among if other is not state)))
 
 
 def differing_values(state: Fingerprint, other: Fingerprint) -> int:

@@ -2,33 +2,30 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+import contextlib
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from backstay import errors
 from backstay.config.model import Cluster, Configuration, Form, RepositoryEntry
 from backstay.config.parser import load
-from backstay.config.search_path import find
+from backstay.config.search_path import SYSTEM, VARIABLE, find
 from backstay.errors.suggest import Command, fragment, options
+from backstay.host import Host
+from backstay.host.discovery import systemd_syntax
 from backstay.host.silent_mounts import Mount, is_below
 from backstay.repository.object_names import DESCRIPTION
-
-if TYPE_CHECKING:
-    from backstay.repository.points.writer_state import RememberedPoint
 
 
 @dataclass(frozen=True, slots=True)
 class ConfiguredBackups:
-    """The backups of one cluster. `repositories` are arguments for `backstay restore`, `folders` hold plain copies.
-
-    `remembered` is the backup with the highest revision among the backups that this host has made.
-    """
+    """The backups of one cluster. `repositories` are arguments for `backstay restore`, `folders` hold plain copies."""
 
     repositories: tuple[str, ...] = ()
     folders: tuple[Path, ...] = ()
-    remembered: RememberedPoint | None = None
+    configuration: Configuration | None = None
+    cluster: Cluster | None = None
 
 
 def find_configured_backups(
@@ -65,7 +62,8 @@ def find_configured_backups(
             for repository in cluster.repositories
             if repository.form is Form.PLAIN and (folder := folder_of(repository)) is not None
         ),
-        _remembered(cluster, configuration, environment),
+        configuration,
+        cluster,
     )
 
 
@@ -80,16 +78,10 @@ def folder_of(entry: RepositoryEntry) -> Path | None:
     return Path(entry.location.removeprefix("file://")) if entry.location.startswith(("/", "file:///")) else None
 
 
-def _remembered(
-    cluster: Cluster, configuration: Configuration, environment: Mapping[str, str]
-) -> RememberedPoint | None:
-    if all(repository.form is not Form.REPOSITORY for repository in cluster.repositories):
-        return None
-    from backstay.backup.host_state import furthest_point
-    from backstay.resolve.repositories import Access  # loaded only where there is a repository
-
-    state = Access.from_arguments((), environment).of(configuration).state_directory
-    return furthest_point(state, cluster.name)
+def silent_repositories(cluster: Cluster, host: Host) -> list[str]:
+    """The names of the repositories on a mount whose server does not answer. Opening one would hang."""
+    folders = {entry.name: folder_of(entry) for entry in cluster.repositories}
+    return [name for name, folder in folders.items() if folder is not None and is_below(folder, host.silent_mounts())]
 
 
 def _named(configuration: Configuration, cluster: Cluster, repository: str) -> Command:
@@ -112,3 +104,34 @@ def _has_repository(entry: RepositoryEntry, silent_mounts: Sequence[Mount]) -> b
 
 def _plain(url: str) -> str:
     return url.rstrip("/").lower()
+
+
+def host_configuration(given: str, environment: Mapping[str, str], host: Host) -> tuple[Path, Configuration] | None:
+    """The path and the content of backstay.toml; None if `host` has none. `given` is the value of --config. Raises as `load`."""
+    try:
+        file = find(given, environment, Path())
+    except errors.ConfigurationNotFound:
+        if given or environment.get(VARIABLE):
+            raise
+        if not (file := host.path(SYSTEM)).is_file():
+            return None
+    return file, load(file)
+
+
+def with_saved_variables(environment: Mapping[str, str], host: Host) -> Mapping[str, str]:
+    """`environment` with the credentials that `deploy systemd` has saved for the backups, because sudo passes on no variables.
+
+    The variables of one provider come from one place: a key from the shell and a token from a file would not fit together.
+    """
+    found = dict(environment)
+    for content in _variable_files(host.path(SYSTEM).parent):
+        providers = {name.partition("_")[0] for name in found} - {"BACKSTAY"}
+        saved = systemd_syntax.variables(content)
+        found = {name: text for name, text in saved.items() if name.partition("_")[0] not in providers} | found
+    return found
+
+
+def _variable_files(directory: Path) -> Iterator[bytes]:
+    for path in sorted(directory.glob("*.env"), key=lambda path: len(path.name)):
+        with contextlib.suppress(OSError):  # only root can read them
+            yield path.read_bytes()

@@ -3,17 +3,35 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from functools import partial
 from pathlib import Path
 
 from backstay import errors
+from backstay.backup.host_state import furthest_point
+from backstay.config.model import Cluster
 from backstay.doctor.probes.gather import Search
-from backstay.etcd.connection_options import ConnectionOptions
+from backstay.errors.findings import Finding
+from backstay.etcd.connection_options import ConnectionOptions, Endpoint
+from backstay.history.fingerprint import Fingerprint
+from backstay.history.last_backups import LastBackup
 from backstay.host import Host
-from backstay.host.discovery import discover
+from backstay.host.discovery import Installation, discover
+from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.resolve.clusters import reach
-from backstay.resolve.configured_backups import ConfiguredBackups, find_configured_backups
+from backstay.resolve.configured_backups import (
+    ConfiguredBackups,
+    find_configured_backups,
+    silent_repositories,
+    with_saved_variables,
+)
 from backstay.resolve.connection_options import ConnectionSettings
 from backstay.resolve.login import with_configured_login
+from backstay.resolve.own_backups import own_backups, remembered_members
+from backstay.resolve.repositories import Access
+from backstay.runtime.workers import ThreadedWorkers
+from backstay.telemetry import SilentReporter
+
+_BREAKS_SECONDS = 6.0
 
 
 def search_for(
@@ -63,6 +81,14 @@ def search_for(
             *notes,
             f"according to backstay.toml, the backups are in {', '.join(places.repositories)}; `backstay status` checks them",
         )
+    access = Access.from_arguments((), with_saved_variables(environment, host))
+    if places.configuration is not None:
+        access = access.of(places.configuration)
+    cluster = places.cluster
+    remembered = own_backups(discovery.chosen, access, host.root, cluster.name if cluster else "")
+    last_backups = tuple(backups[-1] for backups in remembered) or _before_upgrade(cluster, access)
+    if connection.names_etcd and not _reaches(options, discovery.chosen):
+        last_backups = ()  # the user has named another etcd
     return Search(
         discovery,
         options=options,
@@ -70,5 +96,46 @@ def search_for(
         backup_directories=tuple(places.folders),
         named_backups=backups,
         repositories=places.repositories,
-        remembered=places.remembered,
+        last_backups=last_backups,
+        remembered_members=remembered_members(remembered),
+        max_key_loss=cluster.max_key_loss if cluster else MAX_KEY_LOSS,
+        read_breaks=partial(_read_breaks, cluster, access, host) if cluster else tuple,
     )
+
+
+def _reaches(options: ConnectionOptions | None, etcd: Installation | None) -> bool:
+    return options is not None and etcd is not None and options.endpoints[0] in map(Endpoint.parse, etcd.client_urls)
+
+
+def _before_upgrade(cluster: Cluster | None, access: Access) -> tuple[LastBackup, ...]:
+    """Up to backstay 0.3.0, a host remembered no fingerprint."""
+    point = furthest_point(access.state_directory, cluster.name) if cluster else None
+    if cluster is None or point is None:
+        return ()
+    last = LastBackup(
+        id="",
+        name=f"the backup of {point.time:%Y-%m-%d}",
+        cluster=cluster.name,
+        location=cluster.repositories[0].name,
+        time=point.time,
+        members=(),
+        state=Fingerprint(revision=point.revision),
+    )
+    return (last,)
+
+
+def _read_breaks(cluster: Cluster, access: Access, host: Host) -> tuple[Finding, ...]:
+    """The breaks in the repositories that answer soon. `backstay status` reports the others."""
+    from backstay.resolve.destinations import ConfiguredCopy, Wiring, promised_to, usual_tools
+
+    def read(copy: ConfiguredCopy) -> tuple[Finding, ...]:
+        with copy.open() as opened:
+            return opened.breaks()
+
+    copies = Wiring(access, SilentReporter(), usual_tools(access, SilentReporter())).copies(
+        cluster, promised_to(cluster)
+    )
+    silent = silent_repositories(cluster, host)
+    copies = [copy for copy in copies if copy.name not in silent]
+    answers = ThreadedWorkers().work({copy.name: partial(read, copy) for copy in copies}, _BREAKS_SECONDS)
+    return tuple(finding for answer in answers.values() if isinstance(answer, tuple) for finding in answer)

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import contextlib
+import os
+from collections.abc import Callable, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -12,9 +14,10 @@ from backstay.durable import LocalDisk, scratch_directory
 from backstay.durable.rename import move
 from backstay.host import Host
 from backstay.host.control_plane import is_locked
-from backstay.host.discovery import EtcdHost, HostFiles, discover
+from backstay.host.discovery import EtcdHost, HostFiles, Installation, discover
 from backstay.recover import RecoverOptions, gather_host
-from backstay.recover.bootstrap.facts import refuse_serving
+from backstay.recover.bootstrap.facts import refuse_in_use
+from backstay.recover.earlier_recoveries import earlier_recoveries
 from backstay.recover.host import new_host
 from backstay.recover.host.eligibility import refuse_unwritable
 from backstay.recover.host.facts import files_of
@@ -22,20 +25,18 @@ from backstay.recover.host.kubelet_certificate import missing_certificate
 from backstay.recover.host.new_host import FilesOfNewHost
 from backstay.recover.host.plan import HostPlan
 from backstay.recover.sources.candidate import Candidate, Kind
-from backstay.recover.sources.choice import Choice, choose_best, choose_in_repository, choose_named
+from backstay.recover.sources.choice import Ask, Choice, choose, find_best
+from backstay.recover.sources.comparison import Comparison
 from backstay.recover.sources.directories import find_directories
-from backstay.recover.sources.earlier_recoveries import given_up_periods
 from backstay.recover.sources.member import LocalMember, local_member
-from backstay.recover.sources.reader import Reader
+from backstay.recover.sources.reader import Reader, Reading
 from backstay.repository.points.companions import CompanionFile
+from backstay.resolve.own_backups import remembered_members
 from backstay.resolve.recovery_sources import Found, RecoverySources
 from backstay.resolve.sources import Sources
 from backstay.runtime.clock import Clock
 from backstay.runtime.closeable import Closing
 from backstay.telemetry import Progress, Reporter
-
-_LARGEST_EMPTY_BYTES = 256 << 20
-"""If a healthy etcd has a larger database, it is not an empty cluster, so no other source is searched for."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,6 +46,7 @@ class SourceRequest:
     text: str
     sources: Sources
     rolls_forward: bool = False
+    ask: Ask = lambda sources: None
 
 
 class SourceChooser(Closing):
@@ -63,7 +65,7 @@ class SourceChooser(Closing):
         self._cleanup.close()
 
     def for_host(self, options: RecoverOptions, stopped: HostPlan | None) -> RecoverOptions:
-        """`options` with the facts of this host and the chosen source. Raises as `gather_host` and `choose_best` do."""
+        """`options` with the facts of this host and the chosen source. Raises as `gather_host` and `find_best` do."""
         host, options = self._host, replace(options, unpacking=self._search.unpacking)
         files = files_of(host, stopped)
         found = discover(host.root, files=files)
@@ -81,12 +83,11 @@ class SourceChooser(Closing):
         )
         member = local_member(facts.etcd, found, files)
         assert member.files is not None
-        if not self._request.text and not self._request.sources.at and _is_large_and_open(member.files.database):
-            refuse_serving(facts, self._clock)
         beside = facts.data_directory if facts.is_mount_point else _existing(facts.data_directory.parent)
-        reader, choice = self._choose(found, member, facts.etcd.client_urls, beside, options)
-        if choice is None:
-            return replace(options, host_facts=facts)
+        reader, choice = self._choose(
+            found, member, facts.etcd, beside, options, refuse_running=lambda: refuse_in_use(facts, self._clock)
+        )
+        options = replace(options, remembered_members=remembered_members(self._search.own_backups))
         fetched = choice.local.fetched
         reader.release(kept=fetched)
         if staged is not None:
@@ -106,10 +107,7 @@ class SourceChooser(Closing):
         member = local_member(found.chosen, found, HostFiles(host.root))
         if self._is_plain_path():
             return options
-        urls = found.chosen.client_urls if found.chosen is not None else ()
-        _, choice = self._choose(found, member, urls, self._request.sources.access.scratch(), options)
-        if choice is None:
-            return options
+        _, choice = self._choose(found, member, found.chosen, self._request.sources.access.scratch(), options)
         local = choice.local
         if member.files is not None and local.is_within(member.files) and is_locked(member.files.database):
             raise errors.DIRECTORY_IN_USE.error(
@@ -127,25 +125,63 @@ class SourceChooser(Closing):
         )
 
     def _choose(
-        self, found: EtcdHost, member: LocalMember, urls: Sequence[str], beside: Path, options: RecoverOptions
-    ) -> tuple[Reader, Choice | None]:
-        """The choice; None for a source that `gather_facts` takes as it is: a data directory, or a part of the member's own."""
-        request, named = self._request, self._found(urls, options)
-        directories = list(find_directories(member.files, self._search.silent)) if member.files is not None else []
+        self,
+        found: EtcdHost,
+        member: LocalMember,
+        etcd: Installation | None,
+        beside: Path,
+        options: RecoverOptions,
+        refuse_running: Callable[[], None] = lambda: None,
+    ) -> tuple[Reader, Choice]:
+        """All sources are gathered; --from and --at only narrow the choice. `refuse_running` guards the member's own files."""
+        search = self._search
+        urls = etcd.client_urls if etcd is not None else ()
+        search.recall(etcd)
+        named = self._found(urls, options)
+        directories = find_directories(member.files, search.silent) if member.files is not None else ()
+        wanted = (*named.candidates, *named.others) if named is not None else ()
+        candidates = _once_each([*wanted, *directories, *search.known(found, urls, member.files)], named)
+        search.attach_fingerprints(candidates)
+        reader = self._reader(candidates, beside)
+        comparison = Comparison(reader, member, earlier_recoveries(self._host), search.max_key_loss)
         if named is None:
-            reader = self._reader([*directories, *self._search.known(found, urls, member.files)], beside)
-            return reader, choose_best(reader, member, given_up_periods(self._host))
-        first = named.candidates[0]
-        if first.kind is Kind.DIRECTORY and request.rolls_forward:
-            reader = self._reader([first, *self._search.known(found, urls, member.files)], beside)
-            return reader, choose_named(reader, member, first, rolls_forward=True)
-        reader = self._reader([*named.candidates, *directories], beside)
-        is_inside = member.files is not None and options.snapshot.resolve().is_relative_to(member.files.directory)
-        if first.kind is Kind.DIRECTORY or (is_inside and self._is_plain_path()):
-            return reader, None
+            reading = reader.read(find_best(comparison, reader.candidates, self._request.ask))
+        else:
+            is_own = member.files is not None and options.snapshot.resolve().is_relative_to(member.files.directory)
+            if is_own and self._is_plain_path():
+                refuse_running()
+            reading = self._read_named(comparison, named)
+        return reader, choose(comparison, reading, is_named=named is not None)
+
+    def _read_named(self, comparison: Comparison, named: Found) -> Reading:
+        """Raises the errors of reading the source, and `ROLL_FORWARD_UNPROVEN`."""
+        reader, request, candidate = comparison.reader, self._request, named.candidates[0]
         if not named.is_exact:
-            return reader, choose_in_repository(reader, member, named.candidates, rolls_forward=request.rolls_forward)
-        return reader, choose_named(reader, member, first, rolls_forward=request.rolls_forward)
+            candidate = self._best_in_repository(comparison, named.candidates)
+        if named.revision is not None:
+            candidate = reader.rewind(candidate, named.revision)
+        if candidate.kind is Kind.DIRECTORY:
+            if not request.rolls_forward:
+                reader.read_whole(candidate)
+            comparison.add(other for other in reader.candidates if not other.is_last_resort)
+            comparison.repair_values()
+        elif request.rolls_forward:
+            if request.sources.at and candidate.backup is not None and candidate.kind is not Kind.ARCHIVE:
+                raise errors.USAGE.error(
+                    "--at and --roll-forward contradict each other: --at chooses an earlier moment, but --roll-forward adds "
+                    "all later writes",
+                    next_step="remove one of the two",
+                )
+            return reader.roll(candidate.backup or candidate)
+        return reader.read(candidate)
+
+    def _best_in_repository(self, comparison: Comparison, candidates: Sequence[Candidate]) -> Candidate:
+        """The user has named the repository, so it counts even if it is of another cluster, or has only an empty one."""
+        as_on_new_host = Comparison(comparison.reader, LocalMember(), (), comparison.max_key_loss)
+        for attempt in (comparison, as_on_new_host):
+            with contextlib.suppress(errors.SourceNotFound):
+                return find_best(attempt, candidates, self._request.ask)
+        return next(candidate for candidate in candidates if candidate.kind is not Kind.LOCATION)
 
     def _is_plain_path(self) -> bool:
         """Whether --from names a file or directory of this host, to be taken as it is."""
@@ -176,6 +212,7 @@ class SourceChooser(Closing):
         named = self._found((), options)
         candidates = named.candidates if named is not None else self._search.known(found, (), None)
         backups = [candidate for candidate in candidates if candidate.kind is Kind.BACKUP or named is not None]
+        backups.sort(key=lambda backup: backup.is_last_resort)
         if not backups:
             return None
         beside = _existing(self._host.path("/var/lib"))
@@ -204,8 +241,19 @@ class SourceChooser(Closing):
         return new_host.stage([*kept, *added], scratch / "completed", host, disk)
 
 
-def _is_large_and_open(database: Path) -> bool:
-    return is_locked(database) and database.stat().st_size > _LARGEST_EMPTY_BYTES
+def _once_each(candidates: Sequence[Candidate], named: Found | None) -> list[Candidate]:
+    """`candidates` without those that the user has named too. The named one gets what the search has found out about it."""
+    if named is None:
+        return list(candidates)
+    first: dict[object, Candidate] = {}
+    for candidate in candidates:
+        identity = (
+            (candidate.id, candidate.kind, candidate.revision) if candidate.lineage else os.path.abspath(candidate.name)
+        )
+        twin = first.setdefault(identity, candidate)
+        twin.id = twin.id or candidate.id
+        twin.is_held |= candidate.is_held
+    return list(first.values())
 
 
 def _existing(directory: Path) -> Path:

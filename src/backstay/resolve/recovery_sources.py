@@ -6,7 +6,7 @@ A location that cannot be opened becomes a candidate with a problem, so that the
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Sequence
 from contextlib import ExitStack
 from dataclasses import replace
 from functools import cached_property, partial
@@ -16,29 +16,39 @@ from typing import NamedTuple
 from backstay import errors
 from backstay.blobs.wrappers.retry import RetryPolicy
 from backstay.config.model import Cluster, Form
-from backstay.config.parser import load
-from backstay.config.search_path import SYSTEM, VARIABLE, find
 from backstay.crypto.key_slots import AgeIdentity
 from backstay.crypto.signatures import read_signing_keys
 from backstay.errors import BackstayError
 from backstay.errors.suggest import fragment
+from backstay.history.last_backups import LastBackup
 from backstay.host import Host, silent_mounts
-from backstay.host.discovery import EtcdHost, systemd_syntax
+from backstay.host.discovery import EtcdHost, Installation
 from backstay.kube.objects import Settings, open_objects
+from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.recover.sources import files as snapshot_files
-from backstay.recover.sources.candidate import Candidate, Kind, LocalSource, MemberFiles, NewDirectory, unreachable
-from backstay.recover.sources.directories import changed, of_directory
+from backstay.recover.sources.candidate import (
+    Candidate,
+    Kind,
+    LocalSource,
+    MemberFiles,
+    NewDirectory,
+    changed,
+    unreachable,
+)
+from backstay.recover.sources.directories import of_directory
 from backstay.recover.sources.reader import caught
 from backstay.recover.sources.repositories import Backups
 from backstay.repository.archive.timeline import State
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.lineage.manifest import Manifest
+from backstay.repository.object_names import DESCRIPTION
 from backstay.repository.points.selection import LATEST, choose, choose_point
 from backstay.repository.repository import Repository
 from backstay.resolve.buckets import download_snapshot, explain_address, is_address
 from backstay.resolve.clusters import reach_and_report
-from backstay.resolve.configured_backups import clusters_at, folder_of
+from backstay.resolve.configured_backups import clusters_at, folder_of, host_configuration, with_saved_variables
 from backstay.resolve.identities import given_identities
+from backstay.resolve.own_backups import own_backups
 from backstay.resolve.point_in_time import backup_after, dated_revision, opened_objects
 from backstay.resolve.repositories import (
     Access,
@@ -46,7 +56,6 @@ from backstay.resolve.repositories import (
     explain_key,
     opened_repository,
     opened_store,
-    state_of,
 )
 from backstay.resolve.repository_names import Named, configured_cluster
 from backstay.resolve.sources import Sources, chosen_point, find_repository, refuse_point
@@ -68,6 +77,10 @@ class Found(NamedTuple):
 
     candidates: Sequence[Candidate]
     is_exact: bool
+    revision: int | None = None
+    """For a file or a directory: an earlier revision in its history."""
+    others: Sequence[Candidate] = ()
+    """The other candidates in the same repository."""
 
 
 class _Place(NamedTuple):
@@ -81,10 +94,13 @@ class RecoverySources(Closing):
     """Finds candidates. The repositories stay open until `close`, because the candidates read from them."""
 
     def __init__(self, sources: Sources, host: Host, clock: Clock, reporter: Reporter, progress: Progress) -> None:
-        environment = _with_saved_variables(sources.access.environment, host)
+        environment = with_saved_variables(sources.access.environment, host)
         self._sources = replace(sources, access=replace(sources.access, environment=environment))
         self._host, self._clock, self._reporter, self._progress = host, clock, reporter, progress
         self._opened = ExitStack()
+        self.own_backups: list[list[LastBackup]] = []
+        """What this host remembers of the backups of its etcd, after `recall`."""
+        self.max_key_loss = MAX_KEY_LOSS
 
     @cached_property
     def unpacking(self) -> Unpacking:
@@ -103,26 +119,92 @@ class RecoverySources(Closing):
         """Close the repositories."""
         self._opened.close()
 
+    def recall(self, etcd: Installation | None) -> None:
+        """Read what this host remembers of the backups of `etcd`."""
+        access, cluster = self._sources.access, ""
+        urls = etcd.client_urls if etcd is not None else ()
+        places = caught(partial(self._places, urls))
+        for place in places[:1] if isinstance(places, list) else ():
+            access = self._access(place)
+            for configured in clusters_at(place.named.configuration, urls):
+                if configured.name == place.cluster:
+                    cluster = configured.name
+                    self.max_key_loss = configured.max_key_loss
+        self.own_backups = own_backups(etcd, access, self._host.root, cluster)
+
     def known(self, found: EtcdHost, urls: Sequence[str], own: MemberFiles | None) -> list[Candidate]:
         """The backups that this host knows for the etcd at `urls`, whose data is in `own`."""
-        silent = self.silent
         places = caught(partial(self._places, urls))
         candidates = [unreachable("backstay.toml", places)] if isinstance(places, BackstayError) else []
         folders = []
         for place in () if isinstance(places, BackstayError) else places:
             entry = place.named.entry
-            if (folder := folder_of(entry)) is not None and (
-                entry.form is Form.PLAIN or silent_mounts.is_below(folder, silent)
-            ):
+            folder = folder_of(entry)
+            if folder is not None and entry.form is Form.PLAIN:
                 folders.append(folder)
                 continue
             self._progress.begin(f"listing the backups in {entry.name}", None)
-            listed = caught(partial(self._listed, place))
-            candidates += [unreachable(entry.name, listed)] if isinstance(listed, BackstayError) else listed
+            silent = self._why_silent(folder)
+            listed: list[Candidate] | BackstayError = caught(partial(self._listed, place)) if silent is None else silent
+            candidates += (
+                self._unreachable(entry.name, entry.location, listed) if isinstance(listed, BackstayError) else listed
+            )
+        configured = {_plain(place.named.entry.location) for place in places} if isinstance(places, list) else set()
+        for location in sorted({_plain(backups[-1].location) for backups in self.own_backups} - configured):
+            candidates += self._at_remembered(location, folders, is_configured=bool(configured))
         if found.server is not None and found.server.snapshots is not None and found.server.snapshots.exists():
             folders.append(found.server.snapshots)
         self._progress.begin("looking for snapshot files", None)
-        return [*candidates, *snapshot_files.find_files(self._host, folders, own.directory if own else None, silent)]
+        return [
+            *candidates,
+            *snapshot_files.find_files(self._host, folders, own.directory if own else None, self.silent),
+        ]
+
+    def attach_fingerprints(self, candidates: Sequence[Candidate]) -> None:
+        """Give each backup that this host has made of its etcd what the host remembers of it."""
+        remembered = [backup for backups in self.own_backups for backup in backups]
+        for candidate in candidates:
+            if candidate.kind in (Kind.BACKUP, Kind.FILE) and candidate.backup is None:
+                same = (backup for backup in remembered if backup.id == candidate.id)
+                candidate.remembered = next(
+                    (one for one in same if candidate.revision in (None, one.state.revision)), None
+                )
+
+    def _why_silent(self, folder: Path | None) -> BackstayError | None:
+        if folder is not None and silent_mounts.is_below(folder, self.silent):
+            return errors.SOURCE_UNREADABLE.error("the server of this file system does not answer", where=str(folder))
+        return None
+
+    def _at_remembered(self, location: str, folders: list[Path], *, is_configured: bool) -> list[Candidate]:
+        """The backups at a location that backstay.toml does not name. A directory with plain files is added to `folders`."""
+        folder = Path(location)
+        if folder.is_absolute() and self._why_silent(folder) is None and folder.is_dir():
+            if not (folder / DESCRIPTION).exists():
+                folders.append(folder)
+            elif isinstance(listed := caught(partial(self._listed_at, location)), list):
+                return listed
+            if any(folder.iterdir()) and folder in folders:
+                return []
+        problem = errors.SOURCE_NOT_FOUND.error(
+            "this host has saved a backup there; to use it, give its repository with --from, or backstay.toml with --config"
+        )
+        # With a configuration, this is a repository that somebody has removed from it.
+        return [] if is_configured else self._unreachable(location, location, problem)
+
+    def _listed_at(self, location: str) -> list[Candidate]:
+        repository = self._repository(location, self._sources.access, _IMPATIENT)
+        names = {backups[-1].cluster for backups in self.own_backups}
+        points = [point for point in read_catalogue(repository).points if point.cluster in names]
+        return list(self._backups(location, repository, points, self._sources.access).candidates())
+
+    def _unreachable(self, name: str, location: str, problem: BackstayError) -> list[Candidate]:
+        """Stands for the backups at `location`, with the state of the last one that this host has made there and that has data."""
+        candidate = replace(unreachable(name, problem), options=fragment("--from {}", name))
+        for backups in self.own_backups:
+            for backup in backups if _plain(backups[-1].location) == _plain(location) else ():
+                if not backup.fingerprint().is_empty:
+                    candidate = replace(candidate, remembered=backup, time=backup.time)
+        return [candidate]
 
     def is_repository(self, text: str) -> bool:
         """Whether --from names a repository."""
@@ -136,7 +218,7 @@ class RecoverySources(Closing):
         """The source that --from and --at name. Raises the errors of opening a repository, and of `choose`."""
         sources = self._sources
         if (found := find_repository(text, sources.access)) is None:
-            return Found([self._direct(text, skip_hash_check)], is_exact=True)
+            return self._direct(text, skip_hash_check)
         location, point, access = found
         at = chosen_point(point, sources.at)
         configured = configured_cluster(access.named, "")
@@ -154,7 +236,9 @@ class RecoverySources(Closing):
             points = _of_cluster(points, configured.name)
         backups = self._backups(name, repository, points, access)
         if at:
-            return Found([backups.candidate(self._state(backups, at))], is_exact=True)
+            state = self._state(backups, at)
+            others = replace(backups, points=_of_cluster(points, state.point.cluster)).candidates()
+            return Found([backups.candidate(state)], is_exact=True, others=list(others))
         choose_point(repository, points, LATEST)  # refuses a repository without backups, or with several clusters
         return Found(list(backups.candidates()), is_exact=False)
 
@@ -174,14 +258,9 @@ class RecoverySources(Closing):
 
     def _places(self, urls: Sequence[str]) -> list[_Place]:
         access = self._sources.access
-        try:
-            file = find(access.config, access.environment, Path())
-        except errors.ConfigurationNotFound:
-            if access.config or access.environment.get(VARIABLE):
-                raise
-            if not (file := self._host.path(SYSTEM)).is_file():
-                return []
-        configuration = load(file)
+        if (located := host_configuration(access.config, access.environment, self._host)) is None:
+            return []
+        file, configuration = located
         if not configuration.clusters:
             entries = configuration.repositories.values()
             return [_Place(Named(entry, configuration, file), self._sources.cluster) for entry in entries]
@@ -220,14 +299,20 @@ class RecoverySources(Closing):
         repository = self._repository(entry.location, access, _IMPATIENT)
         catalogue = read_catalogue(repository)
         is_shared = len(place.named.configuration.clusters_of(entry.name)) > 1
-        points = catalogue.of_cluster(place.cluster) if is_shared else _of_cluster(catalogue.points, place.cluster)
-        names = dict.fromkeys(point.cluster for point in points)
+        points = catalogue.of_cluster(place.cluster) if is_shared else catalogue.points
+        names = {point.cluster for point in points}
+        # The cluster may have been renamed.
+        own = names & {place.cluster, *(backups[-1].cluster for backups in self.own_backups)} or names
         return [
-            self._backups(entry.name, repository, _of_cluster(points, name), access) for name in names
+            replace(
+                self._backups(entry.name, repository, _of_cluster(points, name), access), is_last_resort=name not in own
+            )
+            for name in sorted(names)
         ], catalogue.damage
 
     def _state_in(self, place: _Place) -> Candidate:
         clusters, damage = self._clusters_in(place)
+        clusters = [backups for backups in clusters if backups.points[0].cluster == place.cluster] or clusters
         if damage:
             raise damage[0]
         if not clusters:
@@ -240,7 +325,9 @@ class RecoverySources(Closing):
         return clusters[0].candidate(self._state(clusters[0], self._sources.at))
 
     def _repository(self, location: str, access: Access, retry_policy: RetryPolicy | None) -> Repository:
-        opened = opened_repository(location, access, self._reporter, retry_policy, read_only=True)
+        opened = opened_repository(
+            location, access, self._reporter, retry_policy, read_only=True, may_pin=self._sources.may_pin
+        )
         return self._opened.enter_context(opened)
 
     def _backups(self, name: str, repository: Repository, points: Sequence[Manifest], access: Access) -> Backups:
@@ -252,8 +339,16 @@ class RecoverySources(Closing):
             _refuse_other_root(repository, access)
             return access.identities()
 
-        remembered = tuple(state_of(access, repository).remembered(points[-1].cluster)) if points else ()
-        return Backups(name, repository, points, identities, explain, self._clock, self._progress, remembered)
+        return Backups(
+            name=name,
+            repository=repository,
+            points=points,
+            identities=identities,
+            explain=explain,
+            clock=self._clock,
+            progress=self._progress,
+            remembered={backup.id for backups in self.own_backups for backup in backups},
+        )
 
     def _state(self, backups: Backups, at: str) -> State:
         """The state for --at. As in `kube get`, a time between two backups is found in the history of the later backup."""
@@ -272,25 +367,30 @@ class RecoverySources(Closing):
             self._reporter.warn(state.doubt)
         return state
 
-    def _direct(self, text: str, skip_hash_check: bool) -> Candidate:
+    def _direct(self, text: str, skip_hash_check: bool) -> Found:
         sources, path = self._sources, Path(text)
         if text == LIVE:
             refuse_point(text, sources.at, sources.cluster)
-            return Candidate(LIVE, Kind.FILE, fragment("--from {}", LIVE), self._clock.now(), self._save_live)
+            live = Candidate(name=LIVE, kind=Kind.FILE, options=fragment("--from {}", LIVE), fetch=self._save_live)
+            return Found([replace(live, time=self._clock.now())], is_exact=True)
         local = LocalSource(path, skip_hash_check, self.unpacking.log_of(path))
-        if not sources.at and local.files is not None:
-            return of_directory(MemberFiles.of(path.resolve(), local.log))
         whole = snapshot_files.of_file(local, changed(path))
-        if is_address(text):
+        if local.files is not None or (path / "snap").is_dir():
+            whole = of_directory(MemberFiles.of(path.resolve(), local.log))
+            if (
+                not sources.at or sources.at.isdecimal()
+            ):  # only the reader can open a directory that is damaged or in use
+                return Found([whole], is_exact=True, revision=int(sources.at) if sources.at else None)
+        elif is_address(text):
             fetch = partial(self._download, text, skip_hash_check)
             whole = replace(whole, name=text.partition("?")[0], options=fragment("--from {}", text), fetch=fetch)
         elif "://" in text:
             open_direct(text).close()  # raises the error for the address of an etcd
         refuse_point(text, "", sources.cluster)
         if not sources.at:
-            return whole
+            return Found([whole], is_exact=True)
         with opened_objects(sources, text, Settings(), self._reporter, at=sources.at) as objects:
-            return snapshot_files.at_revision(whole, objects.revision, sources.at, self.unpacking)
+            return Found([whole], is_exact=True, revision=objects.revision)
 
     def _download(self, address: str, skip_hash_check: bool, new_directory: NewDirectory) -> LocalSource:
         directory = new_directory()
@@ -306,6 +406,10 @@ class RecoverySources(Closing):
         with running_source(options, clock=self._clock) as member:
             save(directory / "live.db", member.source, clock=self._clock, progress=self._progress)
         return LocalSource(directory / "live.db", fetched=directory)
+
+
+def _plain(location: str) -> str:
+    return location.removeprefix("file://").partition("?")[0].rstrip("/")
 
 
 def _of_cluster(points: Sequence[Manifest], name: str) -> Sequence[Manifest]:
@@ -331,22 +435,3 @@ def _refuse_other_root(repository: Repository, access: Access) -> None:
             next_step="compare the address of this repository with the address in the kit; if they are the same, somebody has "
             "replaced the repository",
         )
-
-
-def _with_saved_variables(environment: Mapping[str, str], host: Host) -> Mapping[str, str]:
-    """`environment` with the credentials that `deploy systemd` has saved for the backups, because sudo passes on no variables.
-
-    The variables of one provider come from one place: a key from the shell and a token from a file would not fit together.
-    """
-    found = dict(environment)
-    for content in _variable_files(host.path(SYSTEM).parent):
-        providers = {name.partition("_")[0] for name in found} - {"BACKSTAY"}
-        saved = systemd_syntax.variables(content)
-        found = {name: text for name, text in saved.items() if name.partition("_")[0] not in providers} | found
-    return found
-
-
-def _variable_files(directory: Path) -> Iterator[bytes]:
-    for path in sorted(directory.glob("*.env"), key=lambda path: len(path.name)):
-        with contextlib.suppress(OSError):  # only root can read them
-            yield path.read_bytes()

@@ -180,10 +180,15 @@ def test_an_etcd_that_listens_and_says_nothing_starts_or_waits_for_the_others(
     assert advice in diagnose(run_checks(checks.ALL, found), found).next_command
 
 
-@pytest.mark.parametrize("revision", [10**10, 1])
-def test_a_person_decides_which_of_two_clusters_stays(revision: int) -> None:
+def test_a_new_cluster_of_one_joins_the_cluster_that_still_lists_its_host() -> None:
+    found = said(facts(peers=(peer("cp2", "https://cp2:2379", True, True, {2, 77}, 2, 900),)))
+    assert found.next_command.startswith("sudo backstay recover --join https://cp2:2379 ")
+
+
+@pytest.mark.parametrize(("ids", "revision"), [({77}, 10**10), ({2, 77}, 1)])
+def test_a_person_decides_which_of_two_clusters_stays(ids: set[int], revision: int) -> None:
     """An emptied first host founds one with the old id of its member. A restore raises the revision, so that decides nothing."""
-    found = said(facts(peers=(peer("cp2", "https://cp2:2379", True, True, {2, 77}, 2, revision),)))
+    found = said(facts(peers=(peer("cp2", "https://cp2:2379", True, True, ids, 2, revision),)))
     assert (found.cause, found.next_command) == (
         "two-clusters",
         "sudo backstay keys live --count --endpoints https://cp2:2379",

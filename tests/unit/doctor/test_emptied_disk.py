@@ -16,8 +16,9 @@ from backstay import errors
 from backstay.doctor.facts import Answer, EarlierHistory, LiveFacts
 from backstay.doctor.probes.backups import earlier_history
 from backstay.etcd.messages.results import Header
+from backstay.history.fingerprint import Fingerprint
+from backstay.history.last_backups import LastBackup
 from backstay.host import LocalHost
-from backstay.repository.points.writer_state import RememberedPoint
 from backstay.restore import backup_files
 from backstay.rotate.file_names import record_name
 from backstay.text.values import ClusterId, MemberId, Revision
@@ -42,17 +43,26 @@ def backup(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 def found(
-    backup: Path, answers: LiveFacts, authority: bytes | None = None, remembered: RememberedPoint | None = None
+    backup: Path, answers: LiveFacts, authority: bytes | None = None, remembered: tuple[LastBackup, ...] = ()
 ) -> EarlierHistory | None:
     """What is said on a host whose API server has this authority, else that of the backup's cluster."""
     path = backup.parents[1] / "ca.crt"
     path.write_bytes(authority or authority_of(backup))
     backups = backup_files.look(LocalHost(backup.parents[1]), (), None)
-    return earlier_history(facts(live=answers, api_server=api_server(client_ca_file=path), backups=backups), remembered)
+    return earlier_history(
+        facts(
+            live=answers,
+            api_server=api_server(client_ca_file=path),
+            backups=backups,
+            last_backups=remembered,
+            options=None,
+        )
+    )
 
 
-def test_a_bare_backup_is_known_by_the_authority_that_its_cluster_published(backup: Path) -> None:
-    earlier = found(backup, serving())
+@pytest.mark.parametrize("revision", [5, REVISION - 1])
+def test_a_bare_backup_is_known_by_the_authority_that_its_cluster_published(backup: Path, revision: int) -> None:
+    earlier = found(backup, serving(revision, revision + 4))
     assert earlier is not None
     assert (earlier.revision, earlier.source) == (REVISION, backup)
 
@@ -61,11 +71,10 @@ def test_a_bare_backup_is_known_by_the_authority_that_its_cluster_published(back
     "answers",
     [
         lambda: serving(revision=200, log=12),
-        lambda: serving(revision=1500, log=1600),
         lambda: serving(revision=3000, log=3100),
         lambda: live([replace(health(), problem=errors.DEADLINE_EXCEEDED.error("no answer in time"))]),
     ],
-    ids=["restored-from-an-older-backup", "younger-by-little", "ahead-of-the-backup", "without-a-majority"],
+    ids=["restored-from-an-older-backup", "ahead-of-the-backup", "without-a-majority"],
 )
 def test_an_honest_cluster_is_left_in_peace(answers: Callable[[], LiveFacts], backup: Path) -> None:
     assert found(backup, answers()) is None
@@ -76,27 +85,29 @@ def test_a_reinstalled_cluster_is_not_reported_as_emptied(backup: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("saved", "cluster", "is_own"),
-    [(timedelta(days=2), 1, True), (timedelta(days=2), 7, False), (-timedelta(days=2), 1, False)],
-    ids=["own", "of-another-cluster", "older-than-the-installation"],
+    ("revision", "cluster", "is_own"),
+    [(1, 1, True), (1, 7, False), (5, 1, False)],
+    ids=["own", "of-another-cluster", "perhaps-of-an-earlier-installation"],
 )
 def test_a_packed_backup_is_known_by_its_record(
-    saved: timedelta, cluster: int, is_own: bool, backup: Path, tmp_path: Path
+    revision: int, cluster: int, is_own: bool, backup: Path, tmp_path: Path
 ) -> None:
     packed = tmp_path / "backup/etcd-backup-20261125-000000.db.gz"
     packed.parent.mkdir()
     packed.write_bytes(gzip.compress(b"nobody unpacks it"))
-    ours = {"format": 1, "file": packed.name, "saved": (INSTALLED + saved).isoformat(), "size": packed.stat().st_size}
+    ours = {"format": 1, "file": packed.name, "saved": INSTALLED.isoformat(), "size": packed.stat().st_size}
     ours |= {"sha256": "0" * 64, "verified": "coherent", "cluster": f"{cluster:x}"}
     packed.with_name(record_name(packed.name)).write_text(json.dumps({"revision": 10**6, "backstay": ours}))
-    earlier = found(packed, serving(), authority_of(backup))
+    earlier = found(packed, serving(revision), authority_of(backup))
     assert (earlier is not None and (earlier.revision, earlier.source) == (10**6, packed)) is is_own
 
 
-@pytest.mark.parametrize(("made", "is_own"), [(timedelta(days=2), True), (-timedelta(days=2), False)])
-def test_a_backup_from_this_host_counts_unless_the_cluster_is_newer(
-    made: timedelta, is_own: bool, backup: Path
+@pytest.mark.parametrize("days", [-2, 2])
+@pytest.mark.parametrize(("revision", "log", "is_lost"), [(5, 9, True), (10**9, 9, True), (70, 90, False)])
+def test_the_last_backup_of_this_host_decides_whatever_its_date(
+    revision: int, log: int, is_lost: bool, days: int, backup: Path
 ) -> None:
-    earlier = found(backup, serving(), remembered=RememberedPoint(10**6, INSTALLED + made))
-    assert earlier is not None
-    assert (earlier.source is None) is is_own
+    state, time = Fingerprint(revision=50, raft_index=60), INSTALLED + timedelta(days=days)
+    last = LastBackup(id="a-1", name="a-1", cluster="own", location="near", time=time, members=(), state=state)
+    earlier = found(backup, serving(revision, log), remembered=(last,))
+    assert (earlier and earlier.source) == ("a-1 in near" if is_lost else None)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 from dataclasses import replace
 from types import SimpleNamespace
 from typing import Any
@@ -11,6 +12,7 @@ import pytest
 from backstay import errors
 from backstay.errors import BackstayError
 from backstay.formats.membership import Member
+from backstay.formats.wal import Metadata
 from backstay.recover import parse_survivor, refuse_unasked, wants_name
 from backstay.recover.bootstrap.old_cluster import RunningMember
 from backstay.recover.bootstrap.survivors import Survivor
@@ -39,7 +41,7 @@ def facts(**changed: Any) -> Any:
         "adopts_log": False,
         "compares_all_logs": False,
         "etcd": INSTALLATION,
-        "old": SimpleNamespace(others=(SECOND, THIRD)),
+        "old": SimpleNamespace(others=(SECOND, THIRD), was_emptied=False, log_owner=Metadata(1, 7)),
         "source": SimpleNamespace(revision=10, description="a snapshot"),
     }
     return SimpleNamespace(**found | changed)
@@ -122,7 +124,7 @@ def test_all_hosts_must_agree_only_after_a_standby_without_a_target_host() -> No
     assert everybody in refused(voted).why
 
 
-@pytest.mark.parametrize(("revisions", "is_emptied"), [((100,), False), ((99,), True), ((5, 1000), False)])
+@pytest.mark.parametrize(("revisions", "is_emptied"), [((2,), False), ((1,), True), ((1, 1000), False)])
 def test_members_that_serve_are_to_be_joined_unless_their_disks_were_emptied(
     revisions: tuple[int, ...], is_emptied: bool
 ) -> None:
@@ -131,6 +133,16 @@ def test_members_that_serve_are_to_be_joined_unless_their_disks_were_emptied(
     problem = refused(found, gone=ALL_GONE)
     assert problem.kind is errors.CLUSTER_HEALTHY
     assert ("--join" in problem.next_step) is not is_emptied
+
+
+@pytest.mark.parametrize(
+    ("lists", "cluster", "is_own"), [({1, 2, 3}, 7, True), ({9, 2, 3}, 7, False), ({1, 2, 3}, 8, False)]
+)
+def test_the_typed_name_ends_only_the_cluster_of_this_member(lists: set[int], cluster: int, is_own: bool) -> None:
+    running = tuple(RunningMember(member, True, frozenset(lists), cluster, 50) for member in (SECOND, THIRD))
+    assert ("--cluster-name" in refused(facts(running=running)).next_step) is is_own
+    with contextlib.nullcontext() if is_own else pytest.raises(errors.ClusterHealthy):
+        refuse_unasked(facts(running=running), "cp1", ())
 
 
 def test_a_host_that_voted_for_another_host_does_not_bootstrap() -> None:

@@ -15,9 +15,9 @@ SEEDS = range(20)
 
 
 def started(source: random.Random) -> Cluster:
-    """A cluster in which an API server has made its first object: always the same key and revision, but with a new uid."""
+    """A cluster in which somebody has made a first object: always the same key and revision, but with a new uid."""
     cluster = Cluster()
-    cluster.put(b"/registry/namespaces/default", source.randbytes(16))
+    cluster.put(b"/registry/namespaces/shop", source.randbytes(16))
     return cluster
 
 

@@ -1,18 +1,16 @@
-"""Reads inside the backups: the largest keys, and the proof that etcd serves a new cluster on an emptied disk.
+"""Reads inside the backups: the largest keys, and the proof that the running etcd has lost data.
 
-A healthy host may also have a backup with a higher revision, so two cases are excluded. After a restore, the log has fewer entries
-than there are revisions. After a new installation, the cluster has a new certificate authority: the backup has the old authority,
-or is older than the new one. Without Kubernetes there is no such authority, so only a cluster that has never had a key counts.
+The backups that this host has made are compared by their fingerprints. A file that merely lies on the host may be of any cluster,
+so it counts only if it has this host's certificate authority, or if it lists this member and etcd is empty.
 """
 
 from __future__ import annotations
 
 import contextlib
 import heapq
-from collections.abc import Iterable, Iterator
-from datetime import datetime, timedelta
+from collections.abc import Iterable
+from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from cryptography import x509
 from cryptography.hazmat.primitives.serialization import Encoding
@@ -20,25 +18,23 @@ from cryptography.hazmat.primitives.serialization import Encoding
 from backstay.doctor.facts import Answer, EarlierHistory, Facts, LargeKey, StoredFacts
 from backstay.doctor.probes import store
 from backstay.errors import BackstayError
-from backstay.errors.unknown import known
+from backstay.etcd.client import Client
+from backstay.history.breaks import find_break
+from backstay.history.fingerprint import Fingerprint, KeyTable, fingerprint_of, recoveries_of
 from backstay.host.discovery import Installation
-from backstay.recover.bootstrap.old_cluster import FIRST_REVISION, FRESH_SHARE
+from backstay.policy.key_loss import MAX_KEY_LOSS
+from backstay.recover.bootstrap.old_cluster import FIRST_REVISION
+from backstay.recover.sources.member import AUTHORITY_FLAG, PUBLISHED
 from backstay.restore.backup_files import BackupFacts, BackupFile
 from backstay.snapshot.opened import open_file
 from backstay.sources import Selection, key_text
+from backstay.sources.live import LiveSource
 from backstay.sources.open import open_direct
-from backstay.text.values import hex_id
-
-if TYPE_CHECKING:
-    from backstay.repository.points.writer_state import RememberedPoint
+from backstay.text.values import Revision
 
 LISTED_KEYS = 5
+COMPARED_FILES = 5
 LARGE_BYTES = 512 << 10
-AUTHORITY_FLAG = "client-ca-file"
-"""The API server's flag for the CA of its clients. The API server publishes this CA in every cluster, under the key `PUBLISHED`."""
-PUBLISHED = b"/registry/configmaps/kube-system/extension-apiserver-authentication"
-BACKDATED = timedelta(hours=1)
-"""kubeadm dates a new authority back by up to this time, for hosts whose clock is behind."""
 
 
 def large_keys(stored: StoredFacts | None, backups: Iterable[BackupFacts]) -> tuple[LargeKey, ...]:
@@ -56,47 +52,62 @@ def large_keys(stored: StoredFacts | None, backups: Iterable[BackupFacts]) -> tu
     return ()
 
 
-def earlier_history(facts: Facts, remembered: RememberedPoint | None) -> EarlierHistory | None:
-    """The backup of this installation with far more history than the cluster that serves; None if that cluster is not new."""
+def earlier_history(facts: Facts, max_key_loss: float = MAX_KEY_LOSS) -> EarlierHistory | None:
+    """The backup of this cluster after which the running etcd has a break; None if there is none, or if etcd does not serve."""
     own = facts.own_answer
-    if own is None or not own.serves or own.is_restored:
+    files = [file for file in facts.own_backups if not file.problem and (file.revision or 0) > FIRST_REVISION]
+    if own is None or not own.serves or not (facts.last_backups or files):
         return None
-    if not (authorities := _authorities(facts)):
-        backup = facts.newest_backup if own.revision <= FIRST_REVISION else None
-        is_own = backup is not None and (backup.revision or 0) > FIRST_REVISION and _lists_one_of(backup.path, own)
-        return (
-            EarlierHistory(backup.revision or 0, backup.path, "the backup lists this member")
-            if backup and is_own
-            else None
+    running = _running_state(facts, own)
+    if facts.last_backups:  # once a backup follows the break, its hold reports it
+        newest = max(facts.last_backups, key=lambda backup: backup.time)
+        breaks = {
+            last.location: find_break(running, last.fingerprint(), last.id, max_key_loss) for last in facts.last_backups
+        }
+        # A backup of backstay 0.3.0 has no id here, so a deliberate restore after it cannot be told from a loss.
+        if not all(breaks.values()) or (own.is_restored and not newest.id):
+            return None
+        return EarlierHistory(
+            newest.state.revision, f"{newest.name} in {newest.location}", str(breaks[newest.location])
         )
-    limit = own.revision / FRESH_SHARE
-    since = min(authority.not_valid_before_utc for authority in authorities) + BACKDATED
-    proven: list[EarlierHistory] = []
-    for directory in known(facts.backups):
-        far = [file for file in directory.files if not file.problem and (file.revision or 0) > limit]
-        proven += _proven(far, hex_id(own.cluster_id), authorities, since)
-    if remembered is not None and remembered.revision > limit and remembered.time > since:
-        proven.append(EarlierHistory(remembered.revision, None, f"this host saved it on {remembered.time:%Y-%m-%d}"))
-    return max(proven, key=lambda history: history.revision, default=None)
+    is_empty = running.is_empty or running.revision <= FIRST_REVISION
+    if own.is_restored and not is_empty:
+        return None  # a person has chosen this data
+    authorities = _authorities(facts)
+    for file in heapq.nlargest(COMPARED_FILES, files, key=lambda file: file.revision or 0):
+        saved = _state_in(file) if is_empty else Fingerprint(revision=file.revision or 0)
+        broken = find_break(replace(running, recoveries=()), saved, "", max_key_loss)
+        if broken is None:
+            continue
+        is_listed = is_empty and (bool(file.cluster) or (not authorities and _lists_one_of(file.path, own)))
+        if is_listed or _names_one_of(file.path, authorities):
+            return EarlierHistory(saved.revision, file.path, str(broken))
+    return None
 
 
-def _proven(
-    files: list[BackupFile], cluster: str, authorities: list[x509.Certificate], since: datetime
-) -> Iterator[EarlierHistory]:
-    """At most two backups of one directory: one with a record that names the cluster, and one without a record.
+def is_etcd_empty(facts: Facts) -> bool:
+    """Whether the running etcd is known to have only what a control plane writes by itself."""
+    return facts.own_answer is not None and _running_state(facts, facts.own_answer).is_empty
 
-    If there are several backups of a kind, this returns the backup with the highest revision.
-    """
-    files = sorted(files, key=lambda file: -(file.revision or 0))
-    for backup in files:
-        if backup.saved is not None and backup.saved > since and backup.cluster == cluster:
-            yield EarlierHistory(
-                backup.revision or 0, backup.path, f"saved from cluster {cluster} on {backup.saved:%Y-%m-%d}"
-            )
-            break
-    silent = next((file for file in files if file.saved is None), None)
-    if silent is not None and _names_one_of(silent.path, authorities):
-        yield EarlierHistory(silent.revision or 0, silent.path, "the backup contains the CA of this host")
+
+def _running_state(facts: Facts, own: Answer) -> Fingerprint:
+    """The keys stay unknown without etcd's password. Values are not read, because that would slow the member."""
+    state = Fingerprint(revision=own.revision, raft_index=own.raft_index)
+    if facts.data_dir is not None:
+        for _ in range(store.LOOKS):  # etcd may reuse a page while it is read
+            with contextlib.suppress(BackstayError, OSError), open_file(facts.data_dir / "member/snap/db") as database:
+                state = replace(state, recoveries=recoveries_of(database))
+                break
+    if facts.options is not None:
+        with contextlib.suppress(BackstayError), LiveSource(Client(facts.options)) as live:
+            state = replace(state, keys=KeyTable.of(live.keys(Selection(), Revision(own.revision), sizes=False)))
+    return state
+
+
+def _state_in(file: BackupFile) -> Fingerprint:
+    with contextlib.suppress(BackstayError), open_file(file.path) as snapshot:
+        return fingerprint_of(snapshot)
+    return Fingerprint(revision=file.revision or 0)  # it is packed
 
 
 def _names_one_of(path: Path, authorities: list[x509.Certificate]) -> bool:

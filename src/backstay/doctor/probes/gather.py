@@ -7,18 +7,22 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple, TypeAlias
 
 from backstay.doctor.facts import Facts, LiveFacts, StoredFacts
 from backstay.doctor.probes import backups, disks, log_files, machine, members, store
 from backstay.doctor.probes.deadline import Probe, Probes
+from backstay.errors.findings import Finding
 from backstay.errors.suggest import OWN, READ_ONLY, suggest
 from backstay.errors.unknown import Unknown, known
 from backstay.etcd.connection_options import ConnectionOptions
+from backstay.formats.membership import Member
+from backstay.history.last_backups import LastBackup
 from backstay.host import Host
 from backstay.host.control_plane import KUBELET
 from backstay.host.discovery import EtcdHost
 from backstay.host.images import check_images
+from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.recover.bootstrap import survivors
 from backstay.recover.bootstrap.survivors import Survivor
 from backstay.restore import backup_files
@@ -26,10 +30,8 @@ from backstay.runtime.clock import Clock
 from backstay.snapshot.opened import Unpacking
 from backstay.telemetry import Progress
 
-if TYPE_CHECKING:
-    from backstay.repository.points.writer_state import RememberedPoint
-
 _HASHES = suggest(OWN, "sudo backstay ctl endpoint hashkv --cluster")
+_STATUS = suggest(OWN, "sudo backstay status")
 _FAILED_UNITS = suggest(READ_ONLY, "systemctl list-units --failed")
 
 _Running: TypeAlias = dict[str, Probe[Any]]
@@ -41,7 +43,7 @@ class Search:
     """What to examine. If `data_dir` or `snapshot` is set, only these files are examined, and not this host's etcd.
 
     `options` connect to the members. `backup_directories` and `repositories` come from backstay.toml, `named_backups` from
-    --backups. `remembered` is the backup with the highest revision that this host has made. `probe` allows writing a small file.
+    --backups. `read_breaks` asks the repositories. `probe` allows writing a small file.
     """
 
     discovery: EtcdHost | None = None
@@ -53,7 +55,10 @@ class Search:
     backup_directories: tuple[Path, ...] = ()
     named_backups: tuple[Path, ...] = ()
     repositories: tuple[str, ...] = ()
-    remembered: RememberedPoint | None = None
+    last_backups: tuple[LastBackup, ...] = ()
+    remembered_members: tuple[Member, ...] = ()
+    max_key_loss: float = MAX_KEY_LOSS
+    read_breaks: Callable[[], tuple[Finding, ...]] = tuple
     probe: bool = False
     upgrade_to: str = ""
     seen: tuple[Survivor, ...] = ()
@@ -73,6 +78,8 @@ def gather(find: Callable[[], Search], host: Host, clock: Clock, progress: Progr
         upgrade_to=search.upgrade_to,
         named_backups=search.named_backups,
         repositories=search.repositories,
+        last_backups=search.last_backups,
+        remembered_members=search.remembered_members,
     )
     if search.discovery is None:
         patient = probes if facts.silent_mounts else Probes(math.inf)
@@ -118,6 +125,7 @@ def _of_host(
         "backups": probes.start(
             "the backups", lambda: backup_files.look(host, directories, installed.data_dir, silent)
         ),
+        "breaks": probes.start("the holds in the repositories", search.read_breaks, _STATUS, calls_program=True),
         "other_stores": probes.start("other data directories", lambda: store.other_stores(installed, host)),
     }
     facts = replace(installed, live=_live(installed, probes, clock))
@@ -133,8 +141,12 @@ def _of_host(
     stored = whole.stored if isinstance(whole.stored, StoredFacts) else None
     running = {
         "large_keys": probes.start("the largest keys", lambda: backups.large_keys(stored, known(whole.backups))),
-        "earlier": probes.start("the origin of the backups", lambda: backups.earlier_history(whole, search.remembered)),
+        "earlier": probes.start(
+            "the origin of the backups", lambda: backups.earlier_history(whole, search.max_key_loss)
+        ),
     }
+    if whole.is_data_unmounted:
+        running["is_empty"] = probes.start("the keys in etcd", lambda: backups.is_etcd_empty(whole))
     last = replace(_completed(whole, running), peers=known(peers.result_or_error()))
     # Read the processes again at the end: an etcd that starts and fails in a loop has changed them in the meantime.
     return probes.start("the processes", lambda: machine.with_processes(last, host)).result_or_error()

@@ -1,7 +1,7 @@
 """Asks the members, with short deadlines: those of the endpoints, and those on other hosts.
 
 The running members do not list a member that a recovery has left behind. So the other hosts also come from this host's settings,
-its database, its API server and its last recovery.
+its database, its API server, its last recovery and its last backups.
 """
 
 from __future__ import annotations
@@ -104,6 +104,11 @@ def ask_peers(facts: Facts, probes: Probes, host: Host, clock: Clock) -> tuple[P
         peers = unlisted
     else:
         peers += [peer for peer in unlisted if any(_are_twins(peer.answer, other.answer) for other in peers)]
+    # After an emptied disk, only the backups may name the others. A host that no longer lists this one has left the cluster.
+    remembered = _elsewhere(facts.remembered_members, etcd, [*listed, *configured])
+    waiting = [peer for peer in asked(remembered) if isinstance(peer.answer, Answer) and etcd.name in peer.answer.names]
+    peers += waiting
+    configured += [member for member in remembered if any(peer.name == name_of(member) for peer in waiting)]
     # A host that is new, or whose disk was emptied, knows only some members. Those that serve know the rest.
     serving = [peer.answer for peer in peers if isinstance(peer.answer, Answer) and peer.answer.serves]
     reported = [Member(m.member_id, m.peer_urls, m.name, m.client_urls) for one in serving[:1] for m in one.members]

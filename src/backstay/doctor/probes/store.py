@@ -119,7 +119,9 @@ def other_stores(facts: Facts, host: Host) -> tuple[OtherStore, ...]:
     """The data directories that no etcd uses, beside etcd's own and in the usual places; the longest history comes first."""
     found: list[OtherStore] = []
     for directory in _candidates(facts, host):
-        is_own = directory == facts.data_dir or any(part in directory.name for part in _OF_RECOVERIES)
+        is_own = (directory == facts.data_dir and not facts.is_data_unmounted) or any(
+            part in directory.name for part in _OF_RECOVERIES
+        )
         if not is_own and len(found) < MOST_STORES and not is_locked(directory / _DATABASE):
             with contextlib.suppress(BackstayError, OSError), open_file(directory / _DATABASE) as store:
                 contents = contents_of(store)

@@ -107,7 +107,8 @@ class Repair:
     """The steps against one cause. `--fix --yes` makes a repair that `is_safe` even if its cause is not named.
 
     `keys_from` is the data directory whose keys etcd must serve afterwards, if that is not etcd's present one. `moves_data` says
-    that a step moves a file of etcd's data.
+    that a step moves a file of etcd's data. `is_requested` says that the repair only completes the administrator's own change,
+    and hides no key: the printed command then does not ask again.
     """
 
     title: str
@@ -115,6 +116,7 @@ class Repair:
     is_safe: bool = False
     keys_from: Path | None = None
     moves_data: bool = False
+    is_requested: bool = False
 
     @property
     def diff(self) -> str:

@@ -25,7 +25,7 @@ from backstay.formats.data_directory import DIRECTORY_NO_MEMBER, DIRECTORY_PROXY
 from backstay.formats.wal import reader
 from backstay.host.bootstrap_guard_manifest import is_guarded
 from backstay.host.discovery import HostFiles, Installation, InstallationKind
-from backstay.recover.bootstrap.old_cluster import FIRST_REVISION, FRESH_SHARE
+from backstay.recover.bootstrap.old_cluster import FIRST_REVISION
 from backstay.recover.bootstrap.survivors import NO_LOG
 from backstay.snapshot.consistency import ALARM_INSIDE, VALUES_SEALED
 from backstay.snapshot.opened.downloads import shown
@@ -84,6 +84,8 @@ DAMAGE = (
     reader.LOG_ENDS_EARLY,
 )
 
+_USUAL_DIRECTORY = "/var/lib/etcd"
+_MOUNT_PATH = re.compile(r"""mountPath["']?: *["']?([^\s"',}]+)""")
 _STOP_FIRST = "to check the files, stop etcd, then run `sudo backstay doctor` again"
 
 
@@ -138,10 +140,12 @@ def directories(facts: Facts) -> Iterator[Finding]:
 
 
 def _store_with_the_data(facts: Facts) -> OtherStore | None:
-    """Another directory whose history is far longer than etcd's own. A restore's raised revision does not count as history.
+    """Another directory that etcd's own data cannot have continued. A restore's raised revision does not count as history.
 
     A restored directory counts only if etcd has no data at all, and nothing else has any. Members that serve have the newest data.
     """
+    if _unmounted_store(facts) is not None:
+        return None
     is_empty_server = facts.server is not None and facts.installation is None and not facts.server_runs
     revision = 0 if is_empty_server else facts.revision
     if (
@@ -153,7 +157,9 @@ def _store_with_the_data(facts: Facts) -> OtherStore | None:
     is_last_copy = not facts.serves and revision <= FIRST_REVISION and not facts.own_backups and not facts.repositories
     for other in known(facts.other_stores):
         is_listed = any(member.id in answer.ids for member in other.members for answer in facts.serving_peers)
-        is_longer = revision <= FIRST_REVISION < other.revision or revision < FRESH_SHARE * other.revision
+        may_be_own = _is_own(other, facts) or not other.members
+        may_be_new = revision <= FIRST_REVISION or (may_be_own and not _is_restored(facts))
+        is_longer = may_be_new and other.revision > max(revision, FIRST_REVISION)
         if (
             is_longer
             and (is_last_copy or not other.is_restored)
@@ -161,6 +167,24 @@ def _store_with_the_data(facts: Facts) -> OtherStore | None:
         ):
             return other
     return None
+
+
+def _unmounted_store(facts: Facts) -> OtherStore | None:
+    """The data at the path of --data-dir on the host, if the container does not see it. Somebody has restored or moved it there."""
+    return next((other for other in known(facts.other_stores) if other.directory == facts.data_dir), None)
+
+
+def _is_own(other: OtherStore, facts: Facts) -> bool:
+    etcd = facts.installation
+    marks = {etcd.name, *(urls_of(etcd.flags, ADVERTISED) or [DEFAULT_PEER_URL])} if etcd is not None else set()
+    return facts.server is not None or any(marks & {member.name, *member.peer_urls} for member in other.members)
+
+
+def _is_restored(facts: Facts) -> bool:
+    """Whether a person has restored etcd's data. Only then has it more revisions than raft entries."""
+    if facts.own_answer is not None:
+        return facts.own_answer.is_restored
+    return isinstance(facts.stored, StoredFacts) and facts.stored.log.last[1] < (facts.revision or 0)
 
 
 @rule(
@@ -236,11 +260,17 @@ def log_elsewhere(facts: Facts, proof: Finding) -> Advice:
 @rule("wrong-directory", DATA_ELSEWHERE, explains=(*DAMAGE, DATA_UNMOUNTED, DIRECTORY_NO_MEMBER))
 def elsewhere(facts: Facts, proof: Finding) -> Advice:
     """Let etcd use the other directory, but only if that hides no key, and if no newer copy is known."""
-    other, etcd = _store_with_the_data(facts), facts.installation
+    other = _store_with_the_data(facts)
     assert other is not None
-    marks = {etcd.name, *(urls_of(etcd.flags, ADVERTISED) or [DEFAULT_PEER_URL])} if etcd is not None else set()
-    is_own = facts.server is not None or any(marks & {member.name, *member.peer_urls} for member in other.members)
-    is_newest = all((backup.revision or 0) <= other.revision for backup in facts.own_backups)
+    is_own = _is_own(other, facts)
+    # `recover` compares this directory with the backups.
+    saved = [last.state.revision for last in facts.last_backups]
+    is_unproven = (
+        bool(known(facts.breaks)) or max(saved, default=0) > other.revision or (facts.repositories and not saved)
+    )
+    if is_unproven and recovery.is_recoverable(facts):
+        return recovery.restore(facts)
+    is_newest = not is_unproven and all((backup.revision or 0) <= other.revision for backup in facts.own_backups)
     is_only = sum(not store.is_restored for store in known(facts.other_stores)) <= 1
     if (facts.revision or 0) > FIRST_REVISION or not (is_own and is_newest and is_only):
         return Decision(proof.remedy, suggest(OWN, "sudo backstay keys {} --count", other.directory))
@@ -255,6 +285,13 @@ def elsewhere(facts: Facts, proof: Finding) -> Advice:
 @rule("wrong-directory", DATA_UNMOUNTED)
 def data_unmounted(facts: Facts, proof: Finding) -> Advice:
     """Save the data while it exists. Any change of the settings would replace the container."""
+    meant = _unmounted_store(facts)
+    if meant is not None and not facts.peers and (facts.is_empty is True or not facts.etcd_processes):
+        title = f"mount {meant.directory}, which --data-dir names"
+        advice = service.repair(
+            facts, proof, title, edit=lambda draft: _mount(meant.directory, draft), keys_from=meant.directory
+        )
+        return replace(advice, is_requested=True) if isinstance(advice, Repair) else advice
     if facts.serves and facts.newest_backup is None:
         return suggest(
             OWN, "sudo backstay snapshot save /var/lib/backstay/snapshots/", note="do this before the container ends"
@@ -271,6 +308,22 @@ def rescue(facts: Facts) -> Repair | None:
     inside = str(Path("/", etcd.flags.get("data-dir") or f"{etcd.name}.etcd"))
     copy = CopyFromContainer(etcd.container, inside, target)
     return None if target.exists() else Repair("copy etcd's only data out of its container", (copy,))
+
+
+def _mount(directory: Path, draft: Draft) -> bool:
+    """Let the volume that had etcd's data have `directory` instead. No other setting may change."""
+    before, right = draft.etcd, draft.host_path(directory)
+
+    def is_right(etcd: Installation) -> bool:
+        is_mounted = set(etcd.unmounted) == set(before.unmounted) - {"data-dir"}
+        return is_mounted and (etcd.data_dir, etcd.flags, etcd.paths) == (directory, before.flags, before.paths)
+
+    volumes = _MOUNT_PATH.findall(text_of(before.manifest) or "") if before.manifest is not None else []
+    return any(
+        draft.substitute(f"mount {right}", whole_path(path), right.replace("\\", r"\\"), is_right)
+        for path in volumes
+        if path == _USUAL_DIRECTORY or (draft.path(path) / "member").is_dir()
+    )
 
 
 def _point_to(directory: Path, draft: Draft) -> bool:

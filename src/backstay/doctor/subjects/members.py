@@ -13,11 +13,12 @@ from backstay.doctor.rule import Advice, Decision, check, rule
 from backstay.doctor.urls import ADVERTISED, DEFAULT_PEER_URL, host_of, initial_cluster, is_loopback, urls_of
 from backstay.errors.findings import Finding, Severity, declare
 from backstay.errors.suggest import OWN, fragment, split_note, suggest
-from backstay.errors.unknown import Unknown
+from backstay.errors.unknown import Unknown, known
 from backstay.etcd.messages.results import Member
 from backstay.formats.data_directory import DIRECTORY_NO_MEMBER
 from backstay.host.bootstrap_guard_manifest import EXISTING, MEMBERS, STATE, is_guarded
 from backstay.recover.bootstrap.old_cluster import FIRST_REVISION
+from backstay.repository.retention.break_holds import HISTORY_BREAK
 from backstay.text.values import hex_id
 
 TWO_CLUSTERS = declare(
@@ -33,11 +34,18 @@ TWO_CLUSTERS = declare(
 CLUSTER_EMPTIED = declare(
     "cluster-emptied",
     Severity.ERROR,
-    "etcd has created a new, empty cluster, because its disk was emptied: Kubernetes looks healthy, but all its objects are "
-    "gone. doctor has concluded this from a backup, which has a far higher revision than the running cluster.",
+    "etcd has lost data: its disk was emptied or replaced by an older one, or somebody has deleted most keys. Kubernetes may "
+    "look healthy, although its objects are gone. doctor has found this by comparing the running cluster with a backup.",
     "if the old cluster still works on other hosts, join it: `sudo backstay recover --join URL`. If it does not, run `sudo "
     "backstay recover` on a host that still has the old data. If no host has it, run `sudo backstay recover` here to restore "
     "a backup",
+)
+MEMBERS_NOT_JOINED = declare(
+    "members-not-joined",
+    Severity.WARNING,
+    "The cluster was recovered on this host, and the other hosts have not joined it. Until they do, everything depends on one "
+    "disk.",
+    "on each other host, run `sudo backstay recover --join URL --founder ID`, with the client address and the id of this member",
 )
 MEMBER_REMOVED = declare(
     "member-removed",
@@ -190,11 +198,16 @@ def clusters(facts: Facts) -> Iterator[Finding]:
     if apart := next((pair for pair in combinations(answers, 2) if pair[0].is_in_other_cluster_than(pair[1])), ()):
         yield TWO_CLUSTERS.at("the members", "; ".join(map(_described, apart)))
     elif own is not None and isinstance(earlier := facts.earlier, EarlierHistory):
-        where = earlier.source or f"a backup in {facts.repositories[0]}"
-        evidence = (
-            f"the cluster is at revision {own.revision}, but {where} is at revision {earlier.revision} ({earlier.why})"
-        )
+        evidence = f"since the backup {earlier.source}, {earlier.why}"
         yield CLUSTER_EMPTIED.at(f"cluster {hex_id(own.cluster_id)}", evidence)
+    yield from known(facts.breaks)
+    absent = [peer.name for peer in facts.peers if not peer.listens]
+    if absent and own is not None and own.serves and own.is_restored and len(own.members) == 1:
+        yield MEMBERS_NOT_JOINED.at(
+            "the cluster",
+            f"it has one member; missing since the recovery: {recovery.listed(absent)}",
+            remedy=_join_this_host(own),
+        )
     member, cluster = facts.identity.node_id, facts.identity.cluster_id
     same = [answer for answer in facts.serving_peers if answer.cluster_id == cluster and answer.members]
     if member and same and all(member not in answer.ids for answer in same):
@@ -278,6 +291,22 @@ def member_list(facts: Facts) -> Iterator[Finding]:
         yield MEMBERS_DIFFER_FROM_MANIFEST.at("the cluster", evidence)
 
 
+def _join_this_host(own: Answer) -> str:
+    (member,) = own.members
+    url = next(iter(member.client_urls), own.url)
+    join = suggest(OWN, "sudo backstay recover --join {} --founder {}", url, hex_id(member.member_id))
+    return f"on each of these hosts that still exists, run `{join}`"
+
+
+def _has_left(stray: Answer, cluster: Answer) -> bool:
+    """Whether `stray` has begun a cluster of its own on an empty disk, while `cluster` still lists its host."""
+    listed = {url for member in cluster.members for url in member.peer_urls}
+    is_alone = len(stray.members) == 1 and not stray.is_restored
+    return (
+        is_alone and cluster.serves and len(cluster.members) > 1 and not listed.isdisjoint(stray.members[0].peer_urls)
+    )
+
+
 def _described(answer: Answer) -> str:
     names = recovery.listed(sorted(answer.names))
     return f"{answer.name} is in cluster {hex_id(answer.cluster_id)} with {names}, at revision {answer.revision}"
@@ -304,7 +333,7 @@ def _outdated_address(facts: Facts) -> SetPeerUrls | None:
 
 @rule("two-clusters", TWO_CLUSTERS)
 def two_clusters(facts: Facts, proof: Finding) -> Advice:
-    """Both clusters may have keys that the other lacks, and a higher revision is not more data. Only an empty one joins unasked."""
+    """Both clusters may have keys that the other lacks, and a higher revision is not more data. Only a new one joins unasked."""
     own = facts.own_answer
     strangers = [answer for answer in facts.serving_peers if own is not None and answer.is_in_other_cluster_than(own)]
     if own is None or not strangers or facts.installation is None:
@@ -313,6 +342,13 @@ def two_clusters(facts: Facts, proof: Finding) -> Advice:
     join = suggest(OWN, "sudo backstay recover --join {} --cluster-name {}", other.url, facts.installation.name)
     if own.revision <= FIRST_REVISION < other.revision:
         return fragment("{}", join, note="the cluster of this host has never had a key")
+    if _has_left(own, other) and other.revision > FIRST_REVISION:
+        return fragment("{}", join, note="the others have the cluster's data; this host's data is kept aside")
+    if _has_left(other, own):
+        host = next(peer.host for peer in facts.peers if peer.answer is other)
+        return Decision(
+            f"{other.name} has lost its data, and must join this cluster again", service.doctor_on(host, facts)
+        )
     task = (
         f"choose the cluster to keep; keys that exist only in the other one are lost. To keep the cluster of {other.name}: "
         f"`{join}`. To keep this host's cluster, run doctor on {other.name}"
@@ -320,12 +356,22 @@ def two_clusters(facts: Facts, proof: Finding) -> Advice:
     return Decision(task, suggest(OWN, "sudo backstay keys live --count --endpoints {}", other.url))
 
 
-@rule("cluster-emptied", CLUSTER_EMPTIED)
-def emptied(facts: Facts, proof: Finding) -> Advice:
-    """Bring back the data from before the disk was emptied. Other members may have newer data than the backup."""
+def _bring_data_back(facts: Facts, proof: Finding) -> Advice:
+    """Other members may have newer data than the backup. If they share the loss, only a person can stop all of them."""
+    own = facts.own_answer
+    if own is not None and own.serves and len(own.members) > 1:
+        task = (
+            "decide whether the whole cluster shall go back: the plan shows to what. For single objects, use `backstay kube "
+            "restore`. If the change was intended, remove the hold that `backstay status` names after the next backup"
+        )
+        return Decision(task, suggest(OWN, "sudo backstay recover --plan"))
     if facts.peers:
-        return recovery.ask_the_others(facts)
+        return recovery.restore(facts) if facts.serving_peers else recovery.ask_the_others(facts)
     return recovery.restore_alone(facts)
+
+
+emptied = rule("cluster-emptied", CLUSTER_EMPTIED)(_bring_data_back)
+history_break = rule("cluster-emptied", HISTORY_BREAK)(_bring_data_back)
 
 
 @rule("member-removed", MEMBER_REMOVED)

@@ -1,7 +1,8 @@
 """Requires that people and the other hosts agree to a recovery. People see the plan before anything changes.
 
-By typing the name of the cluster, people give up newer writes and members that still run. That does not replace the votes of other
-hosts: `first_member` decides which votes are needed, so that no second host founds the same cluster.
+By typing the name of the cluster, people give up the newer writes and the running members of this member's own cluster. That
+ends no other cluster that serves, and does not replace the votes of other hosts:
+`first_member` decides which votes are needed, so that no second host founds the same cluster.
 """
 
 from __future__ import annotations
@@ -13,7 +14,7 @@ from backstay import errors
 from backstay.errors import BackstayError
 from backstay.errors.suggest import OWN, fragment, options, suggest
 from backstay.recover.bootstrap.facts import RecoverFacts, refuse_healthy
-from backstay.recover.bootstrap.old_cluster import FRESH_SHARE, client_url_of, name_of
+from backstay.recover.bootstrap.old_cluster import FIRST_REVISION, RunningMember, client_url_of, name_of
 from backstay.recover.bootstrap.survivors import DAMAGED, WHOLE, Survivor, best
 from backstay.recover.first_member import VALID_SECONDS, Vote, missing_votes
 from backstay.recover.votes import refuse_bound
@@ -27,8 +28,10 @@ def wants_name(facts: RecoverFacts) -> bool:
 def refuse_unasked(facts: RecoverFacts, cluster_name: str, gone: tuple[str, ...]) -> None:
     """Raise `CLUSTER_HEALTHY`, `MEMBERS_RUNNING`, `DIRECTORY_OUTDONE`, `HOST_BOUND` or `MEMBERS_UNACCOUNTED`, unless all agree."""
     _refuse_unknown(facts, gone)
-    if cluster_name != facts.cluster_name:
+    strangers = [member for member in facts.running if member.serves and not _is_in_own_cluster(facts, member)]
+    if cluster_name != facts.cluster_name or any(name_of(stranger.member) not in gone for stranger in strangers):
         refuse_living_majority(facts)
+    if cluster_name != facts.cluster_name:
         refuse_healthy(facts, cluster_name)
         _refuse_running(facts)
         if (problem := _better(facts) or _disagreement(facts)) is not None:
@@ -38,37 +41,48 @@ def refuse_unasked(facts: RecoverFacts, cluster_name: str, gone: tuple[str, ...]
 
 
 def refuse_living_majority(facts: RecoverFacts) -> None:
-    """Raise `CLUSTER_HEALTHY` while other members serve: then no data is lost, and this host can join them.
-
-    If their disks were emptied, they serve a new cluster without history. Then the error names the command that stops them.
-    """
+    """Raise `CLUSTER_HEALTHY` while other members serve: then this host can join them, unless they have never had a key."""
     serving = [member for member in facts.running if member.serves]
     if not serving:
         return
-    names, url = ", ".join(name_of(member.member) for member in serving), client_url_of(serving[0].member, facts.etcd)
+    names = [name_of(member.member) for member in serving]
+    url = client_url_of(serving[0].member, facts.etcd)
     newest = max(member.revision for member in serving)
-    if newest < FRESH_SHARE * facts.source.revision:
+    stop_them = (
+        f"run `{_vote_here(facts)}` on each of the other hosts. That command stops etcd there, and prints a --seen option. Then "
+        "repeat your command here, with the option of each host"
+    )
+    if newest <= FIRST_REVISION < facts.source.revision:
         raise errors.CLUSTER_HEALTHY.error(
-            f"etcd runs again on {names}, but with less data than you want to recover",
+            f"etcd runs again on {', '.join(names)}, but with less data than you want to recover",
             where=url,
-            why=f"etcd there is at revision {newest} instead of {facts.source.revision}: the disks of these hosts were "
-            "probably emptied, and etcd then created a new cluster",
-            next_step=f"run `{_vote_here(facts)}` on each of these hosts. That stops etcd there, and prints a --seen option. "
-            "Then run `recover` on this host again, with all the --seen options. If you cannot log in to those hosts, add "
-            f"{fragment('--cluster-name {}', facts.cluster_name)} to `recover` instead. "
-            "Either way, the recovered cluster does not get the data of these hosts",
+            why="etcd there has never had a key: the disks of these hosts were emptied, and etcd then created a new cluster",
+            next_step=stop_them,
+        )
+    why = "etcd there answers requests that need a majority of the members"
+    if newest < facts.source.revision:
+        why += f"; but it is at revision {newest} instead of {facts.source.revision}, so it was emptied, or one side was restored"
+    ways = (
+        f"(1) To keep the data of that cluster, let this host join it: `{suggest(OWN, 'sudo backstay recover --join {}', url)}`. "
+        f"(2) To replace the data of all hosts, and lose the writes that only they have, first {stop_them}"
+    )
+    if all(_is_in_own_cluster(facts, member) for member in serving):
+        ways += (
+            ". (3) If you want the older data but cannot run commands on the other hosts, add "
+            f"`{fragment('--cluster-name {}', facts.cluster_name)}` to your command. That removes those hosts from the cluster"
         )
     raise errors.CLUSTER_HEALTHY.error(
-        f"backstay does not create a new cluster, because the cluster still works on {names}",
+        f"backstay does not create a new cluster, because the cluster still works on {', '.join(names)}",
         where=url,
-        why="etcd there answers requests that need a majority of the members",
-        next_step="choose one of three ways. (1) To keep all data, let this host join the cluster: "
-        f"`{suggest(OWN, 'sudo backstay recover --join {}', url)}`. (2) To return all hosts to older data, and lose the newer "
-        f"writes, first run `{_vote_here(facts)}` on each of the other hosts. That command stops etcd there, and prints a "
-        "--seen option. Then repeat your command here, with the option of each host. (3) If you want the older data but cannot run "
-        f"commands on the other hosts, add `{fragment('--cluster-name {}', facts.cluster_name)}` to your command. In this case, "
-        "the old cluster keeps running on those hosts, separately from the new cluster",
+        why=why,
+        next_step=f"choose one way. {ways}",
     )
+
+
+def _is_in_own_cluster(facts: RecoverFacts, other: RunningMember) -> bool:
+    """Whether the log on this host belongs to a member of the cluster in which `other` runs."""
+    owner = facts.old.log_owner
+    return not facts.old.was_emptied and owner.node_id in other.lists and owner.cluster_id == other.cluster_id
 
 
 def _refuse_running(facts: RecoverFacts) -> None:

@@ -19,6 +19,7 @@ from backstay.errors.suggest import OWN, fragment, suggest
 from backstay.errors.unknown import Maybe, Unknown
 from backstay.etcd.connection_options import NO_CREDENTIALS, Credentials
 from backstay.etcd.health import check_health, serves_reads
+from backstay.formats.membership import Member
 from backstay.host import Host
 from backstay.host.control_plane import is_locked
 from backstay.host.discovery import Installation
@@ -31,16 +32,17 @@ from backstay.recover.bootstrap.old_cluster import (
     known_ids,
     stored,
     who_runs,
+    with_remembered,
     with_short_deadline,
 )
 from backstay.recover.bootstrap.survivors import Survivor, disagrees
+from backstay.recover.earlier_recoveries import highest_revision
 from backstay.recover.first_member import Vote, Voter
 from backstay.recover.host.facts import HostFacts, gather_host
 from backstay.recover.host.new_host import FilesOfNewHost
 from backstay.recover.host.plan import HostPlan
 from backstay.recover.sources.candidate import LocalSource, MemberFiles
 from backstay.recover.sources.choice import Choice, choice_of, why_not_all
-from backstay.recover.sources.earlier_recoveries import highest_revision
 from backstay.recover.sources.reader import reopened
 from backstay.recover.votes import voter_of, votes_of
 from backstay.runtime.clock import Clock
@@ -84,6 +86,8 @@ class RecoverOptions:
     host_facts: HostFacts | None = None
     new_files: FilesOfNewHost | None = None
     credentials: Credentials = NO_CREDENTIALS
+    remembered_members: tuple[Member, ...] = ()
+    """The members that the backups of this host have listed."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -174,6 +178,7 @@ def gather_facts(
         old = find_old_cluster(
             found, source.members, options.seen, clock, source.revision, is_new=choice.replaces_new_cluster
         )
+        old = with_remembered(old, options.remembered_members, found.etcd, clock)
         why_healthy = asked.result()
     if why_healthy and old.was_emptied:
         why_healthy += (
@@ -195,7 +200,7 @@ def gather_facts(
         votes=votes_of(options.seen, known_ids(found.data_directory)),
         now=int(clock.now().timestamp()),
         disagreeing=disagreeing,
-        served_revision=max(stored(found.data_directory).revision, highest_revision(host)),
+        served_revision=max(stored(found.data_directory).revision, highest_revision(host), choice.highest_revision),
     )
 
 
@@ -205,8 +210,13 @@ def _named(options: RecoverOptions, found: HostFacts) -> LocalSource:
     return LocalSource(options.snapshot, options.skip_hash_check, named_log or own_log)
 
 
-def refuse_serving(found: HostFacts, clock: Clock) -> None:
-    """Raise `CLUSTER_HEALTHY` if the etcd of this host serves. For a recovery from the best source, which is then its own data."""
+def refuse_in_use(found: HostFacts, clock: Clock) -> None:
+    """Raise `DIRECTORY_IN_USE` while etcd runs on its data directory."""
+    _refuse_running(found, clock, None)
+
+
+def _refuse_serving(found: HostFacts, clock: Clock, choice: Choice) -> None:
+    """Raise `CLUSTER_HEALTHY` if the etcd of this host serves. For a recovery from its own data."""
     health = _health(found.etcd, found.data_directory, clock)
     if isinstance(health, Unknown):
         raise errors.CLUSTER_HEALTHY.error(
@@ -216,12 +226,13 @@ def refuse_serving(found: HostFacts, clock: Clock) -> None:
             next_step="give credentials that etcd accepts (--cacert, --cert and --key, or --user), or run `sudo backstay doctor`",
         )
     if health:
+        data = "this data already" if choice.is_named or choice.why_not_newest else "the newest data"
         raise errors.CLUSTER_HEALTHY.error(
-            f"there is nothing to recover: the cluster of `{found.cluster_name}` is healthy, and has the newest data",
+            f"there is nothing to recover: the cluster of `{found.cluster_name}` is healthy, and has {data}",
             where=found.etcd.endpoint,
-            why=_describe_health(health),
-            next_step="if something does not work, run `sudo backstay doctor`; to return to older data, specify it with --from "
-            "or --at",
+            why="; but ".join(filter(None, (_describe_health(health), choice.why_not_newest))),
+            next_step="to return to other data, specify it with --from or --at. To keep this data after a loss, make a backup, "
+            "and remove the hold that `backstay status` then names",
         )
 
 
@@ -237,7 +248,7 @@ def _refuse_running(found: HostFacts, clock: Clock, choice: Choice | None) -> No
     if choice is None:
         healthy = _why_healthy(found.etcd, found.data_directory, clock)
     else:
-        refuse_serving(found, clock)
+        _refuse_serving(found, clock, choice)
         if len(choice.facts.members) <= 1:
             return
     if not healthy and not is_locked(database):

@@ -10,20 +10,18 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TypeVar
 
 from backstay.errors import BackstayError
-from backstay.formats.mvcc import KeyValue
+from backstay.history.fingerprint import Fingerprint, fingerprint_of
+from backstay.history.relation import Relation, compare
 from backstay.snapshot import restore as snapshot_restore
 from backstay.snapshot.opened import Unpacking, open_directory
 from backstay.sources import Entry, Selection
 from backstay.sources.stored import StoredSource
-from backstay.text.values import Revision
 
 LISTED = 20
 """How many keys of each kind are listed; all are counted."""
 _ANOTHER_CLUSTER = "it may be from an etcd that started on an emptied disk, or from another cluster"
-_Keyed = TypeVar("_Keyed", Entry, KeyValue)
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,16 +69,14 @@ def find_loss(
     """Compare both stores. If one cannot be read, the result has the reason; no error is raised."""
     try:
         with (
-            StoredSource(
-                snapshot_restore.open_source(
-                    snapshot, skip_hash_check=skip_hash_check, wal_directory=snapshot_log, unpacking=unpacking
-                )
+            snapshot_restore.open_source(
+                snapshot, skip_hash_check=skip_hash_check, wal_directory=snapshot_log, unpacking=unpacking
             ) as then,
-            StoredSource(open_directory(old_directory, wal_directory=old_log, database_alone=True)) as now,
+            open_directory(old_directory, wal_directory=old_log, database_alone=True) as now,
         ):
-            if why := why_unrelated(then, now) or _why_too_old(then, now):
+            if why := _why_not_later(fingerprint_of(now), fingerprint_of(then)):
                 return unknown(why, old_directory)
-            return _compare(then, now, old_directory)
+            return _compare(StoredSource(then), StoredSource(now), old_directory)
     except (BackstayError, OSError) as problem:
         return unknown(str(problem), old_directory)
 
@@ -95,36 +91,17 @@ def nothing(old_directory: Path) -> Loss:
     return unknown("", old_directory)
 
 
-def why_unrelated(one: StoredSource, other: StoredSource) -> str:
-    """The reason why the two stores do not count as states of one history; "" if they do.
-
-    The later store is read as near to the revision of the earlier one as its compaction allows. Whatever it has from that time
-    must be in the earlier store too, and they must have at least one record in common.
-    """
-    earlier, later = sorted((one, other), key=lambda store: store.revision)
-    nearest = max(earlier.revision, later.compact_revision)
-    has_common = False
-    for before, after in _pairs(_items(earlier, earlier.revision), _items(later, nearest)):
-        if after is not None and after.mod_revision <= earlier.revision:
-            is_possible = has_common = before == after
-        elif after is not None and after.create_revision <= earlier.revision:
-            is_possible = before is not None and before.create_revision == after.create_revision
-        else:
-            is_possible = nearest > earlier.revision  # created or deleted between the two revisions
-        if not is_possible:
+def _why_not_later(old: Fingerprint, snapshot: Fingerprint) -> str:
+    """Why the old data cannot show what came after the snapshot; "" if it can."""
+    match compare(old, snapshot):
+        case Relation.SAME | Relation.AHEAD:
+            return ""
+        case Relation.BEHIND:
+            return f"the old data ends at revision {old.revision}, before the snapshot: a member that lagged, or an emptied disk"
+        case Relation.UNKNOWN:
+            return f"the old data has no record in common with the snapshot: {_ANOTHER_CLUSTER}"
+        case _:
             return f"the old data has another history than the snapshot: {_ANOTHER_CLUSTER}"
-    return "" if has_common else f"the old data has no record in common with the snapshot: {_ANOTHER_CLUSTER}"
-
-
-def _why_too_old(then: StoredSource, now: StoredSource) -> str:
-    """Data that ends before the snapshot cannot show what came after it. All clusters begin with the same records."""
-    if now.revision >= then.revision:
-        return ""
-    return f"the old data ends at revision {now.revision}, before the snapshot: the disk was emptied, or this member was behind"
-
-
-def _items(source: StoredSource, revision: Revision) -> Iterator[KeyValue]:
-    return (item for item in source.items(Selection(), revision) if item.key)
 
 
 def _compare(then: StoredSource, now: StoredSource, old_directory: Path) -> Loss:
@@ -143,7 +120,7 @@ def _keys(source: StoredSource) -> Iterator[Entry]:
     return (entry for entry in source.keys(Selection(), sizes=False) if entry.key)
 
 
-def _pairs(first: Iterator[_Keyed], second: Iterator[_Keyed]) -> Iterator[tuple[_Keyed | None, _Keyed | None]]:
+def _pairs(first: Iterator[Entry], second: Iterator[Entry]) -> Iterator[tuple[Entry | None, Entry | None]]:
     """Pairs of entries with the same key, from two sorted sequences. None stands for an entry that only the other sequence has."""
     one, two = next(first, None), next(second, None)
     while one is not None or two is not None:

@@ -21,9 +21,10 @@ from backstay.etcd.connection_options import ConnectionOptions, Credentials, End
 from backstay.etcd.health import check_health, serves_reads
 from backstay.formats import membership
 from backstay.formats.membership import Member
+from backstay.formats.wal import Metadata
 from backstay.host.control_plane import is_locked
 from backstay.host.discovery import Installation
-from backstay.recover.bootstrap.survivors import Survivor, end_of_log, wal_directory_of
+from backstay.recover.bootstrap.survivors import NO_LOG, Survivor, end_of_log, wal_directory_of
 from backstay.recover.host.facts import HostFacts
 from backstay.runtime.clock import Clock
 from backstay.snapshot.members import members_of
@@ -36,9 +37,6 @@ ASK_SECONDS = 3.0
 
 FIRST_REVISION = 1
 """The revision of a store without any write."""
-
-FRESH_SHARE = 0.1
-"""If the revision of a store is below this share of another store's revision, the store is new, and not an older copy."""
 
 FENCED_SINCE = (3, 5, 14)
 """The first release that ignores messages for another member. In older ones, a removed member can raise the new cluster's term."""
@@ -55,6 +53,8 @@ class OldCluster:
     others: tuple[Member, ...]
     fence: Fence | None
     was_emptied: bool = False
+    log_owner: Metadata = NO_LOG.owner
+    """The member and the cluster to which this host's log belongs."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -115,7 +115,17 @@ def find_old_cluster(
     cluster_id = next((candidate for candidate in clusters if candidate), None)
     is_fenced = bool(others) and cluster_id is not None and ignores_strangers(etcd.version)
     fence = Fence(ClusterId(cluster_id or 0), tuple(sorted(ids - {0}))) if is_fenced else None
-    return OldCluster(own, others, fence, was_emptied)
+    return OldCluster(own=own, others=others, fence=fence, was_emptied=was_emptied, log_owner=log)
+
+
+def with_remembered(old: OldCluster, remembered: Sequence[Member], etcd: Installation, clock: Clock) -> OldCluster:
+    """`old` with the remembered members that run and still list this host. After an emptied disk, nothing else names them."""
+    listed = (old.own, *old.others)
+    forgotten = [member for member in _once_each([*listed, *remembered]) if member not in listed]
+    waiting = [running.member for running in who_runs(forgotten, etcd, clock) if old.own.name in running.names]
+    if not waiting:
+        return old
+    return replace(old, others=tuple(sorted([*old.others, *waiting], key=name_of)), was_emptied=True)
 
 
 def name_of(member: Member) -> str:

@@ -19,11 +19,11 @@ from backstay.host.member.data_dir_swap import DirectoryExchange
 from backstay.recover.bootstrap.facts import RecoverFacts, RecoverOptions
 from backstay.recover.bootstrap.old_cluster import (
     FIRST_REVISION,
-    FRESH_SHARE,
     client_url_of,
     ignores_strangers,
     name_of,
 )
+from backstay.recover.bootstrap.survivors import Survivor
 from backstay.recover.host import new_host
 from backstay.recover.host.facts import HostFacts, of_host
 from backstay.recover.host.new_host import HostFile
@@ -71,7 +71,7 @@ class RecoverPlan(HostPlan):
     directory on this host. If it was fetched, it is in the directory `staging`, which is removed at the end. If `snapshot` is a
     data directory with a separate log, `snapshot_log` is the place of that log. With `rolled_with`, the file `snapshot` is rolled
     forward with the log `snapshot_log` of that data directory. `why_incomplete` is empty only if no acknowledged write is lost;
-    `why_others_unknown` is the part of it that concerns other members. `files` are installed on a new host.
+    `why_others_unknown` is the part of it that concerns other members and sources. `files` are installed on a new host.
 
     Ids are hex. `founder` is the id of the new member, and `old_member` the id that this host's member had before. `fenced` are the
     ids of old members that can never serve again, and `fence_cluster` is the id of their cluster. `join_url` is the address at
@@ -108,6 +108,12 @@ class RecoverPlan(HostPlan):
     why_incomplete: str = "an earlier release of backstay has planned this recovery"
     why_others_unknown: str = ""
     files: tuple[HostFile, ...] = ()
+    lasting_keys: int = 0
+    missing_keys: int | None = None
+    """How many keys of `newest_backup` the source lacks, apart from those that expire."""
+    newest_backup: str = ""
+    compared: tuple[str, ...] = ()
+    """The ids of the sources among which this one was chosen, for the `RecoveryRecord`."""
 
     @property
     def local(self) -> LocalSource:
@@ -160,7 +166,7 @@ def make_plan(facts: RecoverFacts, options: RecoverOptions, began: datetime, hos
     snapshot = local.path.absolute()
     if local.fetched is not None and snapshot.is_relative_to(local.fetched):
         snapshot = staging / snapshot.relative_to(local.fetched)
-    why_others_unknown = _why_others_unknown(facts)
+    why_others_unknown = _why_others_unknown(facts) or choice.why_not_newest
     files = options.new_files.to_install() if options.new_files is not None else ()
     steps = _steps(facts, restore, program, exchanges, host["aside"])
     notices = _notices(facts, restore, why_offline)
@@ -176,6 +182,10 @@ def make_plan(facts: RecoverFacts, options: RecoverOptions, began: datetime, hos
         why_incomplete=choice.why_incomplete or why_others_unknown,
         why_others_unknown=why_others_unknown,
         files=files,
+        lasting_keys=choice.lasting_keys,
+        missing_keys=choice.missing_keys,
+        newest_backup=choice.newest_backup,
+        compared=choice.compared,
         snapshot=snapshot,
         snapshot_size=facts.source.file_size,
         skip_hash_check=local.skip_hash_check,
@@ -209,19 +219,24 @@ def _why_others_unknown(facts: RecoverFacts) -> str:
     """Why other members may have acknowledged writes that the source lacks; "" if they cannot.
 
     Each acknowledged write is in the logs of a majority. So it is enough that no log of a majority goes further than the source.
-    The log of a damaged or emptied member does not count, because it may have lost entries.
     """
     if ahead := [survivor.name for survivor in facts.seen if survivor.log.last > facts.last_entry]:
         return f"the log of {ahead[0]} goes further"
-    least = FRESH_SHARE * facts.source.revision
-    sound = {
-        survivor.name for survivor in facts.seen if survivor.is_whole and survivor.revision > max(least, FIRST_REVISION)
-    }
+    sound = {survivor.name for survivor in facts.seen if _has_all_its_entries(survivor, facts)}
     others = {name_of(member) for member in facts.old.others if not member.is_learner}
     compared = 1 + len(others & (sound - set(facts.disagreeing)))
     if facts.running or 2 * compared <= len(others) + 1:
         return f"only the logs of {compared} of {len(others) + 1} members could be compared"
     return ""
+
+
+def _has_all_its_entries(survivor: Survivor, facts: RecoverFacts) -> bool:
+    """Whether a member's log counts. The log of an emptied or restored member has lost entries, and so has a damaged log."""
+    if survivor.log.owner.node_id not in {member.id for member in facts.source.members}:
+        return False
+    if survivor.is_whole:
+        return survivor.revision > FIRST_REVISION and survivor.revision >= facts.source.compact_revision
+    return survivor.has_whole_log and survivor.log.last[0] == facts.last_entry[0]
 
 
 def _rows(choice: Choice, why_others_unknown: str) -> tuple[SourceRow, ...]:

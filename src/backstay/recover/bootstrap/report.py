@@ -53,6 +53,8 @@ class RecoverReport:
     lost_nothing: bool = False
     lost_revisions: int | None = None
     lost_seconds: int | None = None
+    backups: tuple[str, ...] = ()
+    """The backups that were made of the recovered cluster, as REPO@BACKUP."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,11 +72,12 @@ class RollbackReport:
     notes: tuple[str, ...] = ()
 
 
+SAVE_NOW = "take a new snapshot now: backstay snapshot save FILE"
 REMINDERS = (
     "restart the kubelet on every node: systemctl restart kubelet",
     "restart clients that watch the API and do not relist by themselves: kube-proxy, the CNI, operators",
     "check that the objects are as you expect: kubectl get nodes,pv,pvc,services -A",
-    "take a new snapshot now: backstay snapshot save FILE",
+    SAVE_NOW,
 )
 
 
@@ -108,6 +111,7 @@ def report(work: Work[RecoverPlan]) -> RecoverReport:
     unread = [
         f"{place.name} was not read: {place.problem}" for place in plan.sources if place.kind == Kind.LOCATION.value
     ]
+    notes += [f"more may be lost: {plan.why_others_unknown}"] if plan.why_others_unknown and not plan.adopts_log else []
     notes += unread if why_incomplete else []
     if plan.files:
         reminders = ("let the kubelet start at boot: systemctl enable kubelet", *reminders)

@@ -13,6 +13,8 @@ from backstay import errors
 from backstay.cluster.etcd_search import find_again
 from backstay.durable import remove_leftovers
 from backstay.errors.suggest import OWN, suggest
+from backstay.formats.recovery_record import RecoveryRecord, encode_recoveries
+from backstay.history.fingerprint import recoveries_of
 from backstay.host.control_plane import API_SERVER, ETCD, Supervisor
 from backstay.host.member.data_dir_swap import remove_tree
 from backstay.host.member.kubelet import Kubelet
@@ -79,11 +81,20 @@ def restore(work: Work[RecoverPlan]) -> Result:
                 raise _changed(plan, f"revision {source.revision} instead of {plan.revision_before}")
         changes = replace(CHANGES, bump=plan.revision_after - plan.revision_before)
         restore_plan = snapshot_restore.make_plan(source, changes, cluster, targets)
+        record = RecoveryRecord.of(
+            plan.compared,
+            member=plan.founder,
+            source_revision=restore_plan.revision_before,
+            raised_to=restore_plan.revision_after,
+            keys=plan.lasting_keys,
+        )
+        cluster = replace(cluster, recoveries=encode_recoveries([*recoveries_of(store), record]))
         result = snapshot_restore.restore(store, restore_plan, cluster, targets, disk=work.disk, progress=work.progress)
     control_plane.give_to_owner(plan, plan.data_target, plan.log_target)
     resources = verify.count_restored(plan.data_target / "member" / "snap" / "db")
     return {
         "restored": asdict(result),
+        "record": asdict(record),
         "resources": dict(resources),
         "revisions": [restore_plan.revision_before, restore_plan.revision_after],
         "why_incomplete": why_not_all(plan.local, why_incomplete, plan.own),

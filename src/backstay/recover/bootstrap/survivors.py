@@ -2,7 +2,8 @@
 
     cp2 member=1f3a cluster=9c01 last=3,13 revision=12 hash=2718 compacted=-1 data=whole state=bound for=cp1 at=20261124T184827Z
 
-`for` and `at` are the vote of a host that stands by (see `founder`). Earlier releases print neither.
+`for` and `at` are the vote of a host that stands by (see `first_member`). `log=whole` follows `data=damaged` if only the
+database is damaged. Earlier releases print none of these.
 
 The best data is the data whose log ends with the highest term and, if terms are equal, with the highest index. A leader that was
 cut off may have more entries, but they have an older term and were never acknowledged. The revision of the database is not
@@ -19,7 +20,7 @@ from typing import Protocol
 
 from backstay import errors
 from backstay.errors import BackstayError
-from backstay.formats.wal import parse_segment_name
+from backstay.formats.wal import SEGMENT_SIZE, parse_segment_name
 from backstay.formats.wal.layout import Metadata
 from backstay.host.control_plane import is_locked
 from backstay.snapshot import restore as snapshot_restore
@@ -77,13 +78,16 @@ class Survivor:
     founder: str = ""
     at: str = ""
     """The time of the vote, in the format of a plan's id."""
+    has_whole_log: bool = False
+    """Whether the log has its end, although `data` is damaged."""
 
     def __str__(self) -> str:
         vote = (f" for={self.founder}" if self.founder else "") + (f" at={self.at}" if self.at else "")
+        log = f" log={WHOLE}" if self.has_whole_log else ""
         return (
             f"{self.name} member={hex_id(self.log.owner.node_id)} cluster={hex_id(self.log.owner.cluster_id)} "
             f"last={self.log.last[0]},{self.log.last[1]} revision={self.revision} hash={self.hash} "
-            f"compacted={self.compact_revision} data={self.data} state={self.state}{vote}"
+            f"compacted={self.compact_revision} data={self.data}{log} state={self.state}{vote}"
         )
 
     @property
@@ -116,6 +120,7 @@ def parse(line: str) -> Survivor:
             state=fields["state"],
             founder=fields.get("for", ""),
             at=fields.get("at", ""),
+            has_whole_log=fields.get("log") == WHOLE,
         )
     except (KeyError, ValueError) as problem:
         raise errors.USAGE.error(
@@ -142,7 +147,16 @@ def look(host: HasData, *, stands_by: bool, progress: Progress) -> Survivor:
                 data, revision, hashed, compacted = WHOLE, answer.revision, answer.hash, answer.compact_revision
         except (BackstayError, OSError):
             data = DAMAGED
-    return Survivor(host.cluster_name, log, revision, hashed, compacted, data, state)
+    return Survivor(
+        name=host.cluster_name,
+        log=log,
+        revision=revision,
+        hash=hashed,
+        compact_revision=compacted,
+        data=data,
+        state=state,
+        has_whole_log=data == DAMAGED and not why_log_may_be_cut(wal_directory_of(host), may_be_restored=False),
+    )
 
 
 def wal_directory_of(host: HasData) -> Path:
@@ -165,6 +179,26 @@ def end_of_log(directory: Path) -> LogEnd:
     ends = [(log.last_term, log.last_index)] if log.last_term else []
     ends += [(snapshot.term, snapshot.index) for snapshot in log.usable_snapshots]
     return LogEnd(log.metadata or NO_LOG.owner, max(ends, default=(0, 0)))
+
+
+def why_log_may_be_cut(directory: Path, *, may_be_restored: bool) -> str:
+    """Why the last readable entry of a log may not be the last one that etcd wrote; "" if it is."""
+    try:
+        log = read_segments(directory, end_of_log(directory).last[1], newest=copied)
+        size = (directory / log.end.segment).stat().st_size if log.end is not None else 0
+    except (BackstayError, OSError) as problem:
+        return f"the log cannot be read: {problem}"
+    if log.torn is not None:
+        return "the log ends with an incomplete record; if a crash caused that, etcd had not acknowledged this write"
+    if log.findings or log.end is None:
+        return "the log is damaged" + "".join(f": {finding.evidence}" for finding in log.findings[:1])
+    # etcd reserves space behind the last record, and gives that space back only when it begins the next file. The first file of
+    # a restored directory, which has more revisions than entries, may have no reserve.
+    name = parse_segment_name(log.end.segment)
+    is_restored = may_be_restored and name is not None and not name.sequence and size < SEGMENT_SIZE
+    if log.end.offset >= size and not is_restored:
+        return f"the log ends with {log.end.segment}: either etcd had no room for the next file, or somebody has cut the log off"
+    return ""
 
 
 def best(survivors: Iterable[Survivor]) -> Survivor | None:

@@ -98,8 +98,8 @@ def refuse_unmounted(etcd: Installation) -> None:
             f"etcd would not find the restored data, because the directory in --{flag} is not on a mounted volume",
             where=str(etcd.manifest),
             why=f"that directory ({path}) exists only inside the container, and is deleted with the container",
-            next_step=f"in this manifest, mount a volume at that directory, or correct --{flag}; then run the same command "
-            "again",
+            next_step=f"in this manifest, mount a volume at that directory, or correct --{flag}; `sudo backstay doctor` says "
+            "whether it can do that for you. Then run the same command again",
         )
 
 

@@ -1,18 +1,20 @@
-"""A source that a recovery could use. Finding a candidate is cheap; its data is fetched only if the ranking needs it."""
+"""A source that a recovery could use. Finding a candidate is cheap; its data is fetched only if the comparison needs it."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
-from datetime import datetime
+from datetime import UTC, datetime
 from enum import Enum
 from pathlib import Path
 
 from backstay.errors import BackstayError
+from backstay.history.last_backups import LastBackup
 from backstay.repository.points.companions import CompanionFile
 from backstay.snapshot import restore as snapshot_restore
 from backstay.snapshot import roll_forward
 from backstay.snapshot.opened import OpenedStore, Unpacking
+from backstay.sources import Source
 from backstay.telemetry import Progress
 
 
@@ -100,29 +102,59 @@ NewDirectory = Callable[[], Path]
 """Creates an empty temporary directory, for data that has to be fetched."""
 
 
-@dataclass(frozen=True, slots=True, eq=False)
+@dataclass(slots=True, eq=False, kw_only=True)
 class Candidate:
-    """One source. `options` are the options of `recover` that choose it.
+    """One source. `options` are the options of `recover` that choose it, and `id` names it in a `RecoveryRecord`.
 
-    `time` is when the cluster had this data. It `is_dated` if the time was recorded; otherwise it is that of a file, which a copy
-    may have changed. `revision` is None if it is unknown before the data is read.
+    `time` is for people, and decides nothing. Numbers are None if they are unknown before the data is read.
     """
 
     name: str
     kind: Kind
     options: str
-    time: datetime | None
     fetch: Callable[[NewDirectory], LocalSource]
+    id: str = ""
+    time: datetime | None = None
     revision: int | None = None
-    is_dated: bool = False
+    keys: int | None = None
     problem: str = ""
-    """Why the source cannot be used, if that is known without reading it."""
+    """Why the source is left out, if that is known without reading it."""
     files: MemberFiles | None = None
     """Only for a data directory."""
     backup: Candidate | None = None
-    """For a moment of an archive or of a history: the backup from which it is built. Only that backup can be rolled forward."""
+    """For a moment of an archive or of a history: the source from which it is built. Only that one can be rolled forward."""
+    successor: Candidate | None = None
+    """The next backup of the same series."""
+    remembered: LastBackup | None = None
+    """Set if this host has made this backup of its own etcd, and still has the fingerprint."""
+    is_held: bool = False
+    """Whether it is held as a backup from before a break."""
+    is_before_deletion: bool = False
+    is_set_aside: bool = False
+    """Whether a recovery or a join has moved this directory aside."""
+    is_last_resort: bool = False
+    """Whether it counts only if nothing else does: a person has accepted its loss, or it was saved under another name."""
+    history: Callable[[], Source] | None = None
+    """For an archive: opens it with all its revisions, which the fetched file lacks."""
+    at_revision: Callable[[int], Candidate] | None = None
+    """For a repository: the candidate of an earlier revision."""
     companions: Callable[[], Sequence[CompanionFile]] = tuple
     """Reads the certificates and the configuration that were stored with the backup."""
+
+    @property
+    def lineage(self) -> str:
+        """Empty unless the source is in a repository."""
+        return self.id.rpartition("-")[0]
+
+    @property
+    def newest(self) -> Candidate:
+        """The last backup of its series."""
+        return self.successor.newest if self.successor else self
+
+    @property
+    def depth(self) -> int:
+        """How many backups of its series follow."""
+        return self.successor.depth + 1 if self.successor else 0
 
 
 def unreachable(name: str, problem: BackstayError) -> Candidate:
@@ -131,4 +163,12 @@ def unreachable(name: str, problem: BackstayError) -> Candidate:
     def fetch(_: NewDirectory) -> LocalSource:
         raise problem
 
-    return Candidate(name, Kind.LOCATION, "", None, fetch, problem=str(problem))
+    return Candidate(name=name, kind=Kind.LOCATION, options="", fetch=fetch)
+
+
+def changed(path: Path) -> datetime | None:
+    """The time of the last change of a file; None if it does not exist."""
+    try:
+        return datetime.fromtimestamp(path.stat().st_mtime, UTC)
+    except OSError:
+        return None

@@ -1,6 +1,6 @@
 """The source of a recovery, what it would lose, and the runners-up. The plan shows all of this.
 
-`choose_best` ranks all candidates. `choose_named` takes exactly the source that the user has named.
+`find_best` takes the one state that contains all others, or asks. `choose` takes exactly the source that it is given.
 """
 
 from __future__ import annotations
@@ -14,14 +14,13 @@ from pathlib import Path
 from backstay import errors
 from backstay.errors import BackstayError
 from backstay.errors.suggest import OWN, Command, fragment, suggest
-from backstay.recover.sources.candidate import Candidate, Kind, LocalSource, MemberFiles
-from backstay.recover.sources.directories import changed
-from backstay.recover.sources.earlier_recoveries import Period
-from backstay.recover.sources.history import index_of
-from backstay.recover.sources.member import LocalMember
-from backstay.recover.sources.member_log import last_entry, last_write, why_not_the_end
-from backstay.recover.sources.ranking import EMPTY, NEARLY_EMPTY, Ranking, options_for
-from backstay.recover.sources.reader import Reader, Reading, caught
+from backstay.history.fingerprint import LASTING
+from backstay.history.heads import KnownState
+from backstay.history.relation import Relation, differing_values, missing_keys, unique_keys
+from backstay.recover.log_end import last_entry, last_write, why_not_the_end
+from backstay.recover.sources.candidate import Candidate, Kind, LocalSource, MemberFiles, changed
+from backstay.recover.sources.comparison import EMPTY, Comparison
+from backstay.recover.sources.reader import Reading, caught
 from backstay.repository.points.companions import CompanionFile
 from backstay.snapshot.opened import OpenedStore
 from backstay.snapshot.restore import SourceFacts
@@ -30,8 +29,11 @@ from backstay.text.plural import counted
 RUNNERS_UP = 4
 """The plan lists this many usable sources after the best one, and as many that were left out. Unreachable ones are all listed."""
 
+Ask = Callable[[Sequence[str]], int | None]
+"""Shows a line for each source, and returns the position of the one that a person chooses; None if nobody answers."""
 
-@dataclass(frozen=True, slots=True)
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class SourceRow:
     """One source in the plan. `options` are the options of `recover` that choose it. Unknown numbers are None.
 
@@ -47,113 +49,111 @@ class SourceRow:
     lost_seconds: int | None = None
     lost_revisions: int | None = None
     problem: str = ""
+    keys: int | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Choice:
-    """The chosen source, verified. `rows` begin with it. `is_named` is true if the user has chosen it.
-
-    `last_entry` is (term, index) of its last raft entry, if a log is a part of it.
-    `why_incomplete` is empty if it has everything that this host's member has acknowledged.
-    """
+    """The chosen source, verified. `rows` begin with it. `is_named` is true if the user has chosen it."""
 
     name: str
     local: LocalSource
     facts: SourceFacts
     last_entry: tuple[int, int]
+    """(term, index) of its last raft entry, if a log is a part of it."""
     why_incomplete: str
+    """Empty if it has everything that this host's member has acknowledged."""
     rows: tuple[SourceRow, ...]
-    notices: tuple[str, ...]
     is_named: bool
+    notices: tuple[str, ...] = ()
+    why_not_newest: str = ""
+    """Names another source that has, or may have, data which this one lacks."""
     replaces_new_cluster: bool = False
-    """Whether the member's own directory has an empty or nearly empty cluster."""
+    """Whether the member's own directory has an empty or unrelated cluster."""
+    lasting_keys: int = 0
+    missing_keys: int | None = None
+    """How many lasting keys of the `newest_backup` it lacks."""
+    newest_backup: str = ""
+    compared: tuple[str, ...] = ()
+    """The ids of all sources among which it was chosen."""
+    highest_revision: int = 0
+    """Of the sources that this host has saved."""
     rolled_file: Path | None = None
     """The result of rolling forward, as long as the reader is open."""
     companions: Callable[[], Sequence[CompanionFile]] = tuple
 
 
-def choose_best(reader: Reader, member: LocalMember, given_up: Sequence[Period] = ()) -> Choice:
-    """The best of all candidates. Raises as `Ranking.best` does."""
-    ranking = Ranking(reader, member, given_up)
-    try:
-        best = ranking.best()
-    except errors.SourceNotFound:
-        ranking = Ranking(reader, replace(member, is_authority_enough=True), given_up)
-        best = ranking.best()
-    loss = _Loss(best, ranking)
-    rows = {candidate: loss.row(candidate) for candidate in reader.candidates if candidate is not best.candidate}
-    listed = [candidate for candidate in rows if candidate.kind is not Kind.LOCATION]
-    usable = [rows[candidate] for candidate in listed if not rows[candidate].problem]
-    left_out = [
-        rows[candidate] for candidate in sorted(listed, key=ranking.is_own, reverse=True) if rows[candidate].problem
-    ]
-    unreachable = [row for candidate, row in rows.items() if candidate.kind is Kind.LOCATION]
-    shown = (loss.row(best.candidate), *usable[:RUNNERS_UP], *left_out[:RUNNERS_UP], *unreachable)
-    notices = [f"{row.name} may have newer data, but cannot be read: {row.problem}" for row in unreachable]
-    choice = _choice(best, member, shown, notices if loss.head is None else (), is_named=False)
-    is_new = any(ranking.is_own(candidate) and row.problem in (EMPTY, NEARLY_EMPTY) for candidate, row in rows.items())
-    return replace(choice, replaces_new_cluster=is_new)
+def find_best(comparison: Comparison, candidates: Sequence[Candidate], ask: Ask) -> Candidate:
+    """Raises `SOURCE_NOT_FOUND`, `SOURCE_UNCLEAR`, and the error of a source that needs a key if that source may be the best."""
+    usual = [candidate for candidate in candidates if not candidate.is_last_resort]
+    heads = comparison.heads(usual) or comparison.heads(candidates)
+    if not heads:
+        locked = next(filter(comparison.is_locked, comparison.unreadable), None)
+        raise _nothing_found(comparison) if locked is None else _missing_key(comparison, locked, usual)
+    best = comparison.states[heads[0]]
+    others = comparison.not_contained_in(best)
+    for other in (other for other in others if other.kind is Kind.LOCATION and other in comparison.states):
+        # A dead storage must not block a recovery. But if it has another history, a person must know that.
+        if best.relation_to(comparison.states[other]) in (Relation.DIVERGED, Relation.UNRELATED) and len(heads) == 1:
+            heads.append(other)
+    if len(heads) > 1:
+        return _ask_which(comparison, heads, ask)
+    for candidate in (*heads, *others):
+        if comparison.is_locked(candidate) and not _is_outdone(comparison, candidate, heads[0]):
+            raise _missing_key(comparison, candidate, usual)
+    return heads[0]
+
+
+def choose(comparison: Comparison, reading: Reading, *, is_named: bool) -> Choice:
+    """The choice of `reading`. Raises the errors of verifying it."""
+    reader, own = comparison.reader, comparison.member.files
+    facts = reader.verify(reading).facts
+    state, files = reading.state.fingerprint, reading.local.files
+    assert facts is not None and state.keys is not None
+    # Only a member's log can lose nothing, and only that claim is worth reading all other sources.
+    comparison.add(one for one in reader.candidates if (files or one.remembered) and not one.is_last_resort)
+    others = [other for other in comparison.not_contained_in(reading.state) if other is not reading.candidate]
+    lacks = [_describe_lack(comparison, other, reading.state) for other in others]
+    row, *runners_up = _rows(comparison, reading)
+    notices = [*lacks[:RUNNERS_UP], *reading.notes, *_doubts(comparison, reading)]
+    if is_named and files is None and own is not None and last_write(own) is not None:
+        row, notice = _preview(comparison, own, reading, row)
+        notices.insert(0, notice)
+    backups = [one for one in reader.candidates if one in comparison.states and one.files is None]
+    newest = next((backup for backup in backups if backup not in comparison.left_out), None)
+    present = next((known for one, known in comparison.states.items() if comparison.is_own(one)), reading.state)
+    is_direct = reading.local.fetched is None and reading.local.rolled_with is None
+    return Choice(
+        name=reading.name,
+        local=reading.local,
+        facts=facts if is_direct else replace(facts, description=reading.name),
+        last_entry=last_entry(reading.store, files) if files is not None else (0, 0),
+        why_incomplete=why_not_all(reading.local, reading.why_incomplete, own),
+        rows=(row, *runners_up),
+        is_named=is_named,
+        notices=tuple(notices),
+        why_not_newest=next(iter([*lacks, reading.damage])) if files is not None else "",
+        replaces_new_cluster=present.fingerprint.is_empty or present.relation_to(reading.state) is Relation.UNRELATED,
+        lasting_keys=state.keys.count(*LASTING),
+        missing_keys=missing_keys(state, comparison.states[newest].fingerprint) if newest else None,
+        newest_backup=newest.name if newest else "",
+        compared=tuple(one.id for one in reader.candidates if one.id and not one.is_last_resort),
+        highest_revision=max((one.remembered.state.revision for one in reader.candidates if one.remembered), default=0),
+        rolled_file=reading.store.place if reading.local.rolled_with is not None else None,
+        companions=(reading.base or reading).candidate.companions,
+    )
 
 
 def choice_of(local: LocalSource, store: OpenedStore, facts: SourceFacts, why_incomplete: str) -> Choice:
     """The choice of a file or directory that the caller has opened and examined, without a look at other sources."""
     files, name = local.files, str(local.path.absolute())
-    time = last_write(files) if files is not None else changed(local.path)
+    time = _text(last_write(files) if files is not None else changed(local.path))
     kind = Kind.DIRECTORY if files is not None else Kind.FILE
-    row = SourceRow(name, kind.value, fragment("--from {}", name), _text(time), facts.revision)
+    row = SourceRow(name=name, kind=kind.value, options=fragment("--from {}", name), time=time, revision=facts.revision)
+    end = last_entry(store, files) if files else (0, 0)
     return Choice(
-        name, local, facts, last_entry(store, files) if files else (0, 0), why_incomplete, (row,), (), is_named=True
+        name=name, local=local, facts=facts, last_entry=end, why_incomplete=why_incomplete, rows=(row,), is_named=True
     )
-
-
-def choose_in_repository(
-    reader: Reader, member: LocalMember, candidates: Sequence[Candidate], *, rolls_forward: bool
-) -> Choice:
-    """The choice for a repository without --at: its newest state that is sound and not an empty cluster, else its newest state.
-
-    The rows name what was passed over. Raises as `choose_named` does.
-    """
-    newest_first = [candidate for candidate in reader.candidates if candidate in candidates]
-    for wanted in (replace(member, files=None), LocalMember()):
-        ranking = Ranking(reader, wanted, among=candidates)
-        try:
-            best = ranking.best().candidate
-        except errors.SourceNotFound:
-            continue
-        passed = [
-            *newest_first[: newest_first.index(best)],
-            *(other for other in candidates if other.kind is Kind.LOCATION),
-        ]
-        rows = [
-            replace(_row(other, None), problem=ranking.why_left_out(other) or "it does not have the latest state")
-            for other in passed
-        ]
-        choice = choose_named(reader, member, best, rolls_forward=rolls_forward)
-        return replace(choice, rows=(*choice.rows, *rows))
-    return choose_named(reader, member, newest_first[0], rolls_forward=rolls_forward)
-
-
-def choose_named(reader: Reader, member: LocalMember, named: Candidate, *, rolls_forward: bool) -> Choice:
-    """Exactly `named`, and a notice about what the log would add. With `rolls_forward`, it is added.
-
-    Raises the errors of reading the source, and `ROLL_FORWARD_UNPROVEN`.
-    """
-    reading = reader.verify(reader.read(named))
-    if rolls_forward and named.kind is not Kind.DIRECTORY:
-        if named.backup is not None and named.kind is not Kind.ARCHIVE:
-            raise errors.USAGE.error(
-                "--at and --roll-forward contradict each other: --at chooses an earlier moment, but --roll-forward adds all "
-                "later writes",
-                next_step="remove one of the two",
-            )
-        reading = _rolled(reader, reader.read(named.backup or named))
-    row = replace(_row(named, reading), options=options_for(reading))
-    notices = []
-    has_log = member.files is not None and last_write(member.files) is not None
-    if has_log and not rolls_forward and not reading.store.path.is_dir():
-        row, notice = _preview(reader, member, reading, row)
-        notices.append(notice)
-    return _choice(reading, member, (row,), notices, is_named=True)
 
 
 def why_not_all(local: LocalSource, why_incomplete: str, own: MemberFiles | None) -> str:
@@ -163,114 +163,150 @@ def why_not_all(local: LocalSource, why_incomplete: str, own: MemberFiles | None
     return why_incomplete
 
 
-def _rolled(reader: Reader, base: Reading) -> Reading:
-    """`base`, rolled forward with the newest log of this host that continues it."""
-    problems = []
-    for directory in (candidate for candidate in reader.candidates if candidate.files and not candidate.problem):
-        rolled = caught(partial(reader.roll, base, directory))
-        if isinstance(rolled, Reading):
-            return rolled
-        problems.append(f"{directory.name}: {rolled.why or rolled.what}")
-    raise errors.ROLL_FORWARD_UNPROVEN.error(
-        f"this host has no write-ahead log with the writes that follow {base.name}",
-        why="; ".join(problems) or "this host has no data directory with a log",
-        next_step="to recover the backup alone, leave out --roll-forward",
+def _is_outdone(comparison: Comparison, locked: Candidate, best: Candidate) -> bool:
+    """Whether the member's whole log continues the series of backups to which `locked` belongs. The plan still names it."""
+    if locked in comparison.states or locked.is_held or not comparison.is_own(best):
+        return False
+    contained = set(comparison.states).difference(
+        comparison.left_out, comparison.not_contained_in(comparison.states[best])
+    )
+    series = {candidate.lineage for candidate in contained if candidate.files is None}
+    return not comparison.reader.read(best).why_incomplete and bool(
+        locked.lineage in series or (series and not locked.lineage)
     )
 
 
-def _preview(reader: Reader, member: LocalMember, reading: Reading, row: SourceRow) -> tuple[SourceRow, str]:
+def _ask_which(comparison: Comparison, heads: Sequence[Candidate], ask: Ask) -> Candidate:
+    states = [comparison.states[head].fingerprint for head in heads]
+    unread = [
+        other for other in comparison.unreadable if other not in comparison.states and comparison.is_locked(other)
+    ]
+    offered = [*heads, *(other for other in unread if other.successor is None)]
+    lines = []
+    for candidate in offered:
+        row = _row(comparison, candidate)
+        parts = [row.time.replace("+00:00", "Z") or "time unknown"]
+        if candidate in heads:
+            only = unique_keys(comparison.states[candidate].fingerprint, states)
+            parts += [f"revision {row.revision}", f"keys: {row.keys}", f"only here, or with another value: {only}"]
+        lines.append(f"{row.name}: {', '.join(filter(None, [*parts, row.problem]))}")
+    if (answer := ask(lines)) is not None:
+        return offered[answer]
+    commands = (f"({number}) `{_command_for(comparison, one)}`" for number, one in enumerate(offered, 1))
+    raise errors.SOURCE_UNCLEAR.error(
+        "no source has all data of the others, so you have to choose one",
+        why="\n".join(f"({number}) {line}" for number, line in enumerate(lines, 1)),
+        next_step="\n".join(["run the command for the data that you want; it shows its plan first:", *commands]),
+    )
+
+
+def _missing_key(comparison: Comparison, locked: Candidate, candidates: Sequence[Candidate]) -> BackstayError:
+    problem = comparison.unreadable[locked]
+    commands = " or ".join(
+        f"`{_command_for(comparison, head)}`" for head in comparison.heads(candidates, skip_locked=True)
+    )
+    return problem.kind.error(
+        f"{locked.name} may be the best source to recover from, but backstay needs a key to decrypt it",
+        where=problem.where,
+        why=problem.why or problem.what,
+        next_step=problem.next_step + (f"; or, to give up its data, run {commands}" if commands else ""),
+    )
+
+
+def _nothing_found(comparison: Comparison) -> BackstayError:
+    reasons = [f"{one.name}: {comparison.problem_of(one)}" for one in {**comparison.unreadable, **comparison.left_out}]
+    return errors.SOURCE_NOT_FOUND.error(
+        "this host has no usable data to recover from",
+        why="\n".join(reasons[: 2 * RUNNERS_UP])
+        or "there is no data directory, no repository in backstay.toml, and no snapshot in the usual directories",
+        next_step="specify a snapshot file or a repository: `sudo backstay recover --from SOURCE`; if other hosts have "
+        "members with data, `sudo backstay doctor` shows whether this host can join them",
+    )
+
+
+def _command_for(comparison: Comparison, candidate: Candidate) -> Command:
+    return suggest(OWN, "sudo backstay recover {}", Command(_row(comparison, candidate).options))
+
+
+def _describe_lack(comparison: Comparison, other: Candidate, chosen: KnownState) -> str:
+    if other not in comparison.states:
+        return f"{other.name} may have newer data, but cannot be read: {comparison.problem_of(other)}"
+    theirs = comparison.states[other].fingerprint
+    what = "newer data" if chosen.relation_to(comparison.states[other]) is Relation.BEHIND else "other data"
+    numbers = f"revision {theirs.revision}; keys that the result lacks: {missing_keys(chosen.fingerprint, theirs)}"
+    if rewritten := differing_values(chosen.fingerprint, theirs):
+        numbers += f"; values that differ at the same revision, and may be damaged: {rewritten}"
+    problem = comparison.problem_of(other)
+    return f"{other.name} has {what} ({numbers})" + (f", but cannot be read: {problem}" if problem else "")
+
+
+def _doubts(comparison: Comparison, reading: Reading) -> Iterator[str]:
+    state = reading.state
+    if state.fingerprint.is_empty and reading.facts is not None and reading.facts.kubernetes_prefix:
+        yield f"{reading.name} may be the wrong source: {EMPTY}"
+    elif not reading.local.is_within(comparison.member.files) and (why := comparison.member.why_foreign(reading.store)):
+        yield f"{reading.name} may be the wrong source: {why}"
+    if reading.damage:
+        yield reading.damage
+    for held in comparison.reader.candidates:
+        if held.is_held and held is not reading.candidate:
+            yield f"{held.name} is held as a backup from before a loss of data; after this recovery, it expires as usual"
+
+
+def _preview(comparison: Comparison, own: MemberFiles, reading: Reading, row: SourceRow) -> tuple[SourceRow, str]:
     """The row with the loss that the member's log shows, and the line about rolling forward."""
-    files, backup = member.files, reading.candidate.backup or reading.candidate
-    assert files is not None
-    rolled = caught(lambda: reader.preview(reader.read(backup), files))
+    reader, backup = comparison.reader, reading.candidate.backup or reading.candidate
+    if backup.files is not None:
+        return row, f"{backup.name} goes up to revision {reader.read(backup).store.revision}"
+    rolled = caught(partial(reader.preview, backup, own))
     if isinstance(rolled, BackstayError):
-        return row, f"the log of {files.directory} cannot add later writes: {rolled.why or rolled.what}"
-    added = max(0, rolled.revision - reading.revision)
-    if rolled.is_complete and not why_not_the_end(rolled.last_index, rolled.revision, files):
-        row = replace(row, lost_revisions=added, lost_seconds=_seconds(reading.time, last_write(files)) if added else 0)
+        return row, f"the log of {own.directory} cannot add later writes: {rolled.why or rolled.what}"
+    added = max(0, rolled.revision - reading.store.revision)
+    is_newest = all(state.fingerprint.revision <= rolled.revision for state in comparison.states.values())
+    if is_newest and rolled.is_complete and not why_not_the_end(rolled.last_index, rolled.revision, own):
+        row = replace(row, lost_revisions=added, lost_seconds=_seconds(row, last_write(own)) if added else 0)
     if not added:
-        return row, f"rolling forward would add nothing: the log of {files.directory} has no later write"
+        return row, f"rolling forward would add nothing: the log of {own.directory} has no later write"
     command = suggest(OWN, "sudo backstay recover {} --roll-forward", Command(backup.options))
     return row, (
-        f"rolling forward would add {counted(added, 'revision')} from the log of {files.directory}, up to revision "
+        f"rolling forward would add {counted(added, 'revision')} from the log of {own.directory}, up to revision "
         f"{rolled.revision}; to keep these writes, run `{command}` instead"
     )
 
 
-def _choice(
-    reading: Reading, member: LocalMember, rows: tuple[SourceRow, ...], notices: Sequence[str], *, is_named: bool
-) -> Choice:
-    assert reading.facts is not None
-    is_direct = reading.local.fetched is None and reading.local.rolled_with is None
-    return Choice(
-        name=reading.name,
-        local=reading.local,
-        facts=reading.facts if is_direct else replace(reading.facts, description=reading.name),
-        last_entry=last_entry(reading.store, files) if (files := reading.local.files) is not None else (0, 0),
-        why_incomplete=why_not_all(reading.local, reading.why_incomplete, member.files),
-        rows=rows,
-        notices=(*notices, *reading.notes, *_doubts(reading, member)),
-        is_named=is_named,
-        rolled_file=reading.store.place if reading.local.rolled_with is not None else None,
-        companions=(reading.base or reading).candidate.companions,
-    )
+def _rows(comparison: Comparison, chosen: Reading) -> list[SourceRow]:
+    """If `chosen` is the last state of this host's member, the others get what they would lose."""
+    head = chosen.state.fingerprint
+    is_last = not why_not_all(chosen.local, chosen.why_incomplete, comparison.member.files)
+    usable, left_out, unreachable = list[SourceRow](), list[SourceRow](), list[SourceRow]()
+    for candidate in sorted(comparison.reader.candidates, key=comparison.is_own, reverse=True):
+        row = _row(comparison, candidate)
+        if candidate is chosen.candidate or (candidate.is_last_resort and candidate not in comparison.states):
+            continue
+        if row.problem:
+            (unreachable if candidate.kind is Kind.LOCATION else left_out).append(row)
+        elif state := comparison.states.get(candidate.newest):
+            if is_last and row.revision and row.revision >= head.raised_to and chosen.state.relation_to(state).contains:
+                lost = head.revision - row.revision
+                row = replace(row, lost_revisions=lost, lost_seconds=_seconds(row, chosen.time) if lost else 0)
+            usable.append(row)
+    first = replace(_row(comparison, chosen.candidate, chosen), problem="")
+    return [first, *usable[:RUNNERS_UP], *left_out[:RUNNERS_UP], *unreachable]
 
 
-def _doubts(reading: Reading, member: LocalMember) -> Iterator[str]:
-    """Why the ranking would leave `reading` out."""
-    is_of_kubernetes = reading.facts is not None and bool(reading.facts.kubernetes_prefix)
-    if is_of_kubernetes and reading.is_empty():
-        yield f"{reading.name} may be the wrong source: {EMPTY}"
-    elif not reading.local.is_within(member.files) and (reason := member.why_foreign(reading.store)):
-        yield f"{reading.name} may be the wrong source: {reason}"
-
-
-class _Loss:
-    """Estimates what each candidate would lose. `head` is the last state of this host's member; None if that is unknown."""
-
-    def __init__(self, best: Reading, ranking: Ranking) -> None:
-        self._best, self._ranking = best, ranking
-        self.head = None if why_not_all(best.local, best.why_incomplete, ranking.member.files) else best
-        self._end = next(self._ends(), None)
-
-    def row(self, candidate: Candidate) -> SourceRow:
-        """The row of a candidate, with its loss."""
-        known = self._ranking.reader.known(candidate)
-        reading = known if isinstance(known, Reading) else None
-        row = _row(candidate, reading)
-        if problem := self._ranking.why_left_out(candidate):
-            return replace(row, problem=problem)
-        revisions = self._revisions(candidate, reading)
-        time = reading.time if reading is not None else candidate.time
-        return replace(row, lost_revisions=revisions, lost_seconds=0 if revisions == 0 else _seconds(time, self._end))
-
-    def _ends(self) -> Iterator[datetime | None]:
-        """The times of the last write in each directory that may have a later state of the best source."""
-        for candidate in self._ranking.reader.candidates:
-            is_unreadable = isinstance(self._ranking.reader.known(candidate), BackstayError)
-            if candidate.files is not None and (candidate is self._best.candidate or is_unreadable):
-                yield last_write(candidate.files)
-
-    def _revisions(self, candidate: Candidate, reading: Reading | None) -> int | None:
-        head, revision = self.head, reading.revision if reading is not None else candidate.revision
-        if head is None or revision is None:
-            return None
-        if reading is not None:
-            is_behind = reading is head or caught(partial(head.continues, reading)) is True
-        else:
-            is_behind = 0 <= head.revision - revision <= index_of(head.store)
-        return head.revision - revision if is_behind else None
-
-
-def _row(candidate: Candidate, reading: Reading | None) -> SourceRow:
-    time = reading.time if reading is not None else candidate.time
-    is_rolled = reading is not None and reading.base is not None
+def _row(comparison: Comparison, candidate: Candidate, chosen: Reading | None = None) -> SourceRow:
+    known = chosen or comparison.reader.known(candidate)
+    reading = known if isinstance(known, Reading) and (chosen or candidate in comparison.states) else None
+    state = reading.state if reading else comparison.states.get(candidate)
+    source = reading or candidate
     return SourceRow(
-        name=reading.name if reading is not None else candidate.name,
-        kind="backup and log" if is_rolled else candidate.kind.value,
-        options=options_for(reading) if reading is not None else candidate.options,
-        time=_text(time),
-        revision=reading.revision if reading is not None else candidate.revision,
+        name=source.name,
+        kind="backup and log" if reading and reading.base else candidate.kind.value,
+        options=source.options,
+        time=_text(source.time),
+        revision=state.fingerprint.revision if state else candidate.revision,
+        keys=state.fingerprint.key_count if state else candidate.keys,
+        problem=comparison.problem_of(candidate),
     )
 
 
@@ -278,8 +314,8 @@ def _text(time: datetime | None) -> str:
     return time.isoformat(timespec="seconds") if time is not None else ""
 
 
-def _seconds(begin: datetime | None, end: datetime | None) -> int | None:
-    """The seconds between two times, at least one. None unless `end` is later: then the log does not show the last write."""
-    return (
-        max(1, round((end - begin).total_seconds())) if begin is not None and end is not None and end > begin else None
-    )
+def _seconds(row: SourceRow, end: datetime | None) -> int | None:
+    """The seconds from the time of `row` to the last write, at least one. None if that write is not later."""
+    if not row.time or end is None or end <= datetime.fromisoformat(row.time):
+        return None
+    return max(1, round((end - datetime.fromisoformat(row.time)).total_seconds()))

@@ -4,16 +4,16 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Iterator, Sequence
-from datetime import UTC, datetime
 from pathlib import Path
 
 from backstay.durable import is_temporary
 from backstay.errors.suggest import fragment
+from backstay.history.fingerprint import file_digest
 from backstay.host.control_plane import is_locked
 from backstay.host.silent_mounts import Mount, is_below
 from backstay.recover.bootstrap.old_cluster import stored_in
-from backstay.recover.sources.candidate import Candidate, Kind, LocalSource, MemberFiles
-from backstay.recover.sources.member_log import last_write
+from backstay.recover.log_end import last_write
+from backstay.recover.sources.candidate import Candidate, Kind, LocalSource, MemberFiles, changed
 
 _UNFINISHED = ("recover-", ".quarantine")
 _REJECTED = ".recovered-"
@@ -40,24 +40,19 @@ def of_directory(files: MemberFiles, problem: str = "") -> Candidate:
     """The candidate for one data directory."""
     is_inside = files.log == files.directory / "member" / "wal"
     source = LocalSource(files.directory, log=None if is_inside else files.log)
+    revision = stored_in(files.database).revision or None
     return Candidate(
         name=str(files.directory),
         kind=Kind.DIRECTORY,
         options=fragment("--from {}", files.directory),
         time=last_write(files) or changed(files.database),
         fetch=lambda _: source,
-        revision=stored_in(files.database).revision or None,
+        id=file_digest(files.directory.name, 0, revision),
+        revision=revision,
+        is_set_aside=_KEPT in files.directory.name,
         problem=problem,
         files=files,
     )
-
-
-def changed(path: Path) -> datetime | None:
-    """The time of the last change of a file; None if it does not exist."""
-    try:
-        return datetime.fromtimestamp(path.stat().st_mtime, UTC)
-    except OSError:
-        return None
 
 
 def _is_unfinished(directory: Path) -> bool:

@@ -3,30 +3,30 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
-from datetime import datetime, timedelta
+from dataclasses import replace
+from datetime import datetime
 from functools import partial
-from itertools import takewhile
 from pathlib import Path
 
 from backstay import errors
-from backstay.backup.import_files.timestamps import UnclearDate, dated_path
 from backstay.blobs import BlobStore
 from backstay.durable import LocalDisk, durable_file
-from backstay.errors.suggest import Command, fragment
+from backstay.errors.suggest import fragment
+from backstay.history.fingerprint import file_digest
 from backstay.host import Host
 from backstay.host.silent_mounts import Mount, is_below
 from backstay.policy.plain_retention import Whose
 from backstay.recover.sources.candidate import Candidate, Kind, LocalSource, NewDirectory, unreachable
 from backstay.restore import backup_files
 from backstay.rotate.destination import Destination, examine
-from backstay.rotate.file_names import AGE
+from backstay.rotate.file_names import AGE, HOLD_SUFFIX
 from backstay.rotate.origin import Origin
-from backstay.snapshot.canonical import SnapshotFile, build_canonical
 from backstay.snapshot.opened import Unpacking
-from backstay.snapshot.restore import examine as examine_source
 
-_ZONES = timedelta(hours=26)
-"""A time in a name may be local, so it differs from the time of the file by less than this, unless the file is a later copy."""
+_READ_FILES = 16
+_READ_BYTES = 128 << 20
+"""So much of one directory is always compared. Beyond that, an older backup is read only if it may have another history."""
+_OLDER_FILES = 200
 
 
 def find_files(
@@ -38,60 +38,68 @@ def find_files(
         if why := _why_unreadable(directory, silent, is_expected=directory in named):
             yield unreachable(str(directory), errors.SOURCE_UNREADABLE.error(why))
     for found in backup_files.look(host, named, data_directory, silent):
-        for file in found.files:
-            time = file.saved or _saved(file.path, file.modified)
-            yield of_file(
-                LocalSource(file.path), time, file.revision, is_dated=file.saved is not None, problem=file.problem
-            )
+        yield from _as_series([(_of_found_file(file), file.size) for file in found.files])
 
 
-def of_file(
-    source: LocalSource,
-    time: datetime | None,
-    revision: int | None = None,
-    *,
-    is_dated: bool = False,
-    problem: str = "",
-) -> Candidate:
+def of_file(source: LocalSource, time: datetime | None) -> Candidate:
     """The candidate for a file on this host."""
     options = fragment("--from {}", source.path)
-    return Candidate(str(source.path), Kind.FILE, options, time, lambda _: source, revision, is_dated, problem)
-
-
-def at_revision(whole: Candidate, revision: int, at: str, unpacking: Unpacking) -> Candidate:
-    """The candidate for an older revision in the history of the file `whole`. `at` is how the user has named that revision."""
-
-    def fetch(new_directory: NewDirectory) -> LocalSource:
-        source, directory = whole.fetch(new_directory), new_directory()
-        target, end = directory / f"revision-{revision}.db", (revision + 1).to_bytes(8, "big")
-        with source.open(unpacking) as store, durable_file(LocalDisk(), target) as durable:
-            examine_source(store, skip_hash_check=source.skip_hash_check, progress=unpacking.progress)
-            file, page_size = SnapshotFile(durable, store.database.page_size), store.database.page_size
-            records = takewhile(lambda element: element[0] < end, store.elements(1))
-            file.finish(build_canonical(store.entries(), records, page_size=page_size, sink=file.add), target)
-        return LocalSource(target, fetched=directory)
-
-    options = fragment("{} --at {}", Command(whole.options), at)
-    return Candidate(f"{whole.name} at revision {revision}", Kind.FILE, options, None, fetch, revision, backup=whole)
+    return Candidate(name=str(source.path), kind=Kind.FILE, options=options, time=time, fetch=lambda _: source)
 
 
 def find_plain_copies(store: BlobStore, location: str, cluster: str, unpacking: Unpacking) -> Iterator[Candidate]:
     """The plain copies in the `store` at `location`, except those of another cluster. Raises the errors of the store."""
-    origin, (folder, mark, parameters) = Origin(name=cluster), location.partition("?")
-    for held in examine(Destination(store)).backups:
-        if origin.whose(held.origin) is Whose.ANOTHER:
-            continue
-        address = f"{folder.rstrip('/')}/{held.file.name}"
-        yield Candidate(
+    folder, mark, parameters = location.partition("?")
+    files: list[tuple[Candidate, int]] = []
+    for copy in sorted(examine(Destination(store)).backups, key=lambda copy: copy.file.saved, reverse=True):
+        address = f"{folder.rstrip('/')}/{copy.file.name}"
+        size = copy.record.size if copy.record is not None else _READ_BYTES
+        candidate = Candidate(
             name=address,
             kind=Kind.FILE,
             options=fragment("--from {}", address + mark + parameters),
-            time=held.file.saved,
-            fetch=partial(_download, store, held.file.name, unpacking),
-            revision=held.file.revision,
-            is_dated=True,
-            problem=held.flaw if held.has_record else "",
+            fetch=partial(_download, store, copy.file.name, unpacking),
+            id=file_digest(copy.file.name, size, copy.file.revision),
+            time=copy.file.saved,
+            revision=copy.file.revision,
+            problem=copy.flaw if copy.has_record else "",
+            is_held=copy.file.is_held,
         )
+        if Origin(name=cluster).whose(copy.origin) is not Whose.ANOTHER and (
+            len(files) < _OLDER_FILES or copy.file.is_held
+        ):
+            files.append((candidate, size))
+    return _as_series(files)
+
+
+def _of_found_file(file: backup_files.BackupFile) -> Candidate:
+    return replace(
+        of_file(LocalSource(file.path), file.saved or file.modified),
+        id=file_digest(file.path.name, file.size, file.revision),
+        revision=file.revision,
+        problem=file.problem,
+        is_held=Path(f"{file.path}{HOLD_SUFFIX}").exists(),
+    )
+
+
+def _as_series(files: Sequence[tuple[Candidate, int]]) -> Iterator[Candidate]:
+    """Link each older file to the next one, unless the revision or the size has fallen in between. `files` are newest first."""
+    later: Candidate | None = None
+    total = later_size = 0
+    for number, (candidate, size) in enumerate(files):
+        total += size
+        is_costly = number >= _READ_FILES or total > _READ_BYTES or candidate.name.endswith(AGE)
+        is_linked = False
+        if (
+            later is not None
+            and is_costly
+            and not candidate.is_held
+            and later.name.endswith(Path(candidate.name).suffix)
+        ):
+            is_linked = (candidate.revision or 0) <= (later.revision or 0) and size <= 2 * later_size
+        later = replace(candidate, successor=later if is_linked else None)
+        later_size = size
+        yield later
 
 
 def _download(store: BlobStore, name: str, unpacking: Unpacking, new_directory: NewDirectory) -> LocalSource:
@@ -106,15 +114,6 @@ def _download(store: BlobStore, name: str, unpacking: Unpacking, new_directory: 
             file.write([chunk])
             progress.advance(len(chunk))
     return LocalSource(directory / name, fetched=directory)
-
-
-def _saved(path: Path, modified: datetime) -> datetime:
-    """The time of the file, or the time in its name if the file was copied later."""
-    try:
-        named = dated_path(path, modified).time
-    except UnclearDate:
-        return modified
-    return named if modified - named > _ZONES else modified
 
 
 def _why_unreadable(directory: Path, silent: Sequence[Mount], *, is_expected: bool) -> str:

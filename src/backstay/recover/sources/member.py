@@ -10,7 +10,6 @@ import contextlib
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass
-from datetime import datetime
 from pathlib import Path
 
 from cryptography import x509
@@ -23,6 +22,7 @@ from backstay.recover.bootstrap.old_cluster import known_members, own_member, st
 from backstay.recover.sources.candidate import MemberFiles
 from backstay.snapshot.members import members_of
 from backstay.snapshot.opened import OpenedStore
+from backstay.snapshot.restore.members import DEFAULT_PEER_URLS
 from backstay.sources.stored import StoredSource
 
 AUTHORITY_FLAG = "client-ca-file"
@@ -38,8 +38,6 @@ class LocalMember:
     files: MemberFiles | None = None
     members: tuple[Member, ...] = ()
     authorities: tuple[x509.Certificate, ...] = ()
-    is_authority_enough: bool = False
-    """Whether a store with this host's authority may have other members. Clusters can share an authority, so this is a fallback."""
 
     def why_foreign(self, store: OpenedStore) -> str:
         """Why `store` belongs to another cluster; "" if nothing shows that."""
@@ -48,19 +46,13 @@ class LocalMember:
         # Compare the keys, because a renewed certificate of an authority has the same key.
         if theirs and not any(own.public_key() == other.public_key() for own in self.authorities for other in theirs):
             return "it belongs to a cluster with another certificate authority"
-        if theirs and self.is_authority_enough:
+        listed = [url for member in members_of(store) for url in member.peer_urls]
+        ours = {url for member in self.members for url in member.peer_urls}
+        # A restore without --initial-cluster has etcd's default address, which says nothing about its origin.
+        is_anonymous = listed == [DEFAULT_PEER_URLS] and store.path.is_dir()
+        if theirs or not ours or not listed or is_anonymous or ours.intersection(listed):
             return ""
-        members = members_of(store)
-        urls = {url for member in self.members for url in member.peer_urls}
-        names = {member.name for member in self.members} if theirs else set()  # the host may have a new address
-        if not urls or not members or any(urls & set(member.peer_urls) or member.name in names for member in members):
-            return ""
-        listed = ", ".join(url for member in members for url in member.peer_urls)
-        return f"it belongs to a cluster with other members: {listed}"
-
-    def is_older_than_cluster(self, time: datetime) -> bool:
-        """Whether the certificate authority of this host did not exist yet at `time`."""
-        return bool(self.authorities) and time < min(authority.not_valid_before_utc for authority in self.authorities)
+        return f"it belongs to a cluster with other members: {', '.join(listed)}"
 
 
 def local_member(etcd: Installation | None, found: EtcdHost, files: HostFiles) -> LocalMember:

@@ -1,10 +1,11 @@
 """Opens candidates, each at most once, and makes the most of a damaged data directory.
 
-    the whole directory               if etcd could read it
+    the whole directory               if etcd could read it, and its log does not contradict its database
     its database + its log            up to the damage in the log
     its log alone                     if the log reaches back to the first start of the cluster
     a backup + its log                if `roll_forward` proves that they belong together
     its database alone
+    a salvage                         of the readable pages and the log, if that gives more
 
 Changes nothing on the host. Downloads go to a temporary directory, which is created when it is first needed.
 """
@@ -14,7 +15,7 @@ from __future__ import annotations
 import contextlib
 import itertools
 import shutil
-from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import ExitStack
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
@@ -24,21 +25,25 @@ from typing import TypeVar
 
 from backstay import errors
 from backstay.cluster.start_timeouts import lasts
-from backstay.durable import scratch_directory, translated
+from backstay.durable import LocalDisk, require_room, scratch_directory, translated
 from backstay.errors import BackstayError
+from backstay.errors.suggest import Command, fragment
 from backstay.formats.mvcc import Record
 from backstay.formats.wal import parse_segment_name
+from backstay.history.fingerprint import Fingerprint, before_unused_bump, fingerprint_of
+from backstay.history.heads import KnownState
+from backstay.history.relation import Relation, missing_keys
 from backstay.host.control_plane import is_locked
-from backstay.recover.sources import history
-from backstay.recover.sources.candidate import Candidate, Kind, LocalSource, MemberFiles
-from backstay.recover.sources.directories import changed
-from backstay.recover.sources.member_log import last_write, why_incomplete
+from backstay.recover.log_end import last_write, why_incomplete
+from backstay.recover.sources.candidate import Candidate, Kind, LocalSource, MemberFiles, NewDirectory, changed
 from backstay.runtime.clock import Clock
 from backstay.runtime.closeable import Closing
 from backstay.snapshot import restore as snapshot_restore
-from backstay.snapshot import roll_forward
+from backstay.snapshot import roll_forward, salvage
 from backstay.snapshot.opened import OpenedStore, Unpacking, source_error
 from backstay.snapshot.restore import SourceFacts
+from backstay.snapshot.rewind import write_at_revision
+from backstay.snapshot.roll_forward.proof import find_contradiction
 from backstay.telemetry import Progress
 from backstay.text.values import Revision
 
@@ -46,21 +51,21 @@ T = TypeVar("T")
 
 LOCKED = (errors.KeyUnavailable, errors.DecryptionFailed)
 """The errors of a source that needs a key."""
-MOST_FAILED_PROOFS = 5
+MOST_FAILED_PROOFS = 8
 ONLY_A_BACKUP = "a backup lacks what was written after it"
 _OF_THIS_HOST = (errors.TargetFull, errors.TargetUnwritable, errors.IdentityInvalid, errors.Interrupted)
-"""These errors say nothing about a source, so they must not make the ranking choose an older one."""
+"""These errors say nothing about a source, so they must not make a recovery choose an older one."""
 _ATTEMPTS = 5
 _PAUSE_SECONDS = 0.2
 _NEVER = datetime.min.replace(tzinfo=UTC)
 
 
-@dataclass(eq=False)
+@dataclass(eq=False, kw_only=True)
 class Reading:
     """The data of a candidate, opened. `time` is when the cluster had this data; for a part of a directory, the earliest such time.
 
     `base` is the backup that was rolled forward. `why_incomplete` is empty only if this is all that the member of a data directory
-    has acknowledged. `notes` explain what was made of a damaged directory.
+    has acknowledged. `notes` explain what was made of a damaged directory, and `damage` what could not be repaired.
     """
 
     candidate: Candidate
@@ -71,28 +76,25 @@ class Reading:
     base: Reading | None = None
     why_incomplete: str = ONLY_A_BACKUP
     notes: tuple[str, ...] = ()
+    damage: str = ""
+    is_partial: bool = False
     facts: SourceFacts | None = None
 
     @cached_property
-    def revision(self) -> Revision:
-        """The newest revision."""
-        return self.store.revision
+    def state(self) -> KnownState:
+        """For comparisons. Raises `FormatError`."""
+        fingerprint = before_unused_bump(fingerprint_of(self.store), self.store)
+        if self.candidate.backup is not None:  # a moment has the raft index of the source from which it was built
+            fingerprint = replace(fingerprint, raft_index=None)
+        base = self.base.state.fingerprint if self.base else None
+        return replace(_state_of(self.candidate, fingerprint), base=base, is_partial=self.is_partial)
 
-    @cached_property
-    def objects(self) -> int:
-        """See `count_objects`."""
-        return history.count_objects(self.store)
-
-    def is_empty(self) -> bool:
-        """Whether the cluster has nothing but what its control plane creates by itself."""
-        return not self.objects
-
-    def continues(self, earlier: Reading) -> bool:
-        """Whether this is a later state of `earlier`, or the same state."""
-        entries = history.index_of(self.store) - history.index_of(earlier.store)
-        if (backup := self.candidate.backup) is not None:  # a moment of the archive has the raft index of its backup
-            entries = max(0, entries) + self.revision - (backup.revision or 0)
-        return history.continues(self.store, earlier.store, entries)
+    @property
+    def options(self) -> Command:
+        """The options of `recover` that choose exactly this source."""
+        files = self.candidate.files
+        is_part = files is not None and (self.local.rolled_with is not None or self.local.path != files.directory)
+        return Command((self.base or self).candidate.options + (" --roll-forward" if is_part else ""))
 
 
 class Reader(Closing):
@@ -105,6 +107,7 @@ class Reader(Closing):
         """Newest first."""
         self._beside, self._unpacking, self._clock, self._progress = beside, unpacking, clock, progress
         self._read: dict[Candidate, Reading | BackstayError] = {}
+        self._rebuilt: set[Candidate] = set()
         self._stores: list[OpenedStore] = []
         self._numbers = itertools.count()
         self._cleanup = ExitStack()
@@ -119,10 +122,8 @@ class Reader(Closing):
     def attempt(self, candidate: Candidate) -> Reading | BackstayError:
         """Like `read`, but returns the errors that concern the source."""
         if candidate not in self._read:
-            is_directory = candidate.kind is Kind.DIRECTORY
-            self._read[candidate] = caught(
-                lambda: self._directory(candidate) if is_directory else self._file(candidate)
-            )
+            read = self._open_file if candidate.files is None else self._open_directory
+            self._read[candidate] = caught(partial(read, candidate))
         return self._read[candidate]
 
     def known(self, candidate: Candidate) -> Reading | BackstayError | None:
@@ -136,16 +137,79 @@ class Reader(Closing):
             reading.facts = snapshot_restore.examine(reading.store, skip_hash_check=skip, progress=self._progress)
         return reading
 
-    def roll(self, base: Reading, directory: Candidate) -> Reading:
-        """The backup `base`, rolled forward with the log of `directory`. Raises `ROLL_FORWARD_UNPROVEN`."""
-        assert directory.files is not None
-        with directory.files.open_log(self._progress) as log:
-            return self._rolled(base, directory, log)
+    def state_of(self, candidate: Candidate) -> KnownState:
+        """The state of `candidate`, from this host's memory if possible. Raises as `read` does."""
+        remembered = candidate.remembered.fingerprint() if candidate.remembered else None
+        if remembered is not None and remembered.keys is not None:
+            return _state_of(candidate, remembered)
+        state = self.read(candidate).state
+        if candidate.kind is Kind.ARCHIVE and candidate.backup is not None:
+            state.base = self.state_of(candidate.backup).fingerprint
+        return state
 
-    def preview(self, base: Reading, files: MemberFiles) -> roll_forward.RollForward:
+    def read_whole(self, directory: Candidate) -> Reading:
+        """A data directory as etcd would read it. Raises the errors of opening and verifying it."""
+        files = directory.files
+        assert files is not None
+        whole = self._retry(lambda: self.verify(self._open_file(directory)))
+        whole.why_incomplete = why_incomplete(whole.store, files)
+        database = LocalSource(files.database, skip_hash_check=True)
+        with contextlib.suppress(BackstayError), database.open(None) as store, files.open_log(self._progress) as log:
+            if contradiction := find_contradiction(store, log, self._progress):
+                whole.damage = f"a value in {files.database} may be damaged: {contradiction}"
+        self._read[directory] = whole
+        return self.rebuild(directory) if whole.damage else whole
+
+    def rebuild(self, directory: Candidate) -> Reading:
+        """Build the data of `directory` without its database, if its log and the backups have all of it."""
+        before = self.read(directory)
+        if directory not in self._rebuilt and before.base is None:
+            self._rebuilt.add(directory)
+            rebuilt = self._apply_log(directory, None, [])
+            if (
+                rebuilt
+                and rebuilt.store.revision >= before.store.revision
+                and not rebuilt.state.relation_to(before.state).contains
+            ):
+                rebuilt.notes += (f"the database in {directory.name} has damaged values, so it is not used",)
+                self._read[directory] = rebuilt
+        return self.read(directory)
+
+    def rewind(self, whole: Candidate, revision: int, *, is_before_deletion: bool = False) -> Candidate:
+        """The candidate for an earlier revision in the history of `whole`."""
+
+        def fetch(new_directory: NewDirectory) -> LocalSource:
+            target = new_directory() / f"revision-{revision}.db"
+            write_at_revision(self.verify(self.read(whole)).store, revision, target, LocalDisk())
+            return LocalSource(target, fetched=target.parent)
+
+        options = fragment("{} --at {}", Command(whole.options), str(revision))
+        earlier = Candidate(
+            name=f"{whole.name} at revision {revision}", kind=Kind.FILE, options=options, fetch=fetch, backup=whole
+        )
+        if whole.at_revision is not None:
+            earlier = whole.at_revision(revision)
+        name = f"{earlier.name}, before many keys were deleted" if is_before_deletion else earlier.name
+        return replace(earlier, name=name, is_before_deletion=is_before_deletion)
+
+    def roll(self, backup: Candidate) -> Reading:
+        """`backup`, rolled forward with the newest log of this host that continues it. Raises `ROLL_FORWARD_UNPROVEN`."""
+        base = self.verify(self.read(backup))
+        failed: list[str] = []
+        for directory in (candidate for candidate in self.candidates if candidate.files and not candidate.problem):
+            if rolled := self._apply_log(directory, base, failed, is_only_base=True):
+                self._read[directory] = rolled
+                return rolled
+        raise errors.ROLL_FORWARD_UNPROVEN.error(
+            f"this host has no write-ahead log with the writes that follow {base.name}",
+            why="; ".join(failed) or "this host has no data directory with a log",
+            next_step="to recover the backup alone, leave out --roll-forward",
+        )
+
+    def preview(self, backup: Candidate, files: MemberFiles) -> roll_forward.RollForward:
         """What `roll` would add; writes nothing. Raises `ROLL_FORWARD_UNPROVEN`."""
         with files.open_log(self._progress) as log:
-            return roll_forward.plan(base.store, log, adopt_log=True, progress=self._progress)
+            return roll_forward.plan(self.read(backup).store, log, adopt_log=True, progress=self._progress)
 
     def new_directory(self) -> Path:
         """An empty directory that is removed by `close`, unless it was moved away."""
@@ -173,112 +237,119 @@ class Reader(Closing):
     def _scratch(self) -> Path:
         return self._cleanup.enter_context(scratch_directory(self._beside, in_clear=True))
 
-    def _opened(self, local: LocalSource) -> OpenedStore:
+    def _open(self, candidate: Candidate, name: str, local: LocalSource) -> Reading:
         self._stores.append(local.open(self._unpacking))
-        return self._stores[-1]
+        return Reading(candidate=candidate, name=name, local=local, store=self._stores[-1], time=candidate.time)
 
-    def _file(self, candidate: Candidate) -> Reading:
-        local = candidate.fetch(self.new_directory)
-        return Reading(candidate, candidate.name, local, self._opened(local), candidate.time)
+    def _open_file(self, candidate: Candidate) -> Reading:
+        return self._open(candidate, candidate.name, candidate.fetch(self.new_directory))
 
-    def _directory(self, candidate: Candidate) -> Reading:
-        files = candidate.files
+    def _open_directory(self, directory: Candidate) -> Reading:
+        files = directory.files
         assert files is not None
         is_running = lasts(lambda: is_locked(files.database), self._clock)
-        problem: BackstayError | None = None
-        if not is_running:
-            whole = caught(lambda: self._retry(lambda: self.verify(self._file(candidate))))
-            if isinstance(whole, Reading):
-                whole.why_incomplete = why_incomplete(whole.store, files)
-                return whole
-            problem = whole
-        database = caught(lambda: self._retry(lambda: self._database(candidate, files, is_running=is_running)))
-        if isinstance(database, BackstayError):
-            problem = problem or database
-        elif is_running and database.is_empty():
-            return database
+        whole = None if is_running else caught(partial(self.read_whole, directory))
+        if isinstance(whole, Reading):
+            return whole
+        database = caught(lambda: self._retry(lambda: self._open_database(directory, files, is_running=is_running)))
         failed: list[str] = []
-        sound = [database] if isinstance(database, Reading) else []
-        with contextlib.closing(self._with_log(candidate, files, sound, failed)) as ways:
-            parts = [*itertools.islice(ways, 1), *sound]
-        if parts:
-            return max(parts, key=lambda part: part.revision)
-        assert problem is not None
+        if isinstance(database, Reading):
+            rolled = self._apply_log(directory, database, failed, is_only_base=not database.why_incomplete)
+            return rolled if rolled and rolled.store.revision >= database.store.revision else database
+        rolled = self._apply_log(directory, None, failed)
+        if rolled is None or rolled.why_incomplete:
+            salvaged = caught(lambda: self._retry(lambda: self._salvage(directory, files)))
+            if isinstance(salvaged, Reading) and (rolled is None or _has_more(salvaged, rolled)):
+                return salvaged
+        if rolled is not None:
+            return rolled
+        problem = whole or database
         why = "; ".join(filter(None, [problem.why.partition("\n")[0], *failed[:1]]))
         raise problem.kind.error(problem.what, where=problem.where, why=why, next_step=problem.next_step)
 
-    def _with_log(
-        self, directory: Candidate, files: MemberFiles, database: Sequence[Reading], failed: list[str]
-    ) -> Generator[Reading, None, None]:
-        """The ways to use the log of a directory, the cheapest first. `failed` gets the reasons of failed proofs."""
+    def _apply_log(
+        self, directory: Candidate, base: Reading | None, failed: list[str], *, is_only_base: bool = False
+    ) -> Reading | None:
+        """Apply the log of `directory` to `base`, else to nothing, else to a backup. `failed` gets the reasons of failed proofs."""
+        files = directory.files
+        assert files is not None
         log = caught(lambda: files.open_log(self._progress)) if last_write(files) is not None else None
         if log is None or isinstance(log, BackstayError):
-            return
-
-        def rolled(bases: Iterable[Reading]) -> Iterator[Reading]:
-            for base in bases:
-                found = caught(partial(self._rolled, base, directory, log))
-                if isinstance(found, Reading):
-                    yield found
-                else:
-                    failed.append(f"its log does not continue {base.name}: {found.why or found.what}")
-
+            return None
         with log:
-            yield from rolled(database)
-            if any(not part.why_incomplete for part in database):
-                return
+            rolled = self._try_roll(base, directory, log, failed) if base else None
+            if rolled or is_only_base:
+                return rolled
             if _begins_with_the_cluster(files.log):
-                alone = caught(lambda: self._retry(lambda: self._log_alone(directory, files)))
-                yield from [alone] if isinstance(alone, Reading) else []
-            yield from rolled(self._bases(directory, failed))
+                alone = caught(lambda: self._retry(lambda: self._replay_alone(directory, files)))
+                if isinstance(alone, Reading):
+                    return alone
+            backups = (one for one in self.candidates if one.kind in (Kind.FILE, Kind.BACKUP) and not one.problem)
+            for backup in sorted(backups, key=lambda one: (one.is_last_resort, one.depth, one.kind is Kind.FILE)):
+                index = backup.remembered.state.raft_index if backup.remembered else None
+                if len(failed) < MOST_FAILED_PROOFS and backup.backup is None and (index is None or log.reaches(index)):
+                    other = self.attempt(backup)
+                    if isinstance(other, Reading) and (rolled := self._try_roll(other, directory, log, failed)):
+                        return rolled
+        return None
 
-    def _bases(self, directory: Candidate, failed: Sequence[str]) -> Iterator[Reading]:
-        """The backups that the log of `directory` may continue, until too many proofs have `failed`."""
-        backups = [found for found in self.candidates if found.kind in (Kind.FILE, Kind.BACKUP) and not found.problem]
-        # Backups from after the last write come last: they belong to another cluster, unless this cluster was idle.
-        for backup in sorted(backups, key=lambda found: (found.time or _NEVER) > (directory.time or _NEVER)):
-            if len(failed) >= MOST_FAILED_PROOFS:
-                return
-            base = self.attempt(backup)
-            is_later = (backup.time or _NEVER) > (directory.time or _NEVER)
-            if isinstance(base, Reading) and not (is_later and caught(base.is_empty) is True):
-                yield base
-
-    def _database(self, candidate: Candidate, files: MemberFiles, *, is_running: bool) -> Reading:
+    def _open_database(self, directory: Candidate, files: MemberFiles, *, is_running: bool) -> Reading:
         local = read = LocalSource(files.database, skip_hash_check=True)
         time = changed(files.database)
         if is_running:  # a copy takes less time than a verification, so etcd rarely changes the file meanwhile
+            require_room(self._beside, 3 * files.database.stat().st_size, "a copy of the running etcd's database")
             read = replace(local, path=self.new_directory() / "db")
             with translated(read.path):
                 shutil.copyfile(files.database, read.path)
         try:
-            reading = self.verify(Reading(candidate, str(files.database), local, self._opened(read), time))
+            reading = self.verify(self._open(directory, str(files.database), read))
         except BackstayError as problem:
             if is_running and changed(files.database) != time:
                 raise errors.SOURCE_CHANGED.error(
                     "etcd changed its database while backstay was reading it", why=str(problem)
                 ) from problem
             raise
-        reading.why_incomplete = why_incomplete(reading.store, files)
-        return reading
+        return replace(reading, local=local, time=time, why_incomplete=why_incomplete(reading.store, files))
 
-    def _log_alone(self, candidate: Candidate, files: MemberFiles) -> Reading:
-        directory = self.new_directory()
-        with translated(directory):
-            (directory / "empty" / "member" / "snap").mkdir(parents=True)
-        local = LocalSource(directory / "empty", log=files.log, fetched=directory)
-        reading = self.verify(
-            Reading(candidate, f"the log of {candidate.name}", local, self._opened(local), candidate.time)
+    def _replay_alone(self, directory: Candidate, files: MemberFiles) -> Reading:
+        empty = self.new_directory() / "empty"
+        with translated(empty):
+            (empty / "member" / "snap").mkdir(parents=True)
+        local = LocalSource(empty, log=files.log, fetched=empty.parent)
+        reading = self.verify(self._open(directory, f"the log of {directory.name}", local))
+        return replace(reading, why_incomplete=why_incomplete(reading.store, files))
+
+    def _salvage(self, directory: Candidate, files: MemberFiles) -> Reading | None:
+        """None if nothing of the database is left: the end of a log alone is not the data of a cluster."""
+        with salvage.open_damaged(files.directory, replace(self._unpacking, log_of=lambda _: files.log)) as damaged:
+            saved = salvage.examine(damaged, self._progress)
+            if next(iter(saved.pages), None) is None:
+                return None
+            target = self.new_directory() / "salvaged.db"
+            salvage.write(saved, target, disk=LocalDisk(), progress=self._progress)
+        reading = self._open(directory, f"a salvage of {directory.name}", LocalSource(target, fetched=target.parent))
+        note = "the salvage shows no sign of missing data"
+        if not saved.is_complete:
+            note = "the salvage lacks records, so keys may be missing or old; `backstay snapshot salvage` lists them"
+        return self.verify(
+            replace(reading, why_incomplete="the data is salvaged", notes=(note,), is_partial=not saved.is_complete)
         )
-        reading.why_incomplete = why_incomplete(reading.store, files)
-        return reading
 
-    def _rolled(self, base: Reading, directory: Candidate, log: roll_forward.MemberLog) -> Reading:
-        files, skip = directory.files, base.local.skip_hash_check
+    def _try_roll(
+        self, base: Reading, directory: Candidate, log: roll_forward.MemberLog, failed: list[str]
+    ) -> Reading | None:
+        rolled = caught(partial(self._roll, base, directory, log))
+        if isinstance(rolled, Reading):
+            return rolled
+        failed.append(f"the log of {directory.name} does not continue {base.name}: {rolled.why or rolled.what}")
+        return None
+
+    def _roll(self, base: Reading, directory: Candidate, log: roll_forward.MemberLog) -> Reading:
+        files = directory.files
         assert files is not None
         store, rolled = roll_forward.open_rolled(
-            base.store, log, self._scratch, adopt_log=True, archive=self._archived(base), skip_hash_check=skip,
-            progress=self._progress,
+            base.store, log, self._scratch, adopt_log=True, archive=self._archived(base),
+            skip_hash_check=base.local.skip_hash_check, progress=self._progress,
         )  # fmt: skip
         self._stores.append(store)
         is_own = base.candidate is directory
@@ -298,7 +369,7 @@ class Reader(Closing):
         """The records that the archive has after the backup `base`. The log must agree with them."""
         moments = (self.attempt(found) for found in self.candidates if found.backup is base.candidate)
         moment = next((found for found in moments if isinstance(found, Reading)), None)
-        return moment.store.records(Revision(base.revision + 1)) if moment is not None else ()
+        return moment.store.records(Revision(base.store.revision + 1)) if moment is not None else ()
 
     def _retry(self, read: Callable[[], T]) -> T:
         """Repeat `read` while etcd interferes: an etcd that fails again and again holds its locks for a moment each time."""
@@ -339,6 +410,18 @@ def caught(act: Callable[[], T]) -> T | BackstayError:
         return problem
     except OSError as problem:
         return source_error(problem, Path(problem.filename or ""))
+
+
+def _state_of(candidate: Candidate, fingerprint: Fingerprint) -> KnownState:
+    is_backup = candidate.remembered is not None or (candidate.kind is Kind.BACKUP and candidate.backup is None)
+    is_before_loss = candidate.is_held or candidate.is_before_deletion
+    return KnownState(fingerprint=fingerprint, is_backup=is_backup, is_before_loss=is_before_loss)
+
+
+def _has_more(salvaged: Reading, rolled: Reading) -> bool:
+    if salvaged.state.relation_to(rolled.state) is not Relation.AHEAD:
+        return False
+    return not salvaged.is_partial or missing_keys(salvaged.state.fingerprint, rolled.state.fingerprint) == 0
 
 
 def _begins_with_the_cluster(log: Path) -> bool:

@@ -7,10 +7,9 @@ are the last ones of the history before. Without a key, only lineages and times 
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Hashable, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Callable, Collection, Hashable, Iterator, Sequence
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
-from datetime import timedelta
 from functools import partial
 
 from backstay import errors
@@ -21,28 +20,29 @@ from backstay.errors.suggest import fragment
 from backstay.recover.sources.candidate import Candidate, Kind, LocalSource, NewDirectory, unreachable
 from backstay.repository.archive.moments import open_chosen
 from backstay.repository.archive.timeline import State, Timeline
-from backstay.repository.lineage.catalogue import facts_of, readable_facts
+from backstay.repository.lineage.catalogue import DAMAGE, facts_of, readable_facts
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.points.companions import CompanionFile, companions_of, contents_of
 from backstay.repository.points.reader import PointReader
-from backstay.repository.points.writer_state import RememberedPoint
 from backstay.repository.repository import Repository
+from backstay.repository.retention.break_holds import read_break_holds
+from backstay.repository.retention.pins import reserved
 from backstay.restore.restore import plan_restore, restore
 from backstay.runtime.clock import Clock
+from backstay.sources.repository.open import open_state
 from backstay.telemetry import Progress
 
 MOST_HISTORIES = 8
 BACKUPS_PER_HISTORY = 3
 """The older ones are used if the last backup is damaged."""
-_REMEMBERED_WITHIN = timedelta(minutes=30)
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Backups:
     """The backups of one cluster in an opened repository, oldest first. `name` is the repository as --from takes it.
 
     `identities` decrypt the companions. `explain` completes the error about a missing key.
-    `remembered` are the backups that this host has made, whose revisions need no key.
+    `remembered` has the ids of the backups whose fingerprints this host has.
     """
 
     name: str
@@ -52,31 +52,53 @@ class Backups:
     explain: Callable[[errors.BackstayError], None]
     clock: Clock
     progress: Progress
-    remembered: Sequence[RememberedPoint] = ()
+    remembered: Collection[str] = ()
+    is_last_resort: bool = False
 
     def candidates(self) -> Iterator[Candidate]:
         """The candidates, newest history first. Raises the errors of the storage."""
-        for history in self._histories()[: -MOST_HISTORIES - 1 : -1]:
-            count = BACKUPS_PER_HISTORY if readable_facts(self.repository, history[-1]) is not None else 1
-            backups = [self.candidate(State(point)) for point in history[: -count - 1 : -1]]
-            yield from self._archive(history[-1], backups[0])
-            yield from backups
+        held, released = set[str](), set[str]()
+        with suppress(*DAMAGE):  # `status` reports that
+            for hold in read_break_holds(self.repository):
+                (held if hold.release is None else released).update(hold.points)
+        for number, history in enumerate(reversed(self._histories())):
+            # If the last backup of a history was held, the cluster has left that history.
+            is_settled = number > 0 and history[-1].id in released - held
+            backups = replace(self, is_last_resort=self.is_last_resort or is_settled)
+            later: Candidate | None = None
+            for age, point in enumerate(reversed(history)):
+                is_known = point.id in held or (point.id in self.remembered and point.id not in released)
+                if is_known or (age < BACKUPS_PER_HISTORY and number < MOST_HISTORIES):
+                    later = replace(
+                        backups.candidate(State(point)), is_held=point.id in held, successor=None if is_known else later
+                    )
+                    yield from backups._archive(point, later) if later.is_held or not age else ()
+                    yield later
 
     def candidate(self, state: State, backup: Candidate | None = None) -> Candidate:
         """The candidate for one state. `backup` is the candidate of its backup, if there is one already."""
         point, facts = state.point, readable_facts(self.repository, state.point)
-        revision = state.revision or (facts.revision if facts is not None else self._remembered_revision(point))
+        revision = state.revision or (facts.revision if facts is not None else None)
         is_backup = state.revision is None or (facts is not None and revision == facts.revision)
-        at = point.id if is_backup else f"{point.id}@{revision}"
+
+        def at_revision(earlier: int) -> Candidate:
+            if state.window is not None and earlier >= state.window.start:
+                return self.candidate(State.within(state.window, earlier), backup)
+            return self.candidate(State(point, earlier), backup)
+
         return Candidate(
             name=f"{self.name}@{point.id}" + ("" if is_backup else f" at revision {revision}"),
             kind=Kind.BACKUP if state.window is None else Kind.ARCHIVE,
-            options=fragment("--from {} --at {}", self.name, at),
-            time=state.time or state.since or (point.time if is_backup or state.window is not None else None),
+            options=fragment("--from {} --at {}", self.name, point.id if is_backup else f"{point.id}@{revision}"),
             fetch=partial(self._restore, state),
+            id=point.id,
+            time=state.time or state.since or (point.time if is_backup or state.window is not None else None),
             revision=revision,
-            is_dated=True,
+            keys=facts.keys if facts is not None and is_backup else None,
             backup=None if is_backup else backup or self.candidate(State(point)),
+            is_last_resort=self.is_last_resort,
+            history=partial(open_state, self.repository, state) if state.window is not None else None,
+            at_revision=at_revision,
             companions=partial(self._companions, point),
         )
 
@@ -104,7 +126,10 @@ class Backups:
     def _archive(self, last: Manifest, backup: Candidate) -> Iterator[Candidate]:
         """The newest state of the archive after the backup `last`, and the damage that hides newer changes."""
         timeline = Timeline(self.repository, self.points[: self.points.index(last) + 1])
-        if not timeline.has_archive:
+        if backup.is_held:  # the backup after a mass deletion has taken over the archive
+            windows = (window for window in Timeline(self.repository, self.points).after(last) if window.next)
+            yield from (self.candidate(State.within(window, window.end), backup) for window in windows)
+        if not timeline.has_archive or self.is_last_resort:
             return
         name = f"the archive of {self.name}"
         try:
@@ -113,28 +138,22 @@ class Backups:
         except errors.KeyUnavailable as caught:
             state, problem, locked = State(last), None, caught
         if problem is not None:
-            yield unreachable(name, problem)
+            yield replace(unreachable(name, problem), id=last.id)
         if state.window is not None and state.revision is not None:
             yield self.candidate(state, backup if state.point is last else None)
         elif locked is not None and (end := timeline.archive_end().time) is not None and end > last.time:
             options = fragment("--from {}", self.name)
             self.explain(locked)
-            yield replace(
-                unreachable(name, locked), kind=Kind.ARCHIVE, options=options, time=end, is_dated=True, problem=""
-            )
-
-    def _remembered_revision(self, point: Manifest) -> int | None:
-        """The revision of `point` if this host has noted one right after it."""
-        later = [other.time for other in self.points if other.time > point.time]
-        limit = min([point.time + _REMEMBERED_WITHIN, *later])
-        return next((noted.revision for noted in self.remembered if point.time <= noted.time < limit), None)
+            yield replace(unreachable(name, locked), kind=Kind.ARCHIVE, options=options, time=end, id=last.id)
 
     def _restore(self, state: State, new_directory: NewDirectory) -> LocalSource:
         with self.explained():
             facts_of(self.repository, state.point)  # without a key, fail before anything is written
-        point, directory = open_chosen(self.repository, state), new_directory()
-        plan = plan_restore(point, directory / f"{state.point.id}.db", revision=state.revision)
-        restore(point, plan, disk=LocalDisk(), clock=self.clock, entropy=os.urandom, progress=self.progress)
+        directory = new_directory()
+        with reserved(self.repository, state.point), self.explained():
+            point = open_chosen(self.repository, state)
+            plan = plan_restore(point, directory / f"{state.point.id}.db", revision=state.revision)
+            restore(point, plan, disk=LocalDisk(), clock=self.clock, entropy=os.urandom, progress=self.progress)
         return LocalSource(plan.target, fetched=directory)
 
     def _companions(self, point: Manifest) -> Sequence[CompanionFile]:

@@ -45,6 +45,8 @@ class NewCluster:
     members: tuple[Member, ...]
     token: str
     fence: Fence | None = None
+    recoveries: bytes = b""
+    """If not empty, the new value of `schema.RECOVERIES`."""
 
     @property
     def id(self) -> ClusterId:

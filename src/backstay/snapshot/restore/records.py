@@ -136,6 +136,8 @@ def _meta(store: OpenedStore, plan: RestorePlan, cluster: NewCluster) -> list[It
     meta[schema.CONSISTENT_INDEX] = schema.encode_u64(len(cluster.members))
     meta[schema.TERM] = schema.encode_u64(LOG_TERM)
     meta[schema.CONF_STATE] = membership.encode_conf_state(cluster.conf_state)
+    if cluster.recoveries:
+        meta[schema.RECOVERIES] = cluster.recoveries
     if plan.bump:
         meta[schema.SCHEDULED_COMPACT] = mvcc.encode_revision(RevisionKey(plan.revision_after, 0))
     return sorted(meta.items())

@@ -3,7 +3,8 @@
 1. The log has the backup's last entry (consistent_index), and the entries after it without a gap.
 2. If the backup has the term of this entry, the terms are equal.
 3. The overlap agrees. If the log has the whole history of its cluster, replaying it must give the backup. Otherwise the entries
-   before the backup must fit its records (`store.overlap`), and these writes must be distinctive.
+   before the backup must fit its records (`store.overlap`), and these writes must be distinctive, unless the log
+   begins with the recovery that the backup records.
 4. Every witness agrees. `roll` checks this during the replay.
 """
 
@@ -16,6 +17,7 @@ from dataclasses import dataclass
 from backstay import errors
 from backstay.errors import BackstayError, FormatError
 from backstay.formats import mvcc, requests, schema, wal
+from backstay.formats.recovery_record import decode_recoveries
 from backstay.formats.requests import Message, decode_request
 from backstay.formats.wal.stretches import Stretch
 from backstay.snapshot.opened import OpenedStore
@@ -85,6 +87,21 @@ def prove(backup: OpenedStore, log: MemberLog, progress: Progress) -> Proof:
     raise unproven(log, doubts[0].why)
 
 
+def find_contradiction(database: OpenedStore, log: MemberLog, progress: Progress) -> str:
+    """How a member's log contradicts its own database; empty if it does not. Only the log has checksums."""
+    stretch = log.stretch_with(consistent_index(database.database))
+    if stretch is None:
+        return ""
+    state = Replay(database.database, stretch)
+    reasons = []
+    for applied in applied_indexes(state):
+        doubt = _prove_at(database, log, state, stretch, applied, progress)
+        if isinstance(doubt, Proof) or not doubt.is_contradiction:
+            return ""
+        reasons.append(doubt.why)
+    return reasons[0]
+
+
 _REPEATABLE = (requests.LeaseGrant, requests.LeaseRevoke, requests.Alarm, requests.Compaction)
 
 
@@ -140,7 +157,8 @@ def _prove_at(
                 state.alarms, state.leases.granted = replayed.alarms, replayed.leases.granted
             return Proof(state, stretch, EMPTY_STORE)
     overlap = compare(state, _backwards(stretch, index, progress), _later(stretch, index))
-    if why := _why_not_enough(overlap, stretch, index, is_restored=is_restored):
+    is_identified = stretch.first_index == 1 and _begins_with_recovery(log, backup, overlap)
+    if why := _why_not_enough(overlap, stretch, index, is_restored=is_restored, is_identified=is_identified):
         return _Doubt(why, is_contradiction=bool(overlap.contradiction))
     if not index_lags(state):
         return Proof(state, stretch, overlap.confirmed_after)
@@ -151,11 +169,22 @@ def _prove_at(
     return Proof(state, stretch, overlap.confirmed_after, frozenset(doubtful))
 
 
-def _why_not_enough(overlap: Overlap, stretch: Stretch, index: int, *, is_restored: bool) -> str:
+def _begins_with_recovery(log: MemberLog, backup: OpenedStore, overlap: Overlap) -> bool:
+    """Whether the log is that of the random member which the backup's last recovery has created, and has each write since."""
+    recoveries = decode_recoveries(backup.item(schema.META, schema.RECOVERIES))
+    owner = log.stretches.metadata
+    if not recoveries or owner is None:
+        return False
+    return hex_id(owner.node_id) == recoveries[-1].member and overlap.confirmed_after <= recoveries[-1].raised_to
+
+
+def _why_not_enough(overlap: Overlap, stretch: Stretch, index: int, *, is_restored: bool, is_identified: bool) -> str:
     if overlap.contradiction:
         return f"the log has another history than the backup: {overlap.contradiction}"
     if overlap.unexplained or overlap.is_excused or overlap.missing > overlap.confirmed:
         return "the log has writes from before the backup that the backup does not have"
+    if is_identified:
+        return ""
     if not overlap.confirmed:
         return "the log has no write from before the backup, by which the two could be compared"
     if is_restored and overlap.lowest_start <= EMPTY_STORE:

@@ -22,7 +22,6 @@ from backstay.cli.options.sources import source_options
 from backstay.cli.output.result import show_text
 from backstay.cluster.etcd_search import find_etcd_on
 from backstay.durable import LocalDisk
-from backstay.etcd.connection_options import Credentials
 from backstay.host import LocalHost
 from backstay.host.discovery import discover
 from backstay.recover import JoinOptions, RecoverOptions, Recovery, RecoveryTools, gather_host, look, parse_survivor
@@ -31,6 +30,7 @@ from backstay.recover.distributions import Distribution, distribution_of
 from backstay.recover.host.facts import files_of
 from backstay.recover.votes import Answers
 from backstay.resolve.clusters import given_credentials, host_root
+from backstay.resolve.connection_options import ConnectionSettings
 from backstay.resolve.login import with_configured_login
 from backstay.resolve.recovery_choice import SourceRequest
 from backstay.resolve.repositories import SYSTEM_STATE
@@ -175,12 +175,14 @@ def command(
     """Restore the control plane of this host, whose etcd is a static pod (kubeadm) or a systemd unit.
 
     Without options, it chooses the best of these sources: etcd's data directory, a backup plus the later writes from etcd's
-    write-ahead log, a repository in backstay.toml, or a snapshot file. The plan shows what would be lost. To choose the source
-    yourself, use --from or --at. On a new host, --from REPO also installs the certificates and manifests, if the backup has them.
+    write-ahead log, a repository in backstay.toml, a snapshot file, or a salvage. If none of them contains all others, it asks.
+    The plan shows what would be lost. To choose the source yourself, use --from or --at.
+    On a new host, --from REPO also installs the certificates and manifests, if the backup has them.
 
     The command stops the API server, the controllers and etcd, and restores the data into a new directory beside the old data.
     If this host has an etcd program, the command verifies the restored data with it. Then the command moves the old data aside,
-    starts everything again, and waits for the API server. With several hosts, recover one host first. Its report ends with the
+    starts everything again, waits for the API server, and makes a backup.
+    With several hosts, recover one host first. Its report ends with the
     --join command for the others. --join also repairs one broken or emptied member of a running cluster. The old data is kept.
     After an interruption, --resume finishes the recovery and --rollback undoes it.
 
@@ -212,9 +214,10 @@ def command(
     progress = call.reporting.watch()
     unpacking = sources.access.unpacking(progress, adopt_log=sources.adopt_log, source_wal_dir=sources.source_wal_dir)
     tools = RecoveryTools(host, LocalDisk(), clock, progress, unpacking=unpacking, skip_preflight=skip_preflight)
-    credentials = _credentials(sources, tools)
+    sources = replace(sources, connection=_connection(sources, tools))
+    credentials = given_credentials(sources.connection)
     recovery = Recovery(replace(tools, credentials=credentials))
-    conversation = Conversation(call, recovery, host, progress, cluster_name, credentials)
+    conversation = Conversation(call, recovery, host, progress, cluster_name, sources, credentials)
     distribution = (
         _distribution(whom) if whom and source else distribution_of(discover(host.root)) if founds or join else None
     )
@@ -276,15 +279,15 @@ def command(
     return None
 
 
-def _credentials(sources: Sources, tools: RecoveryTools) -> Credentials:
-    """The credentials for every request to etcd. The certificates of the installation complete them."""
+def _connection(sources: Sources, tools: RecoveryTools) -> ConnectionSettings:
+    """The login for every request to etcd. The certificates of the installation complete it."""
     host = tools.host
     etcd = discover(host.root, files=files_of(host, Recovery(tools).stopped())).chosen
     urls = etcd.client_urls if etcd is not None else ()
     connection = with_configured_login(
         sources.connection, urls, sources.access.environment, config=sources.access.config
     )
-    return given_credentials(sources.complete(connection))
+    return sources.complete(connection)
 
 
 def _prepare(

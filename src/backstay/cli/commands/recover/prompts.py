@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -14,7 +14,7 @@ import click
 from backstay.cli.commands.recover import reports as texts
 from backstay.cli.context import Call
 from backstay.cli.output.result import show_text
-from backstay.errors import BackstayError
+from backstay.cli.output.tables import printable
 from backstay.etcd.connection_options import NO_CREDENTIALS, Credentials
 from backstay.host import LocalHost
 from backstay.recover import (
@@ -22,6 +22,7 @@ from backstay.recover import (
     JoinReport,
     LeaveReport,
     RecoverOptions,
+    RecoverReport,
     Recovery,
     RollbackReport,
     StandByReport,
@@ -38,10 +39,12 @@ from backstay.recover import (
     refuse_unasked,
     wants_name,
 )  # fmt: skip
-from backstay.recover.sources.reader import LOCKED
+from backstay.recover.bootstrap.report import SAVE_NOW
 from backstay.recover.standby import later_than, refuse_unknown_founder
 from backstay.recover.votes import NO_ANSWERS, Answers
+from backstay.resolve.recovery_backup import back_up_recovered
 from backstay.resolve.recovery_choice import SourceChooser, SourceRequest
+from backstay.resolve.sources import Sources
 from backstay.telemetry import Progress
 
 
@@ -54,6 +57,7 @@ class Conversation:
     host: LocalHost
     progress: Progress
     cluster_name: str
+    sources: Sources
     credentials: Credentials = NO_CREDENTIALS
 
     def bootstrap(self, options: RecoverOptions, request: SourceRequest) -> None:
@@ -78,32 +82,22 @@ class Conversation:
     def chosen(
         self, request: SourceRequest, sources: ExitStack, choose: Callable[[SourceChooser], RecoverOptions]
     ) -> RecoverOptions:
-        """The result of `choose`, whose files last as long as `sources`. If the source needs a key, a person is asked for it."""
-        while True:
-            with ExitStack() as attempt:
-                chooser = SourceChooser(request, self.host, self.call.clock, self.call.reporting, self.progress)
-                attempt.callback(chooser.close)
-                try:
-                    options = choose(chooser)
-                except LOCKED as problem:
-                    request = self._with_key(request, problem)
-                    continue
-                sources.enter_context(attempt.pop_all())
-                return options
+        """The result of `choose`, whose files last as long as `sources`."""
+        request = replace(request, ask=self._ask_for_source)
+        chooser = SourceChooser(request, self.host, self.call.clock, self.call.reporting, self.progress)
+        return choose(sources.enter_context(chooser))
 
-    def _with_key(self, request: SourceRequest, problem: BackstayError) -> SourceRequest:
-        """`request` with the key file that the user types. Raises `problem` if nobody answers."""
+    def _ask_for_source(self, sources: Sequence[str]) -> int | None:
+        """--yes confirms a plan, but does not answer this question."""
         if self.call.yes or not sys.stdin.isatty():
-            raise problem
+            return None
         self.progress.finish()
-        self.call.reporting.note(problem.what)
-        typed: str = click.prompt(
-            "File with the secret key, or the recovery kit (Enter to stop)", default="", show_default=False, err=True
+        numbered = "\n".join(f"  {number}. {printable(line)}" for number, line in enumerate(sources, 1))
+        show_text(lambda: f"No source has all data of the others:\n\n{numbered}\n", err=True)
+        answer: int = click.prompt(
+            "Recover from which one? (0 to stop)", type=click.IntRange(0, len(sources)), err=True
         )
-        if not typed.strip():
-            raise problem
-        access = replace(request.sources.access, identity_files=(typed.strip(),))
-        return replace(request, sources=replace(request.sources, access=access))
+        return answer - 1 if answer else None
 
     def join(self, options: JoinOptions) -> None:
         """Join a running cluster."""
@@ -151,9 +145,22 @@ class Conversation:
             self.tell(self.recovery.stand_by(plan, answers))
 
     def tell(self, report: Any) -> None:
-        """Show the report."""
+        """Show the report. If this host has got new data, back it up first."""
         self.progress.finish()
+        if isinstance(report, RecoverReport | JoinReport):
+            report = self._back_up(report)
         self.call.show(report, lambda: _text_of(report))
+
+    def _back_up(self, report: RecoverReport | JoinReport) -> RecoverReport | JoinReport:
+        backup = back_up_recovered(self.sources, self.host, self.call.reporting)
+        failed = (
+            f"a new backup has failed, so repeat it with `sudo backstay run --now`: {why}" for why in backup.problems
+        )
+        notes = (*report.notes, *failed)
+        if isinstance(report, JoinReport):
+            return replace(report, notes=(*notes, *(f"the cluster was backed up as {name}" for name in backup.saved)))
+        reminders = tuple(reminder for reminder in report.reminders if reminder != SAVE_NOW or not backup.saved)
+        return replace(report, notes=notes, backups=backup.saved, reminders=reminders)
 
     def _planned(self, plan: Any, text: Callable[[], str]) -> bool:
         """Show the plan. Returns whether to carry it out."""

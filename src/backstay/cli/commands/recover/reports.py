@@ -35,6 +35,7 @@ def plan_text(plan: RecoverPlan) -> str:
             ("Cluster", f"{plan.cluster_name} at {plan.client_url}"),
             ("Source", plan.source),
             *([("Time", _time(plan.sources[0]))] if plan.why_incomplete else []),
+            ("Keys", _keys_in_plan(plan)),
             ("Loses", _loss_in_plan(plan)),
             ("Revision", f"{plan.revision_before}, raised to {plan.revision_after}"),
             ("Data", f"{plan.data_directory}, owner {plan.owner.uid}:{plan.owner.gid}, mode {plan.owner.mode:04o}"),
@@ -50,9 +51,13 @@ def plan_text(plan: RecoverPlan) -> str:
 
 def runners_up(rows: Sequence[SourceRow]) -> list[str]:
     """The paragraphs about the sources after the first: those that could be used, and those that were left out."""
-    usable = [(row.options, _time(row), _known(row.revision), _lost(row)) for row in rows[1:] if not row.problem]
+    usable = [
+        (row.options, _time(row), _known(row.revision), _known(row.keys), _lost(row))
+        for row in rows[1:]
+        if not row.problem
+    ]
     left_out = [f"{row.name}: {row.problem}" for row in rows[1:] if row.problem]
-    table = columns(("OPTIONS", "TIME", "REVISION", "LOSES"), usable)
+    table = columns(("OPTIONS", "TIME", "REVISION", "KEYS", "LOSES"), usable)
     return [
         *([f"Other sources:\n{table}"] if usable else []),
         *([f"Not used:\n{bullets(left_out)}"] if left_out else []),
@@ -64,6 +69,13 @@ def source_text(choice: Choice) -> str:
     lost = _lost(choice.rows[0]) if choice.why_incomplete else "nothing that this member has acknowledged"
     parts = [pairs([("Source", choice.name), ("Loses", lost)]), *runners_up(choice.rows)]
     return "\n\n".join([*parts, *([f"Note:\n{bullets(choice.notices)}"] if choice.notices else [])])
+
+
+def _keys_in_plan(plan: RecoverPlan) -> str:
+    keys = str(_known(plan.sources[0].keys))
+    if plan.missing_keys is None or plan.newest_backup == plan.source:
+        return keys
+    return f"{keys}; missing from those in the newest backup, {plan.newest_backup}: {plan.missing_keys}"
 
 
 def _loss_in_plan(plan: RecoverPlan) -> str:
@@ -142,6 +154,7 @@ def report_text(report: RecoverReport) -> str:
             ("Revision", f"{report.revision_before} in the restored data, {report.revision_after} now"),
             ("Keys", report.keys),
             ("Proven by", proof),
+            *([("Backed up", ", ".join(report.backups))] if report.backups else []),
             ("Journal", report.journal),
         ]
     )

@@ -8,14 +8,12 @@ from __future__ import annotations
 
 from datetime import UTC, datetime
 
-from backstay.errors import BackstayError
 from backstay.formats import raft_snapshot, schema
-from backstay.formats.wal import SEGMENT_SIZE, parse_segment_name
-from backstay.recover.bootstrap.survivors import end_of_log
+from backstay.formats.wal import parse_segment_name
+from backstay.history.fingerprint import raft_index_of
+from backstay.recover.bootstrap.survivors import end_of_log, why_log_may_be_cut
 from backstay.recover.sources.candidate import MemberFiles
-from backstay.recover.sources.history import index_of
 from backstay.snapshot.opened import OpenedStore
-from backstay.store.durable.wal_replay import copied, read_segments
 
 
 def last_write(files: MemberFiles) -> datetime | None:
@@ -30,12 +28,16 @@ def last_write(files: MemberFiles) -> datetime | None:
 def last_entry(store: OpenedStore, files: MemberFiles) -> tuple[int, int]:
     """(term, index) of the last entry that `store` has from the log of `files`. The term is 0 if it is unknown."""
     end, term = end_of_log(files.log).last, store.item(schema.META, schema.TERM)
-    return end if index_of(store) >= end[1] else (schema.decode_u64(term, "term") if term else 0, index_of(store))
+    return (
+        end
+        if raft_index_of(store) >= end[1]
+        else (schema.decode_u64(term, "term") if term else 0, raft_index_of(store))
+    )
 
 
 def why_incomplete(store: OpenedStore, files: MemberFiles) -> str:
     """Why `store`, which was built from `files`, may lack writes of that member; "" if it has all of them."""
-    return why_not_the_end(index_of(store), store.revision, files)
+    return why_not_the_end(raft_index_of(store), store.revision, files)
 
 
 def why_not_the_end(applied: int, revision: int, files: MemberFiles) -> str:
@@ -43,21 +45,8 @@ def why_not_the_end(applied: int, revision: int, files: MemberFiles) -> str:
     if last_write(files) is None:
         return "the member has no log"
     _, last = end_of_log(files.log).last
-    try:
-        log = read_segments(files.log, last, newest=copied)
-        size = (files.log / log.end.segment).stat().st_size if log.end is not None else 0
-    except (BackstayError, OSError) as problem:
-        return f"the log cannot be read: {problem}"
-    if log.torn is not None:
-        return "the log ends with an incomplete record; if a crash caused that, etcd had not acknowledged this write"
-    if log.findings or log.end is None:
-        return "the log is damaged" + "".join(f": {finding.evidence}" for finding in log.findings[:1])
-    # etcd reserves space behind the last record, and gives that space back only when it begins the next file. The first file of
-    # a restored directory, which has more revisions than entries, may have no reserve.
-    name = parse_segment_name(log.end.segment)
-    is_restored = name is not None and not name.sequence and size < SEGMENT_SIZE and applied < revision
-    if log.end.offset >= size and not is_restored:
-        return f"the log ends with {log.end.segment}: either etcd had no room for the next file, or somebody has cut the log off"
+    if why := why_log_may_be_cut(files.log, may_be_restored=applied < revision):
+        return why
     names = (raft_snapshot.parse_name(path.name) for path in files.database.parent.glob("*.snap"))
     reached = max([last, *(name.index for name in names if name is not None)])
     if applied < reached:

@@ -1,0 +1,48 @@
+"""What the journals of this host say about earlier recoveries. They still tell that if the recovered data is lost too."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from backstay.formats.recovery_record import RecoveryRecord, record_from_json
+from backstay.history.fingerprint import Fingerprint
+from backstay.host import Host
+from backstay.recover import journal_lines
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class EarlierRecovery:
+    """A recovery that has put its data in place. Up to backstay 0.3.0, a recovery did not record the sources that it saw."""
+
+    record: RecoveryRecord
+    is_recorded: bool = True
+    is_rolled_back: bool = False
+
+    def has_made(self, state: Fingerprint) -> bool:
+        """Whether this was the last recovery that `state` has gone through."""
+        if not self.is_recorded:
+            return state.raised_to == self.record.raised_to and not state.recoveries
+        return bool(state.recoveries) and state.recoveries[-1].member == self.record.member
+
+
+def earlier_recoveries(host: Host) -> list[EarlierRecovery]:
+    """The recoveries that have begun a cluster on this host. Raises `FORMAT_INVALID` for a journal that cannot be read."""
+    recoveries = []
+    for path in journal_lines.paths(host.path(journal_lines.DIRECTORY)):
+        lines = journal_lines.read(path)
+        done = {line.get("step"): line.get("result") or {} for line in lines if line["kind"] == "done"}
+        if "exchange" not in done or "revision_after" not in (plan := lines[0]["plan"]):
+            continue
+        record = RecoveryRecord(member="", source_revision=plan["revision_before"], raised_to=plan["revision_after"])
+        if recorded := done.get("restore", {}).get("record"):
+            record = record_from_json(recorded)
+        is_rolled_back = any(line["kind"] == "old-data-back" for line in lines)
+        recoveries.append(EarlierRecovery(record=record, is_recorded=bool(recorded), is_rolled_back=is_rolled_back))
+    return recoveries
+
+
+def highest_revision(host: Host) -> int:
+    """The highest revision with which a recovery has started a cluster, unless it was rolled back; 0 if there is none."""
+    return max(
+        (earlier.record.raised_to for earlier in earlier_recoveries(host) if not earlier.is_rolled_back), default=0
+    )

@@ -1,0 +1,205 @@
+"""Compares all sources of a recovery with each other. `history.heads` has the rule.
+
+A source is left out if it is damaged, empty, of another cluster, or was given up. A source that cannot be read is unknown, and
+never absent. A backup whose fingerprint this host remembers is fetched only if it may be chosen.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Iterable, Sequence
+from functools import partial
+
+from backstay.errors import BackstayError
+from backstay.history.breaks import has_data_of, has_lost_keys
+from backstay.history.heads import KnownState, contained_in, find_heads
+from backstay.history.mass_deletion import revision_before_deletion
+from backstay.history.relation import Relation, differing_values
+from backstay.recover.earlier_recoveries import EarlierRecovery
+from backstay.recover.sources.candidate import Candidate, Kind
+from backstay.recover.sources.member import LocalMember
+from backstay.recover.sources.reader import LOCKED, Reader, Reading, caught
+from backstay.sources.stored import StoredSource
+
+EMPTY = "it is an empty cluster: it has only what a control plane writes by itself"
+NEEDS_KEY = "not checked, because it needs a key"
+_log = logging.getLogger(__name__)
+
+
+class Comparison:
+    """The states of the candidates of `reader`, as far as `add` has got them."""
+
+    def __init__(
+        self, reader: Reader, member: LocalMember, recoveries: Sequence[EarlierRecovery], max_key_loss: float
+    ) -> None:
+        self.reader = reader
+        self.member = member
+        self.max_key_loss = max_key_loss
+        self._recoveries = list(recoveries)
+        self._searched: set[Candidate] = set()
+        self.states: dict[Candidate, KnownState] = {}
+        self.left_out: dict[Candidate, str] = {}
+        """Why a source does not have the data of the cluster."""
+        self.unreadable: dict[Candidate, BackstayError] = {}
+        """The sources that may have it, but cannot be used."""
+
+    def add(self, candidates: Iterable[Candidate]) -> None:
+        """Get the states of `candidates`. An older backup is needed only if the backup after it cannot be used."""
+        # Other directories come last: the data that is read before them may show that a recovery has replaced them.
+        for candidate in sorted(candidates, key=lambda one: (not self.is_own(one), one.files is not None, one.depth)):
+            if self._is_needed(candidate):
+                self._add(candidate)
+        for candidate in list(self.states):
+            if reason := self._why_given_up(candidate) or self._why_foreign(candidate):
+                self.left_out[candidate] = reason
+
+    def heads(self, candidates: Sequence[Candidate], *, skip_locked: bool = False) -> list[Candidate]:
+        """The sources that no other one replaces. Each is verified, unless it needs a key."""
+        while True:
+            known = len(self.states), len(self.unreadable)
+            self.add(candidates)
+            usable = {
+                self.states[candidate]: candidate
+                for candidate in sorted(self.states, key=self._preference)
+                if candidate not in self.left_out
+                and (candidate not in self.unreadable or (self.is_locked(candidate) and not skip_locked))
+            }
+            heads = [usable[head] for head in find_heads(list(usable), self.max_key_loss)]
+            self.repair_values()
+            for head in heads:
+                self._verify(head)
+            for candidate in list(self.states):
+                if candidate in heads or self.left_out.get(candidate) is EMPTY or candidate.kind is Kind.ARCHIVE:
+                    caught(partial(self._add_state_before_deletion, candidate))
+            if known == (len(self.states), len(self.unreadable)) and set(usable) <= set(self.states.values()):
+                _log.info("sources that no other one contains: %s", ", ".join(head.name for head in heads) or "none")
+                return heads
+
+    def not_contained_in(self, chosen: KnownState) -> list[Candidate]:
+        """The sources that have, or may have, data of the cluster which `chosen` lacks. A damaged file shows nothing."""
+        contained = contained_in(chosen, list(self.states.values()))
+        return [
+            candidate
+            for candidate in {**self.states, **self.unreadable}
+            if candidate not in self.left_out
+            and self.states.get(candidate) not in contained
+            and (candidate in self.states or candidate.kind is not Kind.FILE or self.is_locked(candidate))
+            and (candidate in self.states or candidate.successor is None)
+        ]
+
+    def repair_values(self) -> None:
+        """Within one history, equal revisions with different bytes are damage. A database has no checksums, but a backup has."""
+        backups = [state.fingerprint for candidate, state in self.states.items() if candidate.files is None]
+        for candidate, state in list(self.states.items()):
+            if candidate.files is not None and any(differing_values(state.fingerprint, other) for other in backups):
+                self.states[candidate] = self.reader.rebuild(candidate).state
+
+    def is_own(self, candidate: Candidate) -> bool:
+        """Whether `candidate` is the data directory of this host's member."""
+        return candidate.files is not None and candidate.files == self.member.files
+
+    def is_locked(self, candidate: Candidate) -> bool:
+        """Whether `candidate` needs a key that was not given."""
+        return isinstance(self.unreadable.get(candidate), LOCKED)
+
+    def problem_of(self, candidate: Candidate) -> str:
+        """Why `candidate` cannot be chosen; empty if it can, or if it was not needed."""
+        unreadable = NEEDS_KEY if self.is_locked(candidate) else str(self.unreadable.get(candidate, ""))
+        return self.left_out.get(candidate) or unreadable or candidate.problem or self._why_given_up(candidate)
+
+    def _is_needed(self, candidate: Candidate) -> bool:
+        if candidate in self.states or candidate in self.left_out or candidate in self.unreadable:
+            return False
+        later = candidate.successor
+        return later is None or later in self.left_out or (later in self.unreadable and not self.is_locked(later))
+
+    def _add(self, candidate: Candidate) -> None:
+        if reason := candidate.problem or self._why_given_up(candidate):
+            self.left_out[candidate] = reason
+            return
+        state = caught(partial(self.reader.state_of, candidate))
+        if isinstance(state, BackstayError):
+            self.unreadable[candidate] = state
+            return
+        self.states[candidate] = state
+        known = {recovery.record.member for recovery in self._recoveries}
+        self._recoveries += [
+            EarlierRecovery(record=new) for new in state.fingerprint.recoveries if new.member not in known
+        ]
+        if state.fingerprint.is_empty:
+            self.left_out[candidate] = EMPTY
+        elif reason := self._why_given_up(candidate):
+            self.left_out[candidate] = reason
+        elif candidate.kind is Kind.LOCATION:
+            self._verify(candidate)
+
+    def _verify(self, candidate: Candidate) -> None:
+        verified = caught(lambda: self.reader.verify(self.reader.read(candidate)))
+        if isinstance(verified, BackstayError):
+            self.unreadable[candidate] = verified
+
+    def _preference(self, candidate: Candidate) -> tuple[bool, ...]:
+        """Decides between equal states. Only the member's own files can prove that nothing was written later."""
+        return candidate in self.unreadable, not self.is_own(candidate), candidate.files is not None
+
+    def _why_given_up(self, candidate: Candidate) -> str:
+        if self.is_own(candidate):
+            return ""
+        state = self.states[candidate].fingerprint if candidate in self.states else None
+        makers = [recovery for recovery in self._recoveries if state is not None and recovery.has_made(state)]
+        if makers and all(recovery.is_rolled_back for recovery in makers):
+            return "it was saved from a recovery that was rolled back"
+        revision = candidate.revision if state is None else state.revision
+        saw = (one for one in self._recoveries if not one.is_rolled_back and _has_seen(one, candidate, revision))
+        last = max(saw, key=lambda recovery: recovery.record.raised_to, default=None)
+        if last is None or last in makers:
+            return ""
+        if (revision or 0) > last.record.source_revision:
+            return "a recovery went back to an earlier state"
+        usable = (known.fingerprint for one, known in self.states.items() if one not in self.unreadable)
+        if any(last.has_made(other) and has_data_of(other, last.record, self.max_key_loss) for other in usable):
+            return "a recovery has replaced it"
+        return ""
+
+    def _why_foreign(self, candidate: Candidate) -> str:
+        """Addresses only count against a source whose origin is not recorded, and which shares nothing with the cluster's data."""
+        reading = self.reader.known(candidate)
+        if self._has_origin(candidate) or not isinstance(reading, Reading) or candidate in self.left_out:
+            return ""
+        reason = str(caught(partial(self.member.why_foreign, reading.store)))
+        ours = (state for other, state in self.states.items() if self._has_origin(other) and other not in self.left_out)
+        if reason and any(
+            reading.state.relation_to(state) not in (Relation.UNRELATED, Relation.UNKNOWN) for state in ours
+        ):
+            reading.state.is_doubtful = True
+            return ""
+        return reason
+
+    def _has_origin(self, candidate: Candidate) -> bool:
+        whole = candidate.backup
+        return self.is_own(candidate) or candidate.remembered is not None or bool(whole and self._has_origin(whole))
+
+    def _add_state_before_deletion(self, candidate: Candidate) -> None:
+        """A deletion before the last backup counts only if it has caused a hold."""
+        state = self.states[candidate]
+        if candidate.is_before_deletion or self.left_out.get(candidate, EMPTY) is not EMPTY:
+            return
+        backups = [other for other in self.states.values() if other.is_backup and state.relation_to(other).contains]
+        held = [other for other in backups if other.is_before_loss and other is not state]
+        since = max((other.fingerprint.revision for other in held or backups), default=0)
+        if since >= state.fingerprint.revision or candidate in self._searched:
+            return
+        self._searched.add(candidate)
+        history = candidate.history() if candidate.history else StoredSource(self.reader.read(candidate).store)
+        revision = revision_before_deletion(history, state.fingerprint, since, self.max_key_loss)
+        if revision is not None:
+            before = self.reader.rewind(candidate, revision, is_before_deletion=True)
+            if has_lost_keys(state.fingerprint, self.reader.state_of(before).fingerprint, self.max_key_loss):
+                self._add(before)
+
+
+def _has_seen(recovery: EarlierRecovery, candidate: Candidate, revision: int | None) -> bool:
+    """Whether `candidate` existed when a person confirmed `recovery`."""
+    if candidate.is_set_aside or (not recovery.is_recorded and revision is not None):
+        return (revision or 0) < recovery.record.raised_to
+    return recovery.record.covers(candidate.id)

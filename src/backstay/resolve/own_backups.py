@@ -1,0 +1,31 @@
+"""The backups that this host remembers of its own etcd. They name the other members too, and survive the loss of etcd's disk."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from backstay.formats.membership import Member
+from backstay.history.last_backups import LastBackup, all_last_backups
+from backstay.host.discovery import Installation
+from backstay.recover.bootstrap.old_cluster import own_member
+from backstay.resolve.repositories import SYSTEM_STATE, Access
+
+
+def own_backups(etcd: Installation | None, access: Access, root: Path, cluster: str = "") -> list[list[LastBackup]]:
+    """For each destination, the backups that list the member of `etcd`, or are of the configured `cluster`; oldest first."""
+    state = access.state_directory
+    if state == Path(SYSTEM_STATE):
+        state = root / state.relative_to("/")
+    own = own_member(etcd, ()) if etcd is not None else None
+
+    def is_own(backup: LastBackup) -> bool:
+        listed = ((member.name, set(member.peer_urls)) for member in backup.members)
+        return backup.cluster == cluster or (own is not None and (own.name, set(own.peer_urls)) in listed)
+
+    return [backups for backups in all_last_backups(state) if any(map(is_own, backups))]
+
+
+def remembered_members(destinations: list[list[LastBackup]]) -> tuple[Member, ...]:
+    """All members that these backups list, once for each address. The newest backup decides."""
+    members = {member.peer_urls: member for backups in destinations for backup in backups for member in backup.members}
+    return tuple(members.values())
