@@ -13,6 +13,7 @@ from backstay import errors
 from backstay.errors import BackstayError
 from backstay.etcd.client import Client
 from backstay.runtime.clock import Clock
+from backstay.runtime.wait import poll
 from backstay.text.values import Revision
 
 AGREE_SECONDS = 30.0
@@ -38,10 +39,9 @@ def agreed(
     `clients` has a client for the name of each member. Raises `MEMBERS_DISAGREE` if after `AGREE_SECONDS` the members still differ
     from each other or from `promise`.
     """
-    deadline = clock.monotonic() + AGREE_SECONDS
     problem: BackstayError | None = None
     answers: dict[str, HashPromise] = {}
-    while clock.monotonic() < deadline:
+    for _ in poll(clock, timeout=AGREE_SECONDS, interval=POLL_SECONDS):
         try:
             answers = _answers(clients, promise)
         except BackstayError as said:
@@ -52,7 +52,6 @@ def agreed(
             problem, found = None, set(answers.values())
             if len(found) == 1 and promise in (None, *found):
                 return found.pop()
-        clock.sleep(POLL_SECONDS)
     if problem is None:
         why = ", ".join(
             f"{name} has HashKV {answer.hash} at revision {answer.revision}" for name, answer in answers.items()

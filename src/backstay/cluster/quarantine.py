@@ -24,6 +24,7 @@ from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions
 from backstay.runtime.child_processes import linked_command
 from backstay.runtime.clock import Clock
+from backstay.runtime.wait import poll
 
 READY_SECONDS = 60.0
 POLL_SECONDS = 0.05
@@ -56,12 +57,12 @@ def quarantined(
     Raises `ETCD_DOES_NOT_START`, with the end of etcd's log, if etcd ends or does not answer in time.
     """
     begun = clock.monotonic()
-    deadline = begun + seconds_to_start(data_dir, READY_SECONDS)
+    timeout = seconds_to_start(data_dir, READY_SECONDS)
     with scratch_directory(_parent_of_sockets()) as sockets:
         process = _launch(program, data_dir, log_path, name, sockets)
         try:
             options = ConnectionOptions.of([f"unix://{sockets / _CLIENTS}"])
-            if _wait(process, options, clock, deadline):
+            if _wait(process, options, clock, timeout):
                 yield QuarantinedEtcd(options, program.version, clock.monotonic() - begun)
                 return
         finally:
@@ -101,16 +102,17 @@ def _launch(program: EtcdProgram, data_dir: Path, log_path: Path, name: str, soc
         )
 
 
-def _wait(process: subprocess.Popen[bytes], options: ConnectionOptions, clock: Clock, deadline: float) -> bool:
-    """Whether the server answers a linearizable read before the deadline, or refuses the read because the store requires a user."""
+def _wait(process: subprocess.Popen[bytes], options: ConnectionOptions, clock: Clock, timeout: float) -> bool:
+    """Whether the server answers a linearizable read in time, or refuses the read because the store requires a user."""
     with Client(options, clock=clock) as client:
-        while clock.monotonic() < deadline and process.poll() is None:
+        for _ in poll(clock, timeout=timeout, interval=POLL_SECONDS):
+            if process.poll() is not None:
+                break
             try:
                 client.kv.range(b"health", keys_only=True, timeout_seconds=2.0)
             except BackstayError as problem:
                 if problem.kind in (errors.PERMISSION_DENIED, errors.AUTHENTICATION_FAILED):
                     return True
-                clock.sleep(POLL_SECONDS)
                 continue
             return True
     return False

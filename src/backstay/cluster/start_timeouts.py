@@ -13,7 +13,7 @@ from typing import TypeVar
 
 from backstay import errors
 from backstay.runtime.clock import Clock
-from backstay.runtime.wait import wait_until
+from backstay.runtime.wait import retry, wait_until
 
 T = TypeVar("T")
 
@@ -60,11 +60,4 @@ def lasts(is_so: Callable[[], bool], clock: Clock) -> bool:
 
 def after_election(ask: Callable[[], T], clock: Clock) -> T:
     """The result of `ask`, which needs a majority. If the leader has just failed, wait until the members elect a new leader."""
-    deadline = clock.monotonic() + ELECTION_SECONDS
-    while True:
-        try:
-            return ask()
-        except WITHOUT_LEADER:
-            if clock.monotonic() > deadline:
-                raise
-        clock.sleep(_POLL_SECONDS)
+    return retry(ask, clock, on=WITHOUT_LEADER, timeout=ELECTION_SECONDS, interval=_POLL_SECONDS)

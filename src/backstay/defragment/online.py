@@ -21,6 +21,7 @@ from backstay.etcd.messages.results import AlarmType, Member
 from backstay.etcd.messages.transactions import Compare, Operation
 from backstay.etcd.recipes.lock_and_election import Session
 from backstay.runtime.clock import Clock
+from backstay.runtime.wait import poll, retry
 
 LOCK = b"/backstay/maintenance"
 PATIENCE_SECONDS = 600.0
@@ -92,25 +93,22 @@ def _defragment(options: ConnectionOptions, turn: Turn, clock: Clock) -> Defragm
             client.maintenance.defragment(timeout_seconds=PATIENCE_SECONDS)
         except _UNKNOWN_OUTCOMES as problem:
             raise _unfinished(turn, f"the member may still be defragmenting: {problem.what}") from problem
-        while clock.monotonic() - begun < 2 * PATIENCE_SECONDS:
+        for _ in poll(clock, timeout=begun + 2 * PATIENCE_SECONDS - clock.monotonic(), interval=_POLL_SECONDS):
             after = _size_when_serving(client)
             if after is not None:
                 return Defragmented(turn.name, str(turn.endpoint), turn.size, after, clock.monotonic() - begun)
-            clock.sleep(_POLL_SECONDS)
     raise _unfinished(turn, "the member has finished, but does not answer reads")
 
 
 def _wait_for_all(options: ConnectionOptions, clock: Clock) -> None:
     """Wait until all members are healthy. The member that was just defragmented may have to catch up."""
-    deadline = clock.monotonic() + CATCHING_UP_SECONDS
-    while True:
-        try:
-            plan_round(options, clock)
-            return
-        except errors.BackstayError:
-            if clock.monotonic() > deadline:
-                raise
-        clock.sleep(_POLL_SECONDS)
+    retry(
+        lambda: plan_round(options, clock),
+        clock,
+        on=(errors.BackstayError,),
+        timeout=CATCHING_UP_SECONDS,
+        interval=_POLL_SECONDS,
+    )
 
 
 def _unfinished(turn: Turn, why: str) -> errors.BackstayError:

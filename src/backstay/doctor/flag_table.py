@@ -8,6 +8,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
 
+from backstay.server.settings import FLAGS, FlagType
+
 Minor = tuple[int, int]
 
 REMOVED: Mapping[Minor, frozenset[str]] = {
@@ -84,19 +86,7 @@ RENAMED: Mapping[str, str] = {
 }
 _EXPERIMENTAL = "experimental-"
 
-NUMBERS = frozenset(
-    {
-        "quota-backend-bytes",
-        "snapshot-count",
-        "heartbeat-interval",
-        "election-timeout",
-        "max-snapshots",
-        "max-wals",
-        "max-txn-ops",
-        "max-request-bytes",
-        "backend-batch-limit",
-    }
-)
+NUMBERS = frozenset(name for name, flag in FLAGS.items() if flag.kind in (FlagType.NUMBER, FlagType.SIGNED))
 
 CIPHER_SUITES = frozenset(
     f"TLS_{name}"

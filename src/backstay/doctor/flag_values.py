@@ -16,13 +16,13 @@ from backstay.doctor.urls import (
     host_of,
     initial_cluster,
     is_address,
-    is_loopback,
     own_address,
     port_of,
     urls_of,
     with_host,
 )
-from backstay.host.discovery import Installation
+from backstay.host.discovery import Installation, etcd_flags
+from backstay.https.loopback import is_loopback
 
 OF_SYSTEMD = re.compile(r"[A-Z]\w+=")
 """The beginning of a setting in a unit, such as `Restart=on-failure`."""
@@ -48,13 +48,13 @@ def mistakes(etcd: Installation, addresses: frozenset[str]) -> Iterator[Mistake]
     for word in etcd.strays[:1]:
         yield Mistake(f"`{word}` is on etcd's command line, but is not a flag{_why_among_flags(word)}")
     for name in sorted(NUMBERS & flags.keys()):
-        if not flags[name].strip().removeprefix("-").isdigit():
+        if etcd_flags.number(flags, name) is None:
             yield Mistake(f"--{name}={flags[name]} is not a whole number", name, _as_number(flags[name]))
     yield from _in_addresses(etcd, addresses)
     yield from _overlapping(flags)
     for side, name in (("", "listen-client-urls"), ("peer-", "listen-peer-urls")):
         has_pair = flags.get(f"{side}cert-file") and flags.get(f"{side}key-file")
-        if "https:" in flags.get(name, "") and not has_pair and flags.get(f"{side}auto-tls", "false") == "false":
+        if "https:" in flags.get(name, "") and not has_pair and not etcd_flags.is_on(flags, f"{side}auto-tls"):
             yield Mistake(f"--{name} has an https address, but --{side}cert-file and --{side}key-file are not both set")
     suites = urls_of(flags, "cipher-suites")
     if unknown := [suite for suite in suites if suite not in CIPHER_SUITES]:
@@ -62,10 +62,11 @@ def mistakes(etcd: Installation, addresses: frozenset[str]) -> Iterator[Mistake]
         yield Mistake(f"--cipher-suites has {unknown[0]}, which etcd does not know", "cipher-suites", rest or None)
     if (state := flags.get("initial-cluster-state", "new")) not in ("new", "existing"):
         yield Mistake(f"--initial-cluster-state={state} is neither new nor existing")
-    heartbeat, election = flags.get("heartbeat-interval", "100"), flags.get("election-timeout", "1000")
-    if heartbeat.isdigit() and election.isdigit() and int(election) < 5 * int(heartbeat):
+    heartbeat = etcd_flags.number(flags, "heartbeat-interval", default=100)
+    election = etcd_flags.number(flags, "election-timeout", default=1000)
+    if heartbeat is not None and election is not None and election < 5 * heartbeat:
         why = f"--election-timeout={election} is less than five times --heartbeat-interval={heartbeat}"
-        yield Mistake(why, "election-timeout", str(10 * int(heartbeat)))
+        yield Mistake(why, "election-timeout", str(10 * heartbeat))
 
 
 def advertised_here(flags: Mapping[str, str], name: str, addresses: frozenset[str]) -> str:

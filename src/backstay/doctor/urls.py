@@ -6,6 +6,8 @@ from collections.abc import Iterator, Mapping
 from ipaddress import ip_address
 from urllib.parse import urlsplit
 
+from backstay.https.loopback import is_loopback
+
 LISTEN_FLAGS = ("listen-client-urls", "listen-peer-urls", "listen-metrics-urls")
 ADVERTISED = "initial-advertise-peer-urls"
 DEFAULT_PEER_URL = "http://localhost:2380"
@@ -55,11 +57,6 @@ def is_address(host: str) -> bool:
     except ValueError:
         return False
     return True
-
-
-def is_loopback(host: str) -> bool:
-    """Whether only this machine can reach `host`."""
-    return host in ("localhost", "::1") or host.startswith("127.")
 
 
 def with_host(urls: str, old: str, new: str) -> str:

@@ -15,6 +15,7 @@ from typing import NamedTuple, Protocol
 
 from backstay.errors.unknown import Maybe
 from backstay.host.silent_mounts import Mount
+from backstay.https.loopback import is_loopback
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,7 +70,7 @@ class Listener:
     @property
     def is_loopback(self) -> bool:
         """Whether only this machine can connect to the socket."""
-        return self.address.startswith("127.") or self.address == "::1"
+        return is_loopback(self.address)
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,10 +1,13 @@
-"""Waiting with a deadline. Every loop that polls uses this module, so that none can wait forever or forget to pause."""
+"""Waiting with a deadline. A loop that polls through this module can neither wait forever nor forget to pause."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from typing import TypeVar
 
 from backstay.runtime.clock import Clock
+
+T = TypeVar("T")
 
 INTERVAL_SECONDS = 0.1
 
@@ -33,3 +36,20 @@ def wait_until(
 ) -> bool:
     """Wait until `condition` is true. Returns False if it is still false after `timeout` seconds."""
     return any(condition() for _ in poll(clock, timeout=timeout, interval=interval))
+
+
+def retry(
+    call: Callable[[], T],
+    clock: Clock,
+    *,
+    on: tuple[type[Exception], ...],
+    timeout: float,
+    interval: float = INTERVAL_SECONDS,
+) -> T:
+    """The result of `call`, which is repeated `on` these exceptions. After `timeout` seconds, the last exception is raised."""
+    for _ in poll(clock, timeout=timeout, interval=interval):
+        try:
+            return call()
+        except on as problem:
+            last = problem
+    raise last

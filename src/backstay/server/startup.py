@@ -35,13 +35,13 @@ from backstay.server.runner.runner import (
 )
 from backstay.server.runner.store_statistics import StoreStatistics
 from backstay.server.settings import CompactionMode, ServerSettings
-from backstay.server.settings.go_syntax import duration
 from backstay.server.store_server import ServerOptions, StoreServer
 from backstay.store.durable import Founder, LocalStoreDisk, StoreOptions
 from backstay.store.encryption import Sealing
 from backstay.store.engine import EngineOptions
 from backstay.store.state import StoreState
 from backstay.store.tokens import SimpleTokens, TokenProvider
+from backstay.text.go_syntax import duration
 from backstay.text.values import hex_id
 
 _LARGEST_KEY_FILE = 1 << 20

@@ -10,7 +10,6 @@ from __future__ import annotations
 
 import contextlib
 import threading
-import time
 from collections.abc import Callable, Iterator
 from contextlib import closing
 from datetime import UTC, datetime, timedelta
@@ -18,6 +17,8 @@ from functools import partial
 
 from backstay import errors
 from backstay.blobs.interface import LONGEST_NAME, LONGEST_PART, Answer, BlobStore, read_all
+from backstay.runtime.clock import SystemClock
+from backstay.runtime.wait import wait_until
 
 Promise = Callable[[BlobStore], None]
 LARGE_BYTES = (3 << 20) + 17
@@ -262,12 +263,14 @@ def _a_locked_object_is_kept_until_its_date(store: BlobStore) -> None:
     refuses(errors.BLOB_LOCKED, lambda: store.delete("locked"))
     require(read_all(store, "locked", limit_bytes=10) == b"1", "the object still exists")
     refuses(errors.BLOB_NOT_FOUND, lambda: store.lock("nothing", until))
-    deadline = time.monotonic() + 5 * LOCK_SECONDS
-    while any(blob.name == "locked" for blob in store.list()):
-        require(time.monotonic() < deadline, "an object can be deleted after the date of its lock")
-        time.sleep(POLL_SECONDS)
+
+    def delete() -> bool:
         with contextlib.suppress(errors.BackstayError):
             store.delete("locked")
+        return all(blob.name != "locked" for blob in store.list())
+
+    is_deleted = wait_until(delete, SystemClock(), timeout=5 * LOCK_SECONDS, interval=POLL_SECONDS)
+    require(is_deleted, "an object can be deleted after the date of its lock")
     store.put("locked", b"2", create_only=False)
     require(store.locked_until("locked") is None, "a new object does not inherit the lock of a deleted one")
 

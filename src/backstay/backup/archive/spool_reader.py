@@ -19,6 +19,7 @@ from backstay.repository.points.writer_state import WriterMemory
 from backstay.repository.repository import Repository
 from backstay.runtime.clock import Clock
 from backstay.runtime.quick_dataclass import dataclass
+from backstay.runtime.wait import poll
 
 PATIENCE_SECONDS = 20.0
 _LOOK_SECONDS = 0.5
@@ -38,16 +39,16 @@ class SpooledHistory:
         if not self.directory.is_dir():
             return None
         spool = Spool(self.directory, self.repository)
-        deadline = self.clock.monotonic() + self.patience_seconds
-        while True:
+        for elapsed in poll(self.clock, timeout=self.patience_seconds, interval=_LOOK_SECONDS):
+            if elapsed:
+                spool.refresh()
             chain = spool.chain(memory.lineage, memory.sequence, memory.revision)
             end = chain[-1].end if chain else memory.revision
             if end >= revision:
                 return Archived(_Opened(spool, chain))
-            if self.clock.monotonic() >= deadline or not _is_followed(self.directory):
-                return None
-            self.clock.sleep(_LOOK_SECONDS)
-            spool.refresh()
+            if not _is_followed(self.directory):
+                break
+        return None
 
 
 @dataclass(frozen=True, slots=True)

@@ -18,6 +18,7 @@ from backstay.cluster.local.processes import ProcessIdentity, find_member, has_e
 from backstay.cluster.local.up import exclusive
 from backstay.durable import translated
 from backstay.runtime.clock import Clock
+from backstay.runtime.wait import wait_until
 from backstay.telemetry import Progress
 
 STOP_SECONDS = 30.0
@@ -100,7 +101,7 @@ def take_down(plan: DownPlan, clock: Clock, progress: Progress) -> DownReport:
 def _stop(name: str, identity: ProcessIdentity, clock: Clock, progress: Progress) -> StoppedMember:
     progress.begin(f"ending {name}", None)
     send(identity, signal.SIGTERM)
-    ended = _wait(identity, clock, clock.monotonic() + STOP_SECONDS)
+    ended = wait_until(lambda: has_ended(identity), clock, timeout=STOP_SECONDS, interval=POLL_SECONDS)
     if not ended:
         send(identity, signal.SIGKILL)
         await_end(identity, name, clock)
@@ -109,17 +110,9 @@ def _stop(name: str, identity: ProcessIdentity, clock: Clock, progress: Progress
 
 def await_end(identity: ProcessIdentity, name: str, clock: Clock) -> None:
     """Wait until a killed process has ended. Raises `CLUSTER_NOT_READY`."""
-    if not _wait(identity, clock, clock.monotonic() + KILL_SECONDS):
+    if not wait_until(lambda: has_ended(identity), clock, timeout=KILL_SECONDS, interval=POLL_SECONDS):
         raise errors.CLUSTER_NOT_READY.error(
             f"the member {name} (process {identity.pid}) still runs {KILL_SECONDS:.0f} s after SIGKILL",
             next_step="the process probably waits for a disk that does not answer: look for disk errors with `dmesg`, then run the "
             "same command again",
         )
-
-
-def _wait(identity: ProcessIdentity, clock: Clock, deadline: float) -> bool:
-    while not has_ended(identity):
-        if clock.monotonic() > deadline:
-            return False
-        clock.sleep(POLL_SECONDS)
-    return True

@@ -17,6 +17,7 @@ from backstay.errors import BackstayError
 from backstay.errors.suggest import OWN, suggest
 from backstay.etcd.client import Client
 from backstay.runtime.clock import Clock
+from backstay.runtime.wait import poll
 from backstay.telemetry import Progress
 
 READY_SECONDS = 90.0
@@ -57,9 +58,9 @@ class Starter:
     def wait_until_serving(self, member: LocalMember) -> None:
         """Wait until `member` answers a read that needs a quorum, or refuses the read because the store requires a user."""
         self.progress.begin(f"waiting for {member.name}", None)
-        deadline = self.clock.monotonic() + seconds_to_start(member.data_directory, READY_SECONDS)
+        timeout = seconds_to_start(member.data_directory, READY_SECONDS)
         with self.client(member) as client:
-            while True:
+            for _ in poll(self.clock, timeout=timeout, interval=POLL_SECONDS):
                 try:
                     client.kv.range(b"health", keys_only=True, timeout_seconds=ANSWER_SECONDS)
                     return
@@ -68,13 +69,11 @@ class Starter:
                         return
                     said = problem
                 self.refuse_ended(member)
-                if self.clock.monotonic() > deadline:
-                    raise errors.CLUSTER_NOT_READY.error(
-                        f"the member {member.name} does not answer read requests",
-                        where=str(self.cluster.log(member)),
-                        why=said.why or said.what,
-                    ) from said
-                self.clock.sleep(POLL_SECONDS)
+        raise errors.CLUSTER_NOT_READY.error(
+            f"the member {member.name} does not answer read requests",
+            where=str(self.cluster.log(member)),
+            why=said.why or said.what,
+        ) from said
 
     def refuse_ended(self, member: LocalMember) -> None:
         """If `member` no longer runs, raise `ETCD_DOES_NOT_START` with the end of the member's log."""

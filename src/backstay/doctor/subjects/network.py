@@ -19,7 +19,6 @@ from backstay.doctor.urls import (
     host_of,
     initial_cluster,
     is_address,
-    is_loopback,
     listening,
     own_address,
     port_of,
@@ -28,8 +27,9 @@ from backstay.doctor.urls import (
 )
 from backstay.errors.findings import Finding, Severity, declare
 from backstay.errors.suggest import READ_ONLY, Command, suggest
-from backstay.host.discovery import HostFiles, InstallationKind, systemd_unit
+from backstay.host.discovery import HostFiles, InstallationKind, etcd_flags, systemd_unit
 from backstay.host.member.processes import data_directory_of
+from backstay.https.loopback import is_loopback
 from backstay.https.proxies import UnsupportedProxy, proxy_for
 
 PORT_TAKEN = declare(
@@ -168,7 +168,7 @@ def exposure(facts: Facts) -> Iterator[Finding]:
     if etcd is None or not etcd.flags or etcd.kind is InstallationKind.EXTERNAL:
         return
     port, own = port_of(etcd.endpoint), {None, *(process.pid for process in facts.etcd_processes)}
-    if etcd.flags.get("client-cert-auth", "").lower() not in ("true", "1") and "trusted-ca-file" not in etcd.flags:
+    if not etcd_flags.is_on(etcd.flags, "client-cert-auth") and "trusted-ca-file" not in etcd.flags:
         sockets = (listener for listener in facts.listeners if listener.port == port and listener.pid in own)
         if beyond := [listener.address for listener in sockets if not listener.is_loopback]:
             yield OPEN_CLIENT_PORT.at(

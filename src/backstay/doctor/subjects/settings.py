@@ -17,7 +17,7 @@ from backstay.doctor.rule import Advice, Decision, check, rule
 from backstay.doctor.urls import ADVERTISED, DEFAULT_PEER_URL
 from backstay.errors.findings import Finding, Severity, declare
 from backstay.errors.suggest import READ_ONLY, suggest
-from backstay.host.discovery import InstallationKind
+from backstay.host.discovery import InstallationKind, etcd_flags
 
 FLAG_UNKNOWN = declare(
     "flag-unknown",
@@ -77,8 +77,8 @@ def settings(facts: Facts) -> Iterator[Finding]:
     if etcd is None or etcd.kind is InstallationKind.EXTERNAL or not (etcd.flags or etcd.strays):
         return
     where = str(etcd.found_in)
-    if (forced := etcd.flags.get("force-new-cluster", "false")) != "false":
-        yield FORCE_NEW_CLUSTER.at(where, f"--force-new-cluster={forced}")
+    if etcd_flags.is_on(etcd.flags, "force-new-cluster"):
+        yield FORCE_NEW_CLUSTER.at(where, f"--force-new-cluster={etcd.flags['force-new-cluster']}")
     if facts.serves or etcd.kind is InstallationKind.K3S:
         return
     if etcd.settings_problem:

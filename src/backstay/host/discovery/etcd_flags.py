@@ -17,6 +17,7 @@ from urllib.parse import urlsplit
 
 from backstay.formats.go_yaml import load_yaml
 from backstay.host.discovery.host_files import HostFiles
+from backstay.text import go_syntax
 
 VARIABLE_PREFIX = "ETCD_"
 DEFAULT_CLIENT_URL = "http://127.0.0.1:2379"
@@ -47,6 +48,19 @@ _LOOPBACK = ("localhost", "127.0.0.1", "::1")
 def paths(files: HostFiles, settings: Mapping[str, str]) -> dict[str, Path]:
     """The paths in `settings`, translated from paths on the host to paths that this process can open."""
     return {name: files.path(settings[name]) for name in PATHS if settings.get(name)}
+
+
+def is_on(flags: Mapping[str, str], name: str) -> bool:
+    """Whether the boolean flag `name` is set, and not to one of Go's words for false."""
+    return flags.get(name, "false") not in go_syntax.FALSE_WORDS
+
+
+def number(flags: Mapping[str, str], name: str, default: int = 0) -> int | None:
+    """The value of a numeric flag as etcd reads it; None if it is not a whole number."""
+    try:
+        return go_syntax.signed(flags[name].strip()) if name in flags else default
+    except ValueError:
+        return None
 
 
 def of_words(words: Sequence[str]) -> dict[str, str]:

@@ -6,7 +6,6 @@ import os
 import signal
 import subprocess
 import sys
-import time
 from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
@@ -17,6 +16,8 @@ from backstay.lab.cluster.supervisor import FILE, read_supervisor
 from backstay.lab.isolation import linux_namespaces, process_marks
 from backstay.lab.state.directories import LabDirectory
 from backstay.runtime.child_processes import open_process, send_signal
+from backstay.runtime.clock import SystemClock
+from backstay.runtime.wait import wait_until
 
 START_SECONDS = 20.0
 STOP_SECONDS = 40.0
@@ -107,12 +108,7 @@ def stop_supervisor(lab_dir: LabDirectory) -> bool:
 
 def wait_for(condition: Callable[[], bool], seconds: float) -> bool:
     """Wait for `condition`; returns whether it became true in time."""
-    until = time.monotonic() + seconds
-    while not condition():
-        if time.monotonic() > until:
-            return False
-        time.sleep(_POLL_SECONDS)
-    return True
+    return wait_until(condition, SystemClock(), timeout=seconds, interval=_POLL_SECONDS)
 
 
 def _is_it(pid: int, lab_dir: LabDirectory) -> bool:

@@ -17,6 +17,7 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import Any
 
+from backstay.https.loopback import is_loopback
 from backstay.lab.isolation.addresses import Address
 from backstay.lab.isolation.process_marks import belongs_to_lab
 
@@ -64,14 +65,6 @@ def is_own(host: str, port: int, ports: frozenset[int], directory: str) -> bool:
     if port == 0:
         return Path(host).resolve().is_relative_to(Path(directory).parent)
     return is_loopback(host) and (port in ports or belongs_to_lab(port, directory))
-
-
-def is_loopback(host: str) -> bool:
-    """Whether `host` is always this machine. Names other than localhost do not count: they can resolve to anything."""
-    try:
-        return host == "localhost" or ipaddress.ip_address(host).is_loopback
-    except ValueError:
-        return False
 
 
 def foreign_address(named: Iterable[Address], ports: frozenset[int], directory: str) -> Address | None:

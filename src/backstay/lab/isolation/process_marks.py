@@ -19,15 +19,17 @@ import os
 import shutil
 import signal
 import sys
-import time
 from collections.abc import Iterator
 from pathlib import Path
 
 from backstay.runtime.child_processes import open_process, send_signal
+from backstay.runtime.clock import SystemClock
+from backstay.runtime.wait import poll
 
 INSIDE = "BACKSTAY_LAB"
 PROCESS = "BACKSTAY_LAB_PROCESS"
 STOP_SECONDS = 8.0
+KILL_SECONDS = 120.0
 
 _PROC = Path("/proc")
 _LISTENS = "0A"
@@ -44,17 +46,18 @@ def marked(mark: str) -> Iterator[int]:
 
 def end_marked(mark: str) -> int:
     """End all processes with this mark, first with SIGTERM, then with SIGKILL. Returns how many there were."""
-    ended = set()
-    until = time.monotonic() + STOP_SECONDS
-    asked: set[int] = set()
-    while found := set(marked(mark)):
-        ended |= found
-        is_over = time.monotonic() > until
-        for pid in found if is_over else found - asked:
-            signal_marked(pid, mark, signal.SIGKILL if is_over else signal.SIGTERM)
-        asked |= found
-        time.sleep(_POLL_SECONDS)
-    return len(ended)
+    signalled: set[int] = set()
+    for elapsed in poll(SystemClock(), timeout=STOP_SECONDS + KILL_SECONDS, interval=_POLL_SECONDS):
+        running = set(marked(mark))
+        if not running:
+            break
+        for pid in running:
+            if elapsed > STOP_SECONDS:
+                signal_marked(pid, mark, signal.SIGKILL)
+            elif pid not in signalled:
+                signal_marked(pid, mark, signal.SIGTERM)
+        signalled |= running
+    return len(signalled)
 
 
 def belongs_to_lab(port: int, directory: str) -> bool:

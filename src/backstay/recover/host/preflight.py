@@ -175,7 +175,7 @@ def _dangerous_mounts(host: Host, etcd: Installation) -> Iterator[Obstacle]:
 
 def _dangerous_flags(etcd: Installation) -> Iterator[Obstacle]:
     """A flag that some guides recommend when the quorum is lost, and that people forget to remove."""
-    if etcd.flags.get("force-new-cluster", "false") != "false":
+    if etcd_flags.is_on(etcd.flags, "force-new-cluster"):
         yield Obstacle(
             why="etcd runs with --force-new-cluster: each start removes all other members, and loses writes that only they have",
             remedy=f"remove --force-new-cluster from {etcd.found_in}",

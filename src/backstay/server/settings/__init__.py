@@ -1,6 +1,6 @@
 """Reads etcd's flags, environment variables and configuration file.
 
-    given.gather        flags, environment, file -> the text of each setting, with its source
+    precedence.gather   flags, environment, file -> the text of each setting, with its source
     resolve.resolve     these texts -> a checked `ServerSettings`, and notices for the log
 
 `flag_table.py` lists all flags, and which of them are supported.
@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING
 from backstay.moved import names_of
 from backstay.server.settings.flag_table import FLAGS, GROUPS, RENAMED
 from backstay.server.settings.flag_types import Flag, FlagSupport, FlagType, Given, Group, Notice
-from backstay.server.settings.go_syntax import Url
 from backstay.server.settings.precedence import gather
 from backstay.server.settings.resolve import Resolved, resolve
 from backstay.server.settings.server_settings import (
@@ -23,6 +22,7 @@ from backstay.server.settings.server_settings import (
     ServerSettings,
     TlsSettings,
 )
+from backstay.text.go_syntax import Url
 
 __all__ = [
     "FLAGS",

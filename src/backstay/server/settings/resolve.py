@@ -13,10 +13,8 @@ from typing import Any, NamedTuple
 
 from backstay import errors
 from backstay.server.calls.options import UNLIMITED_STREAMS, CallOptions
-from backstay.server.settings import go_syntax
 from backstay.server.settings.flag_table import FEATURE_GATES, FLAGS
 from backstay.server.settings.flag_types import Flag, FlagSupport, FlagType, Given, Notice
-from backstay.server.settings.go_syntax import Url
 from backstay.server.settings.server_settings import (
     DEFAULT_CLIENT_URL,
     HOUR,
@@ -29,6 +27,8 @@ from backstay.server.settings.server_settings import (
 )
 from backstay.server.settings.tls import ONLY_IN_FILES, read_tls
 from backstay.server.settings.value_parsers import Texts
+from backstay.text import go_syntax
+from backstay.text.go_syntax import Url
 
 _LONGEST_ELECTION = 50_000
 _HEARTBEATS_PER_ELECTION = 5

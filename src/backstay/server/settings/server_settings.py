@@ -9,8 +9,8 @@ from pathlib import Path
 from types import MappingProxyType
 
 from backstay.server.calls.options import CallOptions
-from backstay.server.settings.go_syntax import Url
 from backstay.store.limits import ELECTION_TIMEOUT, MAX_OPERATIONS, PROGRESS_INTERVAL, SNAPSHOT_COUNT
+from backstay.text.go_syntax import Url
 
 DEFAULT_NAME = "default"
 DEFAULT_PEER_URL = Url("http", "localhost", 2380)

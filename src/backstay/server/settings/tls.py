@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
-from backstay.server.settings import go_syntax
 from backstay.server.settings.flag_types import Given, Notice
-from backstay.server.settings.go_syntax import Url
 from backstay.server.settings.server_settings import TlsSettings
 from backstay.server.settings.value_parsers import Texts
+from backstay.text import go_syntax
+from backstay.text.go_syntax import Url
 
 ONLY_IN_FILES = "client-cert-allowed-cn"
 """This setting exists only in etcd's configuration file. There is no flag for it."""

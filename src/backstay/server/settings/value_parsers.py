@@ -8,10 +8,10 @@ from typing import TypeVar
 
 from backstay import errors
 from backstay.errors import BackstayError
-from backstay.server.settings import go_syntax
 from backstay.server.settings.flag_table import FLAGS
 from backstay.server.settings.flag_types import FlagType, Given
-from backstay.server.settings.go_syntax import Url
+from backstay.text import go_syntax
+from backstay.text.go_syntax import Url
 
 Value = TypeVar("Value")
 

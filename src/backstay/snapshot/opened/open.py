@@ -15,6 +15,7 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.errors import FormatError
+from backstay.errors.suggest import fragment
 from backstay.formats import schema
 from backstay.formats.bbolt import open_database
 from backstay.snapshot.opened.file_type import HEAD_BYTES, described, is_increment, packing
@@ -120,5 +121,5 @@ def _no_snapshot(path: Path, head: bytes) -> errors.NoSnapshot:
     return errors.NoSnapshot(
         f"`{path.name}` is not a snapshot: it is {what}",
         where=str(path),
-        next_step=next_step.replace("FILE", str(path)),
+        next_step=next_step.replace("FILE", fragment("{}", path)),
     )

@@ -14,6 +14,7 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.errors import FormatError
+from backstay.errors.suggest import fragment
 from backstay.formats.bbolt import Buffer, Database
 from backstay.formats.bbolt.damaged_file import open_remains
 from backstay.formats.wal import Segment
@@ -69,7 +70,7 @@ def open_damaged(path: Path, unpacking: Unpacking) -> Iterator[DamagedStore]:
                 f"`{path.name}` contains no part of a database" + (f": it is {what}" if what else ""),
                 where=str(path),
                 why=problem.why or problem.what,
-                next_step=next_step.replace("FILE", str(path)),
+                next_step=next_step.replace("FILE", fragment("{}", path)),
             ) from problem
         directory = data_directory_of(path)
         notes = [] if directory is None else [f"only the database was read: specify {directory} to use its log too"]

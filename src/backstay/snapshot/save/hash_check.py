@@ -23,6 +23,7 @@ from backstay.formats import hashkv
 from backstay.formats.hashkv import HashRule
 from backstay.runtime.clock import Clock
 from backstay.runtime.quick_dataclass import dataclass
+from backstay.runtime.wait import poll
 from backstay.text.values import MemberId, Revision, hex_id
 
 if TYPE_CHECKING:
@@ -120,17 +121,18 @@ def asking(
 
 def ask(member: HashSource, revision: Revision, compact_revision: Revision, clock: Clock) -> MemberHash:
     """The member's hash at `revision`, if possible with a compact revision of at least `compact_revision`."""
-    ends = clock.monotonic() + WAIT_SECONDS
-    while True:
+    for _ in poll(clock, timeout=WAIT_SECONDS, interval=_PAUSE_SECONDS):
         try:
             answer = _ask_once(member, revision, compact_revision)
+        except errors.RevisionFuture as problem:
+            result = MemberHash(member, problem=problem)
         except BackstayError as problem:
-            if problem.kind is not errors.REVISION_FUTURE or clock.monotonic() >= ends:
-                return MemberHash(member, problem=problem)
+            return MemberHash(member, problem=problem)
         else:
-            if answer.compact_revision >= compact_revision or clock.monotonic() >= ends:
-                return MemberHash(member, answer)
-        clock.sleep(_PAUSE_SECONDS)
+            result = MemberHash(member, answer)
+            if answer.compact_revision >= compact_revision:
+                break
+    return result
 
 
 def _ask_once(member: HashSource, revision: Revision, compact_revision: Revision) -> HashKV:

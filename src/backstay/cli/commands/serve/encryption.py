@@ -5,12 +5,13 @@ from __future__ import annotations
 import asyncio
 import logging
 import resource
-import time
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from backstay import errors
+from backstay.runtime.clock import SystemClock
+from backstay.runtime.wait import retry
 from backstay.telemetry.log import fields
 
 if TYPE_CHECKING:  # these modules import `cryptography`, which takes time, and few stores are encrypted
@@ -68,16 +69,17 @@ class StoreEncryption:
         from backstay.resolve.store_keys import is_readable_by_others
 
         resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
-        end = time.monotonic() + _PLUGIN_SECONDS
-        while True:
+
+        def check() -> StoreOptions:
             try:
-                keys = self.checked()
-                break
+                return self.checked()
             except errors.KmsPluginFailed as problem:
-                if time.monotonic() > end:
-                    raise
                 _log.warning("waiting for the KMS plugin", extra=fields(error=str(problem)))
-                time.sleep(_RETRY_SECONDS)
+                raise
+
+        keys = retry(
+            check, SystemClock(), on=(errors.KmsPluginFailed,), timeout=_PLUGIN_SECONDS, interval=_RETRY_SECONDS
+        )
         assert keys.sealing is not None
         names = keys.sealing.writer_names
         _log.info("encrypting values at rest" if names else "storing values as plain text", extra=fields(keys=names))

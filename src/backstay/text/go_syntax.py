@@ -11,8 +11,8 @@ from urllib.parse import urlsplit
 
 from backstay.text.values import duration_seconds
 
-_TRUE = ("1", "t", "T", "true", "TRUE", "True")
-_FALSE = ("0", "f", "F", "false", "FALSE", "False")
+TRUE_WORDS = ("1", "t", "T", "true", "TRUE", "True")
+FALSE_WORDS = ("0", "f", "F", "false", "FALSE", "False")
 _NUMBER_BITS = 64
 _SIGNED_BITS = 63
 _BASES = {"0x": 16, "0b": 2, "0o": 8}
@@ -41,9 +41,9 @@ class Url(NamedTuple):
 
 def switch(text: str) -> bool:
     """A boolean."""
-    if text in _TRUE:
+    if text in TRUE_WORDS:
         return True
-    if text in _FALSE:
+    if text in FALSE_WORDS:
         return False
     raise ValueError(f"{text!r} is neither true nor false")
 
