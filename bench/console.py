@@ -177,15 +177,15 @@ PARTS: dict[str, Callable[[Path], Iterator[Line]]] = {
 }
 
 
-def _lists(console: Running, name: str, book: str, goal: float | None) -> Iterator[Line]:
+def _lists(console: Running, name: str, dataset: str, goal: float | None) -> Iterator[Line]:
     for what, query in (
         ("one namespace", "ns=namespace-7"),
         ("search for a name", "q=app-97"),
         ("all objects by size", "sort=-Bytes"),
         ("Pods", "kind=pods"),
     ):
-        yield console.page(f"{name}: {what}", f"{book}/objects?{query}", goal)
-    yield console.page(f"{name}: one object", console.link(f"{book}/object/"), goal)
+        yield console.page(f"{name}: {what}", f"{dataset}/objects?{query}", goal)
+    yield console.page(f"{name}: one object", console.link(f"{dataset}/object/"), goal)
 
 
 def _into_cache(place: Path) -> None:

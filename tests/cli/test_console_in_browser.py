@@ -198,7 +198,7 @@ def test_02_the_heading_tells_of_a_damaged_a_missing_and_a_late_backup(page: Pag
     site = site_with(
         tmp_path, {"good": good, "damaged": good, "missing": [], "late": backups(9, until=now - timedelta(days=2))}
     )
-    site._status = lambda book: judge(book.name, None, [copy], now) if book.name == "damaged" else None
+    site._status = lambda dataset: judge(dataset.name, None, [copy], now) if dataset.name == "damaged" else None
     with served(site) as console:
         enter(page, console, "/")
         for name, said in (
@@ -287,8 +287,8 @@ def test_an_open_page_shows_a_new_backup_and_says_when_the_console_has_ended(pag
     site = site_with(tmp_path, {"shop": backups(3)})
     with served(site) as console:
         enter(page, console, "/shop")
-        book = site.books["shop"]
-        book.backups += (replace(book.backups[-1], id="a-9", at="a-9"),)
+        dataset = site.datasets["shop"]
+        dataset.backups += (replace(dataset.backups[-1], id="a-9", at="a-9"),)
         page.evaluate("follow()")
         assert "4 backups since" in page.text
         page.call("Network.setBlockedURLs", urls=["*"])

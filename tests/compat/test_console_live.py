@@ -9,7 +9,7 @@ from pathlib import Path
 
 from backstay.blobs.local import LocalStore
 from backstay.console.responses import Options
-from backstay.console.site import LIVE, Book, Site, books_of
+from backstay.console.site import LIVE, Dataset, Site, datasets_of
 from backstay.etcd.messages.results import AlarmType
 from backstay.kube.objects import Settings
 from backstay.resolve.connection_options import resolve
@@ -30,7 +30,7 @@ def test_members_and_leases_are_shown(newest_peer: Peer, tmp_path: Path) -> None
     ) as etcd:
         sources = Sources(resolve({}, {"ETCDCTL_ENDPOINTS": etcd.endpoint}), access, cache=NO_CACHE)
         with (
-            served(Site([Book(LIVE, LIVE)], sources, Settings())) as console,
+            served(Site([Dataset(LIVE, LIVE)], sources, Settings())) as console,
             sources.connect(SilentReporter()) as client,
         ):
             client.kv.put(b"/worker", b"1", lease=client.lease.grant(600).lease_id)
@@ -61,11 +61,11 @@ def test_a_backup_is_compared_with_the_running_etcd(newest_peer: Peer, tmp_path:
                 stored("held", deletionTimestamp="t", finalizers=["a.test/b"]),
             ):
                 client.kv.put(key, value)
-        books = [
-            *books_of(str(tmp_path / "near"), access, "", Options()),
-            Book("file", str(cluster.file(tmp_path / "file"))),
+        datasets = [
+            *datasets_of(str(tmp_path / "near"), access, "", Options()),
+            Dataset("file", str(cluster.file(tmp_path / "file"))),
         ]
-        with served(Site(books, sources, Settings()), environment) as console:
+        with served(Site(datasets, sources, Settings()), environment) as console:
             for page in ("/prod", "/file/objects"):
                 target = html.unescape(
                     re.findall(r'href="([^"]+)">Compare with the running etcd', console.get(page).body)[0]

@@ -17,8 +17,8 @@ def text_of(body: str) -> str:
 def values_of_secrets(console: ConsoleClient) -> list[str]:
     """The values of the Secret `opaque`, read past the pages."""
     site = console.console._site
-    (book,) = site.books.values()
-    with site.objects(book, "latest", 0) as objects:
+    (dataset,) = site.datasets.values()
+    with site.objects(dataset, "latest", 0) as objects:
         found = objects.get(objects.find("secrets"), "opaque", "staging")
     assert found is not None
     assert found.json is not None

@@ -18,7 +18,7 @@ from typing import NamedTuple
 
 from backstay.console.responses import Options
 from backstay.console.server import Console
-from backstay.console.site import Site, books_of
+from backstay.console.site import Site, datasets_of
 from backstay.kube.objects import Settings
 from backstay.resolve.connection_options import resolve
 from backstay.resolve.repositories import Access
@@ -76,7 +76,7 @@ def site_of(source: Path, state: Path, *, show_secrets: bool = False) -> Site:
     """The site of one source, opened without keys."""
     access = Access.from_arguments((), {"BACKSTAY_STATE_DIR": str(state), "TMPDIR": str(state.parent)})
     sources = Sources(resolve({}, {}), access, cache=NO_CACHE)
-    return Site(books_of(str(source), access, "", Options()), sources, Settings(), show_secrets=show_secrets)
+    return Site(datasets_of(str(source), access, "", Options()), sources, Settings(), show_secrets=show_secrets)
 
 
 @contextmanager

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from backstay.agent.status import ClusterStatus
 from backstay.console.backup_list import Backup
-from backstay.console.site import Book, Site
+from backstay.console.site import Dataset, Site
 from tests.support.console_server import site_of
 
 
@@ -15,8 +15,8 @@ def site_with(tmp_path: Path, found: dict[str, list[Backup]], status: ClusterSta
     """A site whose clusters have the given backups."""
     (tmp_path / "settings.db").write_bytes(b"")
     site = site_of(tmp_path / "settings.db", tmp_path)
-    site.books = {
-        name: Book(name, "near", is_repository=True, backups=tuple(each), read_at=float("inf"))
+    site.datasets = {
+        name: Dataset(name, "near", is_repository=True, backups=tuple(each), read_at=float("inf"))
         for name, each in found.items()
     }
     site._status = lambda _: status

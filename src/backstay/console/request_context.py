@@ -1,4 +1,4 @@
-"""One request for a page: the book, the moment that the visitor looks at, and links that keep both."""
+"""One request for a page: the dataset, the moment that the visitor looks at, and links that keep both."""
 
 from __future__ import annotations
 
@@ -13,8 +13,8 @@ from backstay import errors
 from backstay.console.backup_list import Backup
 from backstay.console.charts import Ruler
 from backstay.console.responses import Page, Words
-from backstay.console.site import LIVE, Book, Site
-from backstay.console.source_cache import Shelf, State
+from backstay.console.site import LIVE, Dataset, Site
+from backstay.console.source_cache import State, StateCache
 from backstay.console.text_format import short_moment, stamp
 from backstay.console.urls import address
 from backstay.formats.times import read_relative
@@ -30,7 +30,7 @@ _HIDING = frozenset(("get", "search", "history", "diff", "lost", "export"))
 """The commands of `kube` that hide the values of Secrets."""
 
 
-class Elsewhere(Exception):
+class RedirectRequired(Exception):
     """Raised to redirect the browser to `target`, for example to the same page with an absolute time in its address."""
 
     def __init__(self, target: str) -> None:
@@ -60,12 +60,16 @@ class Moment(NamedTuple):
 
 
 class Visit:
-    """A request in one book. `parts` is the rest of the path after the name of the book."""
+    """A request in one dataset. `parts` is the rest of the path after the name of the dataset."""
 
-    def __init__(self, site: Site, shelf: Shelf, book: Book, parts: Sequence[str], query: Mapping[str, str]) -> None:
-        self.site, self.shelf, self.book = site, shelf, book
+    def __init__(
+        self, site: Site, cache: StateCache, dataset: Dataset, parts: Sequence[str], query: Mapping[str, str]
+    ) -> None:
+        self.site, self.cache, self.dataset = site, cache, dataset
         self.parts, self.query = tuple(parts), query
-        self.origin = book.source if book.is_repository or book.is_live else str(Path(book.source).absolute())
+        self.origin = (
+            dataset.source if dataset.is_repository or dataset.is_live else str(Path(dataset.source).absolute())
+        )
         """Where the data comes from. Two consoles may show files with the same name."""
         self.is_cheap = False
         """Whether the shown state is so small that reading it again and again is no load for etcd."""
@@ -92,38 +96,38 @@ class Visit:
 
     @cached_property
     def moment(self) -> Moment:
-        """The moment of the query. Raises `Elsewhere` for a relative time, a tag or an id."""
+        """The moment of the query. Raises `RedirectRequired` for a relative time, a tag or an id."""
         return self.moment_of("at", self.revision("rev"))
 
     def moment_of(self, name: str, revision: int = 0) -> Moment:
-        """The moment in the query value `name`; the newest backup if it is empty. Raises `Elsewhere` as `moment` does."""
+        """The moment in the query value `name`; the newest backup if it is empty. Raises `RedirectRequired` as `moment` does."""
         wanted = self.given(name)
         if (name, wanted) == ("to", LIVE):
-            return Moment() if self.book.is_live else Moment(LIVE)
-        if not self.book.is_repository:
+            return Moment() if self.dataset.is_live else Moment(LIVE)
+        if not self.dataset.is_repository:
             if name != "at":
                 return Moment("", self.revision(name))
             if wanted.isdigit():
-                raise Elsewhere(self.here(**{name: None, "rev": wanted}))
+                raise RedirectRequired(self.here(**{name: None, "rev": wanted}))
             if wanted:
                 return self._in_history(name, wanted, Moment(), None)
             return Moment("", revision)
-        backups = self.site.backups(self.book)
+        backups = self.site.backups(self.dataset)
         if not wanted:
             if not backups:
                 raise errors.POINT_NOT_FOUND.error(
                     "the repository does not contain a backup yet",
-                    where=self.book.source,
+                    where=self.dataset.source,
                     next_step="make the first backup with `backstay backup REPO`",
                 )
             return Moment(backups[-1].at, revision, backups[-1])
-        if (found := self.book.backup(wanted)) is not None:
+        if (found := self.dataset.backup(wanted)) is not None:
             return Moment(found.at, revision, found)
         return self._chosen(name, wanted, revision)
 
     def moment_with(self, revision: int) -> Moment:
         """The first backup whose newest revision is `revision` or a later revision. For a file, the revision itself."""
-        backups = self.site.backups(self.book)
+        backups = self.site.backups(self.dataset)
         found = next(
             (backup for backup in backups if backup.revision is not None and backup.revision >= revision), None
         )
@@ -137,10 +141,10 @@ class Visit:
         etcd may have compacted this revision, although the version was still current later. So the moment is a whole backup, if
         there is one between this version and the next, or else a later revision.
         """
-        if not self.book.is_repository:
+        if not self.dataset.is_repository:
             return Moment("", max(revision, compacted))
         last = next((version - 1 for version in versions if version > revision), None)
-        backups = self.site.backups(self.book)
+        backups = self.site.backups(self.dataset)
         later = [backup for backup in backups if backup.revision is not None and backup.revision >= revision]
         whole = next((backup for backup in later if last is None or (backup.revision or 0) <= last), None)
         if whole is not None:
@@ -149,12 +153,12 @@ class Visit:
 
     def here(self, **changes: str | int | None) -> str:
         """The address of this page with other values in its query."""
-        return address(self.book.name, *self.parts, **{**self.query, **changes})
+        return address(self.dataset.name, *self.parts, **{**self.query, **changes})
 
     def link(self, *parts: str, **query: str | int | None) -> str:
-        """The address of another page of the same book at the same moment."""
+        """The address of another page of the same dataset at the same moment."""
         moment = {"at": self.query.get("at"), "rev": self.query.get("rev")}
-        return address(self.book.name, *parts, **{**moment, **query})
+        return address(self.dataset.name, *parts, **{**moment, **query})
 
     def object(self, identity: Identity, **query: str | int | None) -> str:
         """The address of an object at the same moment."""
@@ -163,7 +167,7 @@ class Visit:
 
     def since(self, moment: Moment) -> str:
         """The address that compares a moment with the running etcd."""
-        return address(self.book.name, "changes", **{"from": moment.at or moment.revision, "to": LIVE})
+        return address(self.dataset.name, "changes", **{"from": moment.at or moment.revision, "to": LIVE})
 
     def neighbours(self, revision: int) -> list[tuple[str, str]]:
         """Labels and addresses of the backups before and after the moment, or of the revisions of a file."""
@@ -171,10 +175,10 @@ class Visit:
         if moment.backup is None:
             steps = [("← previous write", revision - 1)] if revision > 1 else []
             steps += [("next write →", revision + 1)] if moment.revision else []
-            written = address(self.book.name, "changes", **{"from": revision - 1, "to": revision})
+            written = address(self.dataset.name, "changes", **{"from": revision - 1, "to": revision})
             links = [(label, self.here(rev=number)) for label, number in steps]
             return [*links, ("what this write changed", written)] if revision > 1 else links
-        backups = self.site.backups(self.book)
+        backups = self.site.backups(self.dataset)
         index = next((number for number, backup in enumerate(backups) if backup.id == moment.backup.id), 0)
         found = [
             (f"← {short_moment(backup.time, moment.backup.time)}", backup)
@@ -190,7 +194,7 @@ class Visit:
         shown = self.moment.backup
         if shown is None:
             return []
-        older = [backup for backup in self.site.backups(self.book) if backup.time < shown.time]
+        older = [backup for backup in self.site.backups(self.dataset) if backup.time < shown.time]
         wanted = [shown.time - timedelta(days=days) for days in (1, 7, 30)]
         found = [next((backup for backup in reversed(older) if backup.time <= time), None) for time in wanted]
         chosen = dict.fromkeys(backup for backup in (*found, *older[:1]) if backup is not None)
@@ -204,15 +208,15 @@ class Visit:
         """The objects at `moment`, or else at the moment of this visit."""
         at, revision, _ = moment or self.moment
         if at == LIVE:
-            with self.shelf.state(self.site.running) as state:
+            with self.cache.state(self.site.running) as state:
                 self.origin = f"{self.origin} and {state.objects.source.describe()}"
                 yield state
             return
-        with self.shelf.state(self.book, at, revision) as state:
+        with self.cache.state(self.dataset, at, revision) as state:
             source = state.objects.source
             self.remarks = tuple(finding.sentence for finding in source.findings)
             if (live := state.live) is not None:
-                hidden = self.shelf.remembered((self.book.name, "v2"), live.keys_of_version_2)
+                hidden = self.cache.remembered((self.dataset.name, "v2"), live.keys_of_version_2)
                 self.remarks += () if hidden is None else (hidden.sentence,)
                 self.origin, self.is_cheap = source.describe(), len(state.index) <= _FOLLOWED_KEYS
             yield state
@@ -230,20 +234,20 @@ class Visit:
     def remembered(self, state: State, compute: Callable[[], _Result], *name: str, without: Sequence[str]) -> _Result:
         """The result of a long computation for this address. It does not depend on the values of the query in `without`."""
         target = self.here(**dict.fromkeys(without))
-        return self.shelf.remembered((*name, target, self.moment.at, state.version), compute)
+        return self.cache.remembered((*name, target, self.moment.at, state.version), compute)
 
     def shown(self, obj: KubernetesObject) -> KubernetesObject:
         """The object as pages may show it: without the values of a Secret, unless the user allowed them."""
         return obj if self.site.show_secrets else redact(obj)
 
     def command(self, *words: str, given: Sequence[str] = (), moment: Moment | None = None) -> Words:
-        """A command about the source of this book at a moment. The word SOURCE stands for the source.
+        """A command about the source of this dataset at a moment. The word SOURCE stands for the source.
 
         `given` are arguments from the address, which follow the source. The command never reads them as options.
         """
         at, revision, _ = self.moment if moment is None else moment
         index = words.index("SOURCE")
-        before, after = (*words[:index], self.book.source), list(words[index + 1 :])
+        before, after = (*words[:index], self.dataset.source), list(words[index + 1 :])
         if at:
             after += ["--at", f"{self._id(at)}@{revision}" if revision else at]
         elif revision:
@@ -253,11 +257,13 @@ class Visit:
         return self.complete((*before, *given, *after))
 
     def complete(self, words: Words) -> Words:
-        """A command with the options that open this book, and with --show-secrets if the console runs with it."""
-        cluster = ("--cluster", self.book.cluster) if self.book.is_repository and len(self.site.books) > 1 else ()
+        """A command with the options that open this dataset, and with --show-secrets if the console runs with it."""
+        cluster = (
+            ("--cluster", self.dataset.cluster) if self.dataset.is_repository and len(self.site.datasets) > 1 else ()
+        )
         hides = words[:1] == ("get",) or (words[0] == "kube" and words[1] in _HIDING)
         shown = ("--show-secrets",) if self.site.show_secrets and hides else ()
-        return (*words, *cluster, *self.book.options.of(words), *shown)
+        return (*words, *cluster, *self.dataset.options.of(words), *shown)
 
     def page(
         self,
@@ -269,73 +275,73 @@ class Visit:
         ruler: Ruler | None = None,
         **values: Any,
     ) -> Page:
-        """A page of this book, with its navigation and the command that prints the same data."""
+        """A page of this dataset, with its navigation and the command that prints the same data."""
         return Page(
             template,
             {
                 "visit": self, "title": title, "words": words, "current": current, "ruler": ruler,
-                "place": self.book.name, "navigation": self._navigation(), **values,
+                "place": self.dataset.name, "navigation": self._navigation(), **values,
             },
         )  # fmt: skip
 
     @property
     def permanent(self) -> str:
         """The address of this page with its moment, if the address of the request means the newest backup; otherwise empty."""
-        is_newest = self.book.is_repository and not (self.given("at") or self.given("from"))
+        is_newest = self.dataset.is_repository and not (self.given("at") or self.given("from"))
         return self.here(at=self.moment.at) if is_newest else ""
 
     def follows(self, page: str) -> bool:
         """Whether the page shows the present, so that the browser keeps it up to date. `page` is its name in the navigation."""
-        if self.book.is_live:
+        if self.dataset.is_live:
             return page == "members" or (page in ("objects", "keys") and not self.given("rev") and self.is_cheap)
-        return self.book.is_repository and not self.parts
+        return self.dataset.is_repository and not self.parts
 
     def _navigation(self) -> list[tuple[str, str, str]]:
         names = [
-            *([("", "Backups")] if self.book.is_repository else []),
-            *([("objects", "Objects")] if self.book.has_objects else []),
+            *([("", "Backups")] if self.dataset.is_repository else []),
+            *([("objects", "Objects")] if self.dataset.has_objects else []),
             ("keys", "Keys"),
             ("changes", "Changes"),
             ("size", "Size"),
-            *([("members", "Members")] if self.book.is_live else []),
+            *([("members", "Members")] if self.dataset.is_live else []),
         ]
-        return [(name, label, self.link(name) if name else address(self.book.name)) for name, label in names]
+        return [(name, label, self.link(name) if name else address(self.dataset.name)) for name, label in names]
 
     def _id(self, at: str) -> str:
-        backup = self.book.backup(at)
+        backup = self.dataset.backup(at)
         return at if backup is None else backup.id
 
     def _chosen(self, name: str, wanted: str, revision: int) -> Moment:
         """The moment for a value that does not name a backup: a relative time, a tag, a revision, or a moment of the archive."""
         now = self.site.clock.now()
-        with self.site.repository(self.book) as repository:
-            points = read_catalogue(repository).of_cluster(self.book.cluster)
+        with self.site.repository(self.dataset) as repository:
+            points = read_catalogue(repository).of_cluster(self.dataset.cluster)
             try:
                 chosen = choose(repository, points, wanted, now=now)
             except errors.PointNotFound as problem:
                 later = backup_after(points, wanted)
-                following = None if later is None else self.book.backup(later.id)
+                following = None if later is None else self.dataset.backup(later.id)
                 moment = Moment("" if following is None else following.at, 0, following)
                 return self._in_history(name, wanted, moment, problem)
-        backup = self.book.backup(chosen.point.id)
+        backup = self.dataset.backup(chosen.point.id)
         if chosen.window is not None:
             if (relative := read_relative(wanted, now)) is not None:
-                raise Elsewhere(self.here(**{name: stamp(relative.begin)}))
+                raise RedirectRequired(self.here(**{name: stamp(relative.begin)}))
             return Moment(wanted, revision, backup)
         found: dict[str, str | int | None] = {name: chosen.point.id if backup is None else backup.at}
         if chosen.revision is not None:
             found["rev"] = chosen.revision
-        raise Elsewhere(self.here(**found))
+        raise RedirectRequired(self.here(**found))
 
     def _in_history(self, name: str, wanted: str, moment: Moment, problem: errors.BackstayError | None) -> Moment:
-        """Raise `Elsewhere` with the revision that was current at the time `wanted`, or `problem` if the history lacks it."""
+        """Raise `RedirectRequired` with the revision that was current at the time `wanted`, or `problem` if the history lacks it."""
         if problem is not None and moment.backup is None:
             raise problem
         with self.state(moment) as state:
             revision = dated_revision(state.objects, wanted, self.site.clock.now())
         if revision is None:
             raise problem or errors.POINT_NOT_FOUND.error(
-                f"no revision of `{self.book.name}` is known for the time `{wanted}`",
+                f"no revision of `{self.dataset.name}` is known for the time `{wanted}`",
                 next_step="go back to the previous page, and choose a revision on the scale at its top",
             )
-        raise Elsewhere(self.here(**{name: moment.at or None, "rev": revision}))
+        raise RedirectRequired(self.here(**{name: moment.at or None, "rev": revision}))

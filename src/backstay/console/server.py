@@ -22,10 +22,10 @@ from backstay import errors
 from backstay.console.access_control import SAFETY, TOKEN, Guard, Visitor
 from backstay.console.pages import clusters, page_of
 from backstay.console.pages.error import page as problem_page
-from backstay.console.request_context import Elsewhere
+from backstay.console.request_context import RedirectRequired
 from backstay.console.responses import Answer, Output, Page, Redirect
-from backstay.console.site import Book, Site
-from backstay.console.source_cache import Shelf
+from backstay.console.site import Dataset, Site
+from backstay.console.source_cache import StateCache
 from backstay.console.templates import filled, static
 from backstay.console.urls import without
 from backstay.server.calls.contract import Conn
@@ -80,7 +80,7 @@ class Console:
 
     def __init__(self, site: Site, renewed: Callable[[str], None], environment: Mapping[str, str]) -> None:
         self.guard = Guard(renewed)
-        self._site, self._shelf = site, Shelf(site)
+        self._site, self._cache = site, StateCache(site)
         self.environment = environment
         self._numbers = itertools.count(1)
         self._workers = ThreadPoolExecutor(_AT_A_TIME, "page")
@@ -110,9 +110,9 @@ class Console:
 
     def prepare(self) -> None:
         """Begin to read the data for the first page. If reading fails, that page shows the error."""
-        if len(self._site.books) == 1:
-            (book,) = self._site.books.values()
-            self._workers.submit(prepare, self._site, self._shelf, book)
+        if len(self._site.datasets) == 1:
+            (dataset,) = self._site.datasets.values()
+            self._workers.submit(prepare, self._site, self._cache, dataset)
         else:
             self._workers.submit(clusters.page, self._site)
 
@@ -124,7 +124,7 @@ class Console:
             connection.abort()
         await asyncio.gather(*map(_ended, tuple(self._commands)), return_exceptions=True)
         await asyncio.to_thread(self._workers.shutdown, wait=True, cancel_futures=True)
-        self._shelf.close()
+        self._cache.close()
 
     async def _serve(self, exchange: Exchange) -> None:
         request = exchange.request
@@ -151,7 +151,7 @@ class Console:
         future, timeout = self._waiting.pop(target, None), _AGAIN_SECONDS
         if future is None:
             timeout = PATIENCE_SECONDS
-            work = functools.partial(answer_to, self._site, self._shelf, request)
+            work = functools.partial(answer_to, self._site, self._cache, request)
             future = asyncio.get_running_loop().run_in_executor(self._workers, work)
         is_download = "as" in request.query  # a program would take the short page for the data
         done, _ = await asyncio.wait((future,), timeout=None if is_download else timeout)
@@ -212,30 +212,30 @@ async def _ended(process: Process) -> None:
     await asyncio.sleep(0)
 
 
-def prepare(site: Site, shelf: Shelf, book: Book) -> None:
-    """Open the newest state of a book, and make its index."""
-    backups, _ = site.backups(book), site.status_of(book)
-    if backups or not book.is_repository:
-        with shelf.state(book, backups[-1].at if backups else "") as state:
-            book.has_objects = bool(state.object_groups)
+def prepare(site: Site, cache: StateCache, dataset: Dataset) -> None:
+    """Open the newest state of a dataset, and make its index."""
+    backups, _ = site.backups(dataset), site.status_of(dataset)
+    if backups or not dataset.is_repository:
+        with cache.state(dataset, backups[-1].at if backups else "") as state:
+            dataset.has_objects = bool(state.object_groups)
 
 
-def answer_to(site: Site, shelf: Shelf, request: Request) -> Answer:
+def answer_to(site: Site, cache: StateCache, request: Request) -> Answer:
     """The answer to a request. Errors become pages."""
     query = {name: values[-1] for name, values in request.query.items()}
     parts = [segment for segment in request.path.split("/") if segment]
     try:
-        answer = page_of(site, shelf, parts, query)
-    except Elsewhere as found:
+        answer = page_of(site, cache, parts, query)
+    except RedirectRequired as found:
         return Redirect(found.target)
     except errors.BackstayError as problem:
-        return problem_page(site, shelf, parts, query, problem)
+        return problem_page(site, cache, parts, query, problem)
     if isinstance(answer, Output) and answer.form not in _FORMS:
         unknown = errors.USAGE.error(
             f"the console cannot show this page in the format `{answer.form}`",
             next_step="write `as=json` or `as=yaml` in the address of the page",
         )
-        return problem_page(site, shelf, parts, query, unknown)
+        return problem_page(site, cache, parts, query, unknown)
     return answer
 
 

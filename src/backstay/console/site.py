@@ -1,4 +1,4 @@
-"""The content of the console: one `Book` for each cluster of a repository, or for a file, a directory or a running etcd.
+"""The content of the console: one `Dataset` for each cluster of a repository, or for a file, a directory or a running etcd.
 
 If a page needs the list of backups and the list is older than `FRESH_SECONDS`, it is read again. No backup is opened for this. The
 pages that show the list look for new backups every time.
@@ -37,7 +37,7 @@ LIVE = "live"
 
 
 @dataclass(slots=True)
-class Book:
+class Dataset:
     """One cluster or file. Commands get `source` as their argument SOURCE, and `options` are the user's options for opening it."""
 
     name: str
@@ -48,7 +48,7 @@ class Book:
     """The path of the configuration file that lists this cluster; empty if the user has specified a source instead."""
     is_repository: bool = False
     has_objects: bool = True
-    """Whether the book has Kubernetes objects. The value is right as soon as a page has read the book."""
+    """Whether the dataset has Kubernetes objects. The value is right as soon as a page has read the dataset."""
     backups: tuple[Backup, ...] = ()
     listed: frozenset[str] | None = None
     """The names of the documents that `backups` were read from; None before the first reading."""
@@ -57,7 +57,7 @@ class Book:
 
     @property
     def is_live(self) -> bool:
-        """Whether the book is a running etcd, whose newest revision changes."""
+        """Whether the dataset is a running etcd, whose newest revision changes."""
         return self.source == LIVE
 
     def backup(self, at: str) -> Backup | None:
@@ -65,18 +65,18 @@ class Book:
         return next((backup for backup in reversed(self.backups) if at in (backup.at, backup.id)), None)
 
 
-Status = Callable[[Book], ClusterStatus | None]
+Status = Callable[[Dataset], ClusterStatus | None]
 
 
 class Site:
-    """All books. `status` returns the promise and the findings of a cluster, as `backstay status` does.
+    """All datasets. `status` returns the promise and the findings of a cluster, as `backstay status` does.
 
     `keys` are the key files of an encrypted store.
     """
 
     def __init__(
         self,
-        books: Sequence[Book],
+        datasets: Sequence[Dataset],
         sources: Sources,
         settings: Settings,
         *,
@@ -85,8 +85,8 @@ class Site:
         show_secrets: bool = False,
         clock: Clock | None = None,
     ) -> None:
-        self.books = {book.name: book for book in books}
-        self.running = Book("", LIVE)
+        self.datasets = {dataset.name: dataset for dataset in datasets}
+        self.running = Dataset("", LIVE)
         """The running etcd of the connection options, for comparisons. It has no pages, and is opened only on request."""
         self.show_secrets = show_secrets
         self.clock = clock or SystemClock()
@@ -94,47 +94,47 @@ class Site:
         self._statuses: dict[str, tuple[float, ClusterStatus | None]] = {}
         self._sources, self._settings, self._keys = replace(sources, in_part=True), settings, keys
 
-    def backups(self, book: Book, *, within: float = FRESH_SECONDS) -> tuple[Backup, ...]:
-        """The backups of a book, oldest first, as they were at most `within` seconds ago. Raises the errors of opening it."""
-        with book.lock:
-            if book.is_repository and self.clock.monotonic() - book.read_at > within:
-                with self.repository(book) as repository:
+    def backups(self, dataset: Dataset, *, within: float = FRESH_SECONDS) -> tuple[Backup, ...]:
+        """The backups of a dataset, oldest first, as they were at most `within` seconds ago. Raises the errors of opening it."""
+        with dataset.lock:
+            if dataset.is_repository and self.clock.monotonic() - dataset.read_at > within:
+                with self.repository(dataset) as repository:
                     documents = _documents(repository)
-                    if documents != book.listed:
-                        self._statuses.pop(book.name, None)
-                        book.backups, book.listed = read_backups(repository, book.cluster), documents
-                book.read_at = self.clock.monotonic()
-            return book.backups
+                    if documents != dataset.listed:
+                        self._statuses.pop(dataset.name, None)
+                        dataset.backups, dataset.listed = read_backups(repository, dataset.cluster), documents
+                dataset.read_at = self.clock.monotonic()
+            return dataset.backups
 
-    def overview(self, book: Book) -> tuple[tuple[Backup, ...], ClusterStatus | None]:
+    def overview(self, dataset: Dataset) -> tuple[tuple[Backup, ...], ClusterStatus | None]:
         """The backups of a repository as they are now, and its status.
 
         If the repository cannot be read, there are no backups, and the status reports the error beside the other copies.
         """
         try:
-            return self.backups(book, within=_JUST_READ_SECONDS), self.status_of(book)
+            return self.backups(dataset, within=_JUST_READ_SECONDS), self.status_of(dataset)
         except errors.BackstayError:
-            book.listed = None  # so that the status is read again when the repository is back
-            status = self._status(book)
+            dataset.listed = None  # so that the status is read again when the repository is back
+            status = self._status(dataset)
             if status is None or not any(copy.failure for copy in status.copies):
                 raise
             return (), status
 
-    def status_of(self, book: Book) -> ClusterStatus | None:
-        """The promise and the findings of a book; None for a file. Raises the errors of opening the repository."""
-        if not book.is_repository:
+    def status_of(self, dataset: Dataset) -> ClusterStatus | None:
+        """The promise and the findings of a dataset; None for a file. Raises the errors of opening the repository."""
+        if not dataset.is_repository:
             return None
-        with book.lock:  # a page waits for the reading that the console began at its start, instead of repeating it
-            read_at, status = self._statuses.get(book.name, (float("-inf"), None))
+        with dataset.lock:  # a page waits for the reading that the console began at its start, instead of repeating it
+            read_at, status = self._statuses.get(dataset.name, (float("-inf"), None))
             if self.clock.monotonic() - read_at > FRESH_SECONDS:
-                status = self._status(book)
-                self._statuses[book.name] = self.clock.monotonic(), status
+                status = self._status(dataset)
+                self._statuses[dataset.name] = self.clock.monotonic(), status
             return status
 
-    def repository(self, book: Book) -> AbstractContextManager[Repository]:
-        """The repository of a book. Raises the errors of opening it."""
-        found = find_repository(book.source, self._sources_of(book).access)
-        assert found is not None, "only a book of a repository asks for one"
+    def repository(self, dataset: Dataset) -> AbstractContextManager[Repository]:
+        """The repository of a dataset. Raises the errors of opening it."""
+        found = find_repository(dataset.source, self._sources_of(dataset).access)
+        assert found is not None, "only a dataset of a repository asks for one"
         location, _, access = found
         return opened_repository(location, access, SilentReporter(), read_only=True)
 
@@ -143,20 +143,22 @@ class Site:
         with self._sources.connect(SilentReporter()) as client:
             return members_of(client)
 
-    def quota(self, book: Book, objects: Objects) -> int | None:
-        """etcd's quota in bytes for the database of a book; 0 if it has none, None if it is unknown."""
-        return quota_of(objects, book.source, self._sources.access.environment)
+    def quota(self, dataset: Dataset, objects: Objects) -> int | None:
+        """etcd's quota in bytes for the database of a dataset; 0 if it has none, None if it is unknown."""
+        return quota_of(objects, dataset.source, self._sources.access.environment)
 
-    def _sources_of(self, book: Book) -> Sources:
+    def _sources_of(self, dataset: Dataset) -> Sources:
         access = self._sources.access
-        return replace(self._sources, access=replace(access, config=book.config)) if book.config else self._sources
+        return (
+            replace(self._sources, access=replace(access, config=dataset.config)) if dataset.config else self._sources
+        )
 
     @contextmanager
-    def objects(self, book: Book, at: str, revision: int) -> Iterator[Objects]:
-        """The objects of a book at `revision`; 0 means the newest revision. In a repository, `at` names the backup."""
-        sources = replace(self._sources_of(book), at="", cluster=book.cluster if book.is_repository else "")
+    def objects(self, dataset: Dataset, at: str, revision: int) -> Iterator[Objects]:
+        """The objects of a dataset at `revision`; 0 means the newest revision. In a repository, `at` names the backup."""
+        sources = replace(self._sources_of(dataset), at="", cluster=dataset.cluster if dataset.is_repository else "")
         settings = replace(self._settings, at=Revision(revision))
-        with opened_objects(sources, book.source, settings, SilentReporter(), at=at, keys=self._keys) as objects:
+        with opened_objects(sources, dataset.source, settings, SilentReporter(), at=at, keys=self._keys) as objects:
             yield objects
 
 
@@ -165,15 +167,15 @@ def _documents(repository: Repository) -> frozenset[str]:
     return frozenset(blob.name for prefix in _LISTED for blob in repository.store.list(prefix))
 
 
-def books_of(source: str, access: Access, cluster: str, options: Options) -> list[Book]:
-    """The books of one SOURCE: for a repository, one book for each cluster with backups; else a single book.
+def datasets_of(source: str, access: Access, cluster: str, options: Options) -> list[Dataset]:
+    """The datasets of one SOURCE: for a repository, one dataset for each cluster with backups; else a single dataset.
 
     Raises `POINT_NOT_FOUND` if only other clusters than `cluster` have backups.
     """
     found = find_repository(source, access)
     if found is None:
         path = Path(source.partition("?")[0] if is_address(source) else source)
-        return [Book(LIVE if source == LIVE else path.absolute().name or "files", source, options)]
+        return [Dataset(LIVE if source == LIVE else path.absolute().name or "files", source, options)]
     location, point, access = found
     if point:
         raise errors.USAGE.error(
@@ -184,4 +186,6 @@ def books_of(source: str, access: Access, cluster: str, options: Options) -> lis
     with opened_repository(location, access, SilentReporter(), read_only=True) as repository:
         clusters = sorted({manifest.cluster for manifest in read_catalogue(repository).of_cluster(cluster)})
     wanted = [cluster_name for cluster_name in clusters if cluster in ("", cluster_name)] or [cluster or "backups"]
-    return [Book(name, source, options, name if name in clusters else cluster, is_repository=True) for name in wanted]
+    return [
+        Dataset(name, source, options, name if name in clusters else cluster, is_repository=True) for name in wanted
+    ]

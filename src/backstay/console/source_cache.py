@@ -17,7 +17,7 @@ from typing import Any, NamedTuple, TypeAlias, TypeVar
 
 from backstay import errors
 from backstay.console.key_index import Folder, Index
-from backstay.console.site import Book, Site
+from backstay.console.site import Dataset, Site
 from backstay.console.text_format import read_stamp
 from backstay.formats.mvcc import KeyValue
 from backstay.kube.categories import Category, category_of
@@ -39,7 +39,7 @@ _LEASES = "leases.coordination.k8s.io"
 NOBODY = Identity("", "", "", "", "", "")
 _Result = TypeVar("_Result")
 _Name: TypeAlias = tuple[str, str, int]
-"""Name of the book, `at`, and revision."""
+"""Name of the dataset, `at`, and revision."""
 
 
 class Group(NamedTuple):
@@ -140,7 +140,7 @@ class State:
             self._opened.close()
 
 
-class Shelf:
+class StateCache:
     """The opened states of a site."""
 
     def __init__(self, site: Site) -> None:
@@ -166,17 +166,17 @@ class Shelf:
         return found
 
     @contextmanager
-    def state(self, book: Book, at: str = "", revision: int = 0) -> Iterator[State]:
-        """The state of a book, for one page. Raises the errors of opening it."""
-        name = book.name, at, revision
+    def state(self, dataset: Dataset, at: str = "", revision: int = 0) -> Iterator[State]:
+        """The state of a dataset, for one page. Raises the errors of opening it."""
+        name = dataset.name, at, revision
         with self._lock:
             opening = self._opening.setdefault(name, threading.Lock())
         with opening:  # a second page waits for the first page instead of opening the same source again
             state = self._taken(name)
-            if state is None or self._is_outdated(state, book, revision):
+            if state is None or self._is_outdated(state, dataset, revision):
                 if state is not None:
                     self._put_back(state)
-                state = self._open(name, book)
+                state = self._open(name, dataset)
         try:
             with state.lock:
                 yield state
@@ -190,14 +190,14 @@ class Shelf:
         for name in names:
             self._retire(name)
 
-    def _is_outdated(self, state: State, book: Book, revision: int) -> bool:
+    def _is_outdated(self, state: State, dataset: Dataset, revision: int) -> bool:
         """Whether a file or the newest revision of a running etcd has changed since it was opened."""
         age = self._site.clock.monotonic() - state.opened_at
-        if book.is_repository or (book.is_live and revision) or not (state.is_small or age > LIVE_SECONDS):
+        if dataset.is_repository or (dataset.is_live and revision) or not (state.is_small or age > LIVE_SECONDS):
             return False
-        if book.is_live:
+        if dataset.is_live:
             return age > LIVE_SECONDS or state.objects.source.revision != state.objects.revision
-        return _file_of(book) not in ((), state.file)
+        return _file_of(dataset) not in ((), state.file)
 
     def _taken(self, name: _Name) -> State | None:
         with self._lock:
@@ -225,17 +225,17 @@ class Shelf:
         if is_unused:
             state.close()
 
-    def _open(self, name: _Name, book: Book) -> State:
+    def _open(self, name: _Name, dataset: Dataset) -> State:
         _, at, revision = name
-        file = _file_of(book)
+        file = _file_of(dataset)
         with ExitStack() as opened:
-            objects = opened.enter_context(self._site.objects(book, at, revision))
-            if book.is_live and not revision:
+            objects = opened.enter_context(self._site.objects(dataset, at, revision))
+            if dataset.is_live and not revision:
                 objects = objects.at(objects.revision)  # etcd keeps changing, but a list and its details must agree
             now = self._site.clock.monotonic()
             state = State(objects, opened.pop_all(), now, show_secrets=self._site.show_secrets)
         state.users, state.file = 1, file
-        state.version = 0 if book.is_repository else next(self._versions)
+        state.version = 0 if dataset.is_repository else next(self._versions)
         self._retire(name)
         with self._lock:
             self._states[name] = state
@@ -245,11 +245,11 @@ class Shelf:
         return state
 
 
-def _file_of(book: Book) -> tuple[int, ...]:
+def _file_of(dataset: Dataset) -> tuple[int, ...]:
     """Identifies the snapshot file or the database of a data directory. A file that was changed or replaced has another result."""
-    if book.is_repository or book.is_live:
+    if dataset.is_repository or dataset.is_live:
         return ()
-    path = Path(book.source)
+    path = Path(dataset.source)
     try:
         found = (path / "member" / "snap" / "db" if path.is_dir() else path).stat()
     except OSError:

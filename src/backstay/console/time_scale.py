@@ -17,10 +17,10 @@ def ruler_of(visit: Visit, state: State, *moments: Moment, names: Sequence[str] 
     `names` are the names of the moments in the address. Visitors can only move moments that have a name.
     """
     flags = moments or (visit.moment,)
-    names = names or (() if moments else ("at" if visit.book.is_repository else "rev",))
+    names = names or (() if moments else ("at" if visit.dataset.is_repository else "rev",))
     newest = state.objects.source.revision
-    if visit.book.is_repository:
-        backups = visit.site.backups(visit.book)
+    if visit.dataset.is_repository:
+        backups = visit.site.backups(visit.dataset)
         found = ruler_of_times(
             [backup.time for backup in backups], [moment.backup.time for moment in flags if moment.backup]
         )
@@ -40,12 +40,12 @@ def moved(visit: Visit) -> str:
     query: dict[str, str | int | None] = {"move": None, "place": None, "after": None}
     step = {"prev": -1, "next": 1}.get(position)
     share = 0.0 if step else _share(position)
-    if not visit.book.is_repository:
+    if not visit.dataset.is_repository:
         with visit.state(Moment()) as state:
             first, last = _revisions(state)
         wanted = (visit.revision(name) or last) + step if step else first + round(share * (last - first))
         return visit.here(**{**query, name: min(last, max(first, wanted))})
-    backups = visit.site.backups(visit.book)
+    backups = visit.site.backups(visit.dataset)
     if name == "at":
         query["rev"] = None
     if backups and step:

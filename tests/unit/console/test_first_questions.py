@@ -17,7 +17,7 @@ from backstay.console.backup_summary import verdict
 from backstay.console.pages import changes, clusters
 from backstay.console.pages.backups import contents
 from backstay.console.responses import Options
-from backstay.console.site import books_of
+from backstay.console.site import datasets_of
 from backstay.console.text_format import ago, exact
 from backstay.kube.objects.revision_times import Moments
 from backstay.policy.three_two_one import CopyStorage
@@ -50,7 +50,7 @@ def console(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ConsoleClient]
 
 
 def name_of(console: ConsoleClient) -> str:
-    return next(iter(console.console._site.books))
+    return next(iter(console.console._site.datasets))
 
 
 def test_a_deleted_key_is_found_by_its_name(console: ConsoleClient) -> None:
@@ -80,17 +80,17 @@ def test_two_keys_that_differ_in_a_space_look_different(console: ConsoleClient) 
 
 def test_an_address_without_a_time_names_the_backup_that_it_shows(console: ConsoleClient) -> None:
     """A link in a ticket must not show another backup tomorrow."""
-    newest = console.console._site.books[name_of(console)].backups[-1].at
+    newest = console.console._site.datasets[name_of(console)].backups[-1].at
     page = console.get(f"/{name_of(console)}/keys?prefix=/limits").body
     assert f'<link rel="canonical" href="/{name_of(console)}/keys?prefix=/limits&amp;at={newest}">' in page
     assert " UTC</time>" in page
 
 
 def test_a_wrong_name_of_a_cluster_does_not_look_like_a_missing_backup(console: ConsoleClient) -> None:
-    (book,) = console.console._site.books.values()
-    access = Access.from_arguments((), {"BACKSTAY_STATE_DIR": str(Path(book.source).parent / "state")})
+    (dataset,) = console.console._site.datasets.values()
+    access = Access.from_arguments((), {"BACKSTAY_STATE_DIR": str(Path(dataset.source).parent / "state")})
     with pytest.raises(errors.BackstayError, match="no backup of a cluster called `typo`"):
-        books_of(book.source, access, "typo", Options())
+        datasets_of(dataset.source, access, "typo", Options())
 
 
 def test_a_backup_that_failed_its_last_verification_is_not_called_verified(tmp_path: Path) -> None:
@@ -100,7 +100,7 @@ def test_a_backup_that_failed_its_last_verification_is_not_called_verified(tmp_p
     state = CopyState(found[-1].id, found[-1].time, None, None, Verified(found[2].id, "none", NOW, ""))
     status = judge("shop", None, [CopyStatus("near", "repository", "near", place, state)], NOW)
     site = site_with(tmp_path, {"shop": found}, status)
-    assert contents(site, site.books["shop"], "")["failed"] == {found[2].id}
+    assert contents(site, site.datasets["shop"], "")["failed"] == {found[2].id}
     with served(site) as console:
         page = text_of(console.get("/shop").body)
     assert page.count("! damaged") == 1
@@ -123,8 +123,8 @@ def test_a_missing_backup_is_in_the_table_too(tmp_path: Path) -> None:
 def test_clusters_with_unverified_backups_are_not_called_good(tmp_path: Path) -> None:
     site = site_with(tmp_path, {"a": [], "b": []})
     now = site.clock.now()
-    site.books["a"].backups = tuple(backups(9, until=now))
-    site.books["b"].backups = tuple(backups(9, until=now, level=""))
+    site.datasets["a"].backups = tuple(backups(9, until=now))
+    site.datasets["b"].backups = tuple(backups(9, until=now, level=""))
     site.look_again = lambda _: None  # type: ignore[method-assign]
     page = clusters.page(site)
     assert page.values["title"] == "All 2 clusters have backups, but 1 newest backup is not verified yet"

@@ -18,7 +18,7 @@ from backstay.console.backup_list import Backup
 from backstay.console.backup_summary import verdict
 from backstay.console.charts import Scale, holes
 from backstay.console.pages.backups import contents
-from backstay.console.site import Book
+from backstay.console.site import Dataset
 from backstay.policy.three_two_one import CopyStorage
 from tests.support.console_server import served, site_of
 from tests.support.console_sites import NOW, backups
@@ -28,8 +28,8 @@ from tests.support.sample_repository import Cluster, SampleRepository
 def test_a_thousand_backups_are_a_small_page_with_their_hole(tmp_path: Path) -> None:
     (tmp_path / "settings.db").write_bytes(b"")
     site = site_of(tmp_path / "settings.db", tmp_path)
-    book = Book("shop", "near", is_repository=True, backups=tuple(backups(1000)), read_at=float("inf"))
-    site.books = {"shop": book}
+    dataset = Dataset("shop", "near", is_repository=True, backups=tuple(backups(1000)), read_at=float("inf"))
+    site.datasets = {"shop": dataset}
     with served(site) as console:
         page = console.get("/shop").body
     assert len(page) < 300_000
@@ -57,8 +57,8 @@ def test_a_large_loss_of_keys_is_pointed_out(tmp_path: Path) -> None:
     site = site_of(tmp_path / "settings.db", tmp_path)
     found = backups(9, until=site.clock.now())
     found[-1] = replace(found[-1], keys=600)
-    book = Book("shop", "near", is_repository=True, backups=tuple(found), read_at=float("inf"))
-    values = contents(site, book, "")
+    dataset = Dataset("shop", "near", is_repository=True, backups=tuple(found), read_at=float("inf"))
+    values = contents(site, dataset, "")
     assert values["drop"].keys == 407
     assert values["chosen"] == (found[-2].at, found[-1].at)
     assert re.fullmatch(r"\d+\.\d+%", values["picture"].drop)
@@ -78,12 +78,12 @@ def test_a_new_backup_is_noticed_at_once(tmp_path: Path) -> None:
     repo, cluster = SampleRepository(LocalStore(tmp_path / "near"), plaintext=True, spill=tmp_path), Cluster()
     repo.repository()
     with served(site_of(tmp_path / "near", tmp_path / "state")) as console:
-        (book,) = console.console._site.books.values()
-        assert "There is no backup" in console.get(f"/{book.name}").body
+        (dataset,) = console.console._site.datasets.values()
+        assert "There is no backup" in console.get(f"/{dataset.name}").body
         cluster.put(b"/a", b"1")
         repo.back_up(cluster)
-        book.read_at -= 2  # as if the page had been opened two seconds ago
-        assert "Latest backups" in console.get(f"/{book.name}").body
+        dataset.read_at -= 2  # as if the page had been opened two seconds ago
+        assert "Latest backups" in console.get(f"/{dataset.name}").body
 
 
 @pytest.mark.parametrize(
@@ -114,8 +114,8 @@ def test_a_slow_page_leads_to_itself(tmp_path: Path, monkeypatch: pytest.MonkeyP
     cluster.put(b"/a", b"1")
     with served(site_of(cluster.file(tmp_path / "slow.db"), tmp_path / "state")) as console:
         connection = http.client.HTTPConnection("127.0.0.1", console.port)
-        (book,) = console.console._site.books.values()
-        with console.console._shelf.state(book):  # only one page at a time reads a state
+        (dataset,) = console.console._site.datasets.values()
+        with console.console._cache.state(dataset):  # only one page at a time reads a state
             connection.request("GET", "//slow.db/keys?prefix=/a", headers={"Cookie": console.cookie})
             answer = connection.getresponse()
         assert answer.status == 202

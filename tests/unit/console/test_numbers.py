@@ -44,7 +44,7 @@ def console(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ConsoleClient]
     cluster.write([(b"/kept/1", b"1"), (b"/kept/2", b"2"), (b"/new/line\nbreak", b"1")])
     site = site_of(directory / "near", directory / "state")
     for file in (snapshot(directory / "file"), cluster.file(directory / "plain")):
-        site.books |= site_of(file, directory / "state").books
+        site.datasets |= site_of(file, directory / "state").datasets
     with served(site, {"BACKSTAY_STATE_DIR": str(directory / "state")}) as found:
         yield found
 

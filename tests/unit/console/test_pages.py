@@ -242,7 +242,7 @@ def test_versions_are_readable_although_etcd_was_compacted(tmp_path: Path) -> No
     with served(
         site_of(tmp_path / "near", tmp_path / "state"), {"BACKSTAY_STATE_DIR": str(tmp_path / "state")}
     ) as console:
-        (name,) = console.console._site.books
+        (name,) = console.console._site.datasets
         body = console.get(f"/{name}/object/configmaps/shop/limits").body
         links = {html.unescape(each) for each in re.findall(r'href="([^"]+)">(?:Show|What changed)', body)}
         assert len(links) > 3

@@ -58,7 +58,7 @@ def test_a_failed_attempt_is_shown_until_a_backup_follows_it(directory: Path, mi
     failed = CopyMemory().after(Run(time, time, good=False), "authentication-failed")
     RunJournal(directory / "state", "prod", LocalDisk()).save(RunMemory({"near": failed}))
     site = site_in(directory)
-    found = contents(site, site.books["prod"], "")
+    found = contents(site, site.datasets["prod"], "")
     assert found["heading"].endswith("but the last attempt failed") is is_told
     assert any("authentication-failed" in each.evidence for each in found["findings"]) is is_told
     assert [(each.storage, each.run.problem) for each in found["runs"]] == [("near", "authentication-failed")]
@@ -81,7 +81,7 @@ def test_the_backups_before_a_damaged_entry_are_listed_and_can_be_opened(directo
         assert "The backups are damaged" in page
         assert "2 of 2" in page
         assert "/minutes 6" in follow(console, "/prod/keys")
-        assert f"--at {site.books['prod'].backups[-1].id} --to restored.db" in follow(console, "/prod/backup")
+        assert f"--at {site.datasets['prod'].backups[-1].id} --to restored.db" in follow(console, "/prod/backup")
 
 
 def test_if_the_first_storage_is_gone_the_page_leads_to_the_other(directory: Path) -> None:

@@ -9,7 +9,7 @@ from backstay.console.pages import backup, backups, changes, clusters, key, keys
 from backstay.console.request_context import Visit
 from backstay.console.responses import Answer, Page, Redirect
 from backstay.console.site import Site
-from backstay.console.source_cache import Shelf
+from backstay.console.source_cache import StateCache
 from backstay.console.time_scale import moved
 from backstay.console.urls import address
 
@@ -26,17 +26,17 @@ _PAGES: dict[str, Callable[[Visit], Answer]] = {
 }
 
 
-def page_of(site: Site, shelf: Shelf, parts: Sequence[str], query: Mapping[str, str]) -> Answer:
-    """The page for a path, which is split at its slashes. Raises the errors of reading, and `Elsewhere`."""
+def page_of(site: Site, cache: StateCache, parts: Sequence[str], query: Mapping[str, str]) -> Answer:
+    """The page for a path, which is split at its slashes. Raises the errors of reading, and `RedirectRequired`."""
     if not parts:
-        first = next(iter(site.books))
-        return Redirect(address(first)) if len(site.books) == 1 else clusters.page(site)
-    book, found = site.books.get(parts[0]), _PAGES.get("".join(parts[1:2]))
-    if book is None or found is None:
-        return Page("absent.html", {"names": list(site.books)}, HTTPStatus.NOT_FOUND)
-    if len(parts) == 1 and not book.is_repository:
-        return Redirect(address(book.name, "objects"))
-    visit = Visit(site, shelf, book, parts[1:], query)
+        first = next(iter(site.datasets))
+        return Redirect(address(first)) if len(site.datasets) == 1 else clusters.page(site)
+    dataset, found = site.datasets.get(parts[0]), _PAGES.get("".join(parts[1:2]))
+    if dataset is None or found is None:
+        return Page("absent.html", {"names": list(site.datasets)}, HTTPStatus.NOT_FOUND)
+    if len(parts) == 1 and not dataset.is_repository:
+        return Redirect(address(dataset.name, "objects"))
+    visit = Visit(site, cache, dataset, parts[1:], query)
     if visit.given("move"):
         return Redirect(moved(visit))
     return found(visit)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from itertools import takewhile
 
 from backstay.console.backup_summary import failed_ids, proof
-from backstay.console.request_context import Elsewhere, Visit
+from backstay.console.request_context import RedirectRequired, Visit
 from backstay.console.responses import Answer, Output
 from backstay.console.templates import command_text
 
@@ -14,13 +14,13 @@ def page(visit: Visit) -> Answer:
     """The page `/CLUSTER/backup?at=...`."""
     backup = visit.moment.backup
     if backup is None:
-        raise Elsewhere(visit.link("objects"))
-    source, now = visit.book.source, visit.site.clock.now()
+        raise RedirectRequired(visit.link("objects"))
+    source, now = visit.dataset.source, visit.site.clock.now()
     words = visit.complete(("show", source, "--at", backup.id))
     if form := visit.given("as"):
         return Output(words, form)
     restore = ("restore", source, "--at", backup.id, "--to")
-    earlier = list(takewhile(lambda other: other.id != backup.id, visit.site.backups(visit.book)))
+    earlier = list(takewhile(lambda other: other.id != backup.id, visit.site.backups(visit.dataset)))
     return visit.page(
         "backup.html",
         f"Backup {backup.id}",
@@ -29,7 +29,7 @@ def page(visit: Visit) -> Answer:
         before=earlier[-1] if earlier else None,
         now=now,
         proof=proof(backup),
-        is_damaged=backup.id in failed_ids(visit.site.status_of(visit.book)),
+        is_damaged=backup.id in failed_ids(visit.site.status_of(visit.dataset)),
         holds=[hold for hold in backup.holds if hold.is_active(now)],
         to_file=command_text(visit.complete((*restore, "restored.db"))),
         to_directory=command_text(visit.complete((*restore, "restored/"))),

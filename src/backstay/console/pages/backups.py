@@ -14,7 +14,7 @@ from backstay.console.backup_summary import Drop, failed_ids, largest_drop, proo
 from backstay.console.charts import Label, Timeline, marks, percent, timeline
 from backstay.console.request_context import Visit
 from backstay.console.responses import Answer, Output, Page, Words
-from backstay.console.site import Book, Site
+from backstay.console.site import Dataset, Site
 from backstay.console.text_format import counted, day, moment, span
 from backstay.policy.schedule import Run
 from backstay.repository.notes.verification_results import rank
@@ -77,24 +77,24 @@ class Picture(NamedTuple):
 
 def page(visit: Visit) -> Answer:
     """The page `/CLUSTER`."""
-    words = visit.complete(("status", visit.book.source))
+    words = visit.complete(("status", visit.dataset.source))
     if form := visit.given("as"):
         return Output(words, form)
     return visit.page(
-        "backups.html", visit.book.name, words=words, **contents(visit.site, visit.book, visit.given("before"))
+        "backups.html", visit.dataset.name, words=words, **contents(visit.site, visit.dataset, visit.given("before"))
     )
 
 
 def report(site: Site, words: Words) -> Page:
     """The backups of all clusters as one page without links, to be kept as a file."""
-    clusters = [(book.name, contents(site, book, "")) for book in site.books.values()]
+    clusters = [(dataset.name, contents(site, dataset, "")) for dataset in site.datasets.values()]
     title = " · ".join(name for name, _ in clusters[:3])
     return Page("report.html", {"title": title, "clusters": clusters, "words": words, "now": site.clock.now()})
 
 
-def contents(site: Site, book: Book, before: str) -> dict[str, Any]:
+def contents(site: Site, dataset: Dataset, before: str) -> dict[str, Any]:
     """The values of the template. The table has the backups before the backup `before`, or the newest if `before` is empty."""
-    (backups, status), now = site.overview(book), site.clock.now()
+    (backups, status), now = site.overview(dataset), site.clock.now()
     said, drop = verdict(backups, status, now), largest_drop(backups, now)
     end = next((number for number, backup in enumerate(backups) if backup.at == before), len(backups))
     picture = _picture(backups, drop) if len(backups) > 1 else None

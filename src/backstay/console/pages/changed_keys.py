@@ -75,7 +75,7 @@ def contents(visit: Visit, before: State, after: State, first: Moment, last: Mom
     """The values of the template `changed_keys.html`, or of `change_list.html` if the address asks for a list."""
     wanted = visit.given("prefix")
     name = (
-        visit.book.name,
+        visit.dataset.name,
         first.at,
         first.revision,
         last.at,
@@ -85,7 +85,7 @@ def contents(visit: Visit, before: State, after: State, first: Moment, last: Mom
         "keys",
         wanted,
     )
-    found = visit.shelf.remembered(name, lambda: compare(before, after, Selection.parse(wanted)))
+    found = visit.cache.remembered(name, lambda: compare(before, after, Selection.parse(wanted)))
     words = () if wanted else same_words(visit, first, last)  # no command compares only a prefix
     if (change := wanted_change(visit)) is not None:
         entries = [entry for entry in found.entries if visit.given("folder") in ("", beginning(entry.key))]
@@ -174,11 +174,11 @@ def _restore_command(visit: Visit, after: State, deleted: Sequence[bytes], first
 
 def same_words(visit: Visit, first: Moment, last: Moment) -> Words:
     """The command that prints the same changes."""
-    source = visit.book.source
+    source = visit.dataset.source
     if last.is_running:
         older = first.at or str(first.revision or "")
         return visit.complete(("kube", "diff", source, LIVE, *(("--at-a", older) if older else ())))
-    if visit.book.is_repository:
+    if visit.dataset.is_repository:
         return visit.complete(("kube", "diff", source, source, "--at-a", first.at, "--at-b", last.at))
     newest = ("--to", str(last.revision)) if last.revision else ()
     return visit.complete(("kube", "diff", source, "--from", str(max(1, first.revision)), *newest))

@@ -11,7 +11,7 @@ from backstay.console.backup_summary import largest_drop
 from backstay.console.object_versions import Field, field_of
 from backstay.console.pages import change_list, changed_keys
 from backstay.console.pages.change_list import Entry, target_of, wanted_change
-from backstay.console.request_context import Elsewhere, Moment, Visit
+from backstay.console.request_context import Moment, RedirectRequired, Visit
 from backstay.console.responses import Answer, Output, Words
 from backstay.console.site import LIVE
 from backstay.console.source_cache import State
@@ -110,16 +110,25 @@ def page(visit: Visit) -> Answer:
     wanted = visit.given("ns")
     where = ("-n", wanted) if wanted else ()
     words = _same(visit, first, last, (*where, *_kind_words(visit)))
-    if (form := visit.given("as")) and visit.book.has_objects:
+    if (form := visit.given("as")) and visit.dataset.has_objects:
         if form == "yaml":
             return Output(_export(visit, first, last, where), "manifests", "lost.yaml")
         return Output(words, form, f"changes.{form}")
     with visit.states(first, last) as (before, after):
-        visit.book.has_objects = after.has_objects or before.has_objects
-        if not visit.book.has_objects:
+        visit.dataset.has_objects = after.has_objects or before.has_objects
+        if not visit.dataset.has_objects:
             return _keys(visit, before, after, first, last)
-        found = visit.shelf.remembered(
-            (visit.book.name, first.at, first.revision, last.at, last.revision, before.version, after.version, wanted),
+        found = visit.cache.remembered(
+            (
+                visit.dataset.name,
+                first.at,
+                first.revision,
+                last.at,
+                last.revision,
+                before.version,
+                after.version,
+                wanted,
+            ),
             lambda: compare(before, after, wanted or None),
         )
         frame = {**_frame(visit, before, after, first, last), "words": words}
@@ -218,32 +227,32 @@ def _last_write(change: ObjectChange) -> str:
 
 
 def _moments(visit: Visit) -> tuple[Moment, Moment]:
-    """The two moments in the address. If the address has no moments, raises `Elsewhere` with an address that has both.
+    """The two moments in the address. If the address has no moments, raises `RedirectRequired` with an address that has both.
 
     In a repository, the first moment is then the backup before the largest recent loss of keys, or else the previous backup.
     """
     if visit.given("from") or visit.given("to") == LIVE:
         return visit.moment_of("from"), visit.moment_of("to")
-    backups = visit.site.backups(visit.book)
-    if visit.book.is_repository:
+    backups = visit.site.backups(visit.dataset)
+    if visit.dataset.is_repository:
         if len(backups) < 2:
             return visit.moment_of("to"), visit.moment_of("to")
         drop = largest_drop(backups, visit.site.clock.now())
         until: Backup = visit.moment.backup or backups[-1]
         earlier = [backup for backup in backups if backup.time < until.time]
         begin = drop.before if drop is not None and drop.before.time < until.time else (earlier or backups)[-1]
-        raise Elsewhere(visit.here(**{"from": begin.at, "to": until.at, "at": None, "rev": None}))
+        raise RedirectRequired(visit.here(**{"from": begin.at, "to": until.at, "at": None, "rev": None}))
     with visit.state(Moment()) as state:
         source = state.objects.source
-        visit.book.has_objects = state.has_objects
+        visit.dataset.has_objects = state.has_objects
         oldest, newest = max(1, source.compact_revision), source.revision
-        if visit.book.has_objects:
+        if visit.dataset.has_objects:
             scope = Scope(namespace=visit.given("ns") or None, with_other_keys=not visit.given("ns"))
             loss = beginning(Losses(state.objects, scope).after(Revision(oldest)))
             oldest = max(oldest, state.index.revision_before(_MOST_COMPARED) if loss is None else loss.revision)
         else:
             oldest = changed_keys.before_last_deletions(source, visit.given("prefix"))
-    raise Elsewhere(visit.here(**{"from": oldest, "to": visit.revision("rev") or newest, "rev": None}))
+    raise RedirectRequired(visit.here(**{"from": oldest, "to": visit.revision("rev") or newest, "rev": None}))
 
 
 def _is_gone(difference: Difference, namespace: str) -> bool:
@@ -313,14 +322,14 @@ def _same(visit: Visit, first: Moment, last: Moment, where: Words) -> Words:
     old = ("--at", first.at) if first.at else ("--revision", str(first.revision)) if first.revision else ()
     new = ("--to-revision", str(last.revision)) if last.revision and not last.at else ()
     return visit.complete(
-        ("kube", "lost", "--from", visit.book.source, *old, "--to", _source_at(visit, last), *new, *where)
+        ("kube", "lost", "--from", visit.dataset.source, *old, "--to", _source_at(visit, last), *new, *where)
     )
 
 
 def _source_at(visit: Visit, moment: Moment) -> str:
     if moment.is_running:
         return LIVE
-    return f"{visit.book.source}@{moment.at}" if visit.book.is_repository else visit.book.source
+    return f"{visit.dataset.source}@{moment.at}" if visit.dataset.is_repository else visit.dataset.source
 
 
 def _export(visit: Visit, first: Moment, last: Moment, where: Words) -> Words:

@@ -11,7 +11,7 @@ from backstay.agent.status import ClusterStatus
 from backstay.console.backup_list import Backup
 from backstay.console.backup_summary import Verdict, verdict
 from backstay.console.responses import Page
-from backstay.console.site import Book, Site
+from backstay.console.site import Dataset, Site
 from backstay.console.text_format import counted
 from backstay.errors.findings import Severity
 from backstay.runtime.workers import of_all_clusters
@@ -21,7 +21,7 @@ from backstay.text.plural import plural
 class Line(NamedTuple):
     """One cluster. `newest` is its newest backup, and `tasks` is the number of findings that somebody must act on."""
 
-    book: Book
+    dataset: Dataset
     verdict: Verdict
     newest: Backup | None
     tasks: int
@@ -29,7 +29,7 @@ class Line(NamedTuple):
 
 def page(site: Site) -> Page:
     """The page `/` of a console with several clusters."""
-    lines = sorted(of_all_clusters(partial(_line, site, book) for book in site.books.values()), key=_sort_key)
+    lines = sorted(of_all_clusters(partial(_line, site, dataset) for dataset in site.datasets.values()), key=_sort_key)
     return Page("clusters.html", {"lines": lines, "title": _title(lines), "now": site.clock.now()})
 
 
@@ -46,24 +46,28 @@ def _title(lines: Sequence[Line]) -> str:
 def _sort_key(line: Line) -> tuple[int, float, str]:
     """The sort key: the worst verdict first. Clusters with equally bad verdicts are sorted by the time of their newest backup."""
     newest = line.newest.time.timestamp() if line.newest is not None else 0.0
-    return -line.verdict.rank, newest if line.verdict.rank else 0.0, line.book.name
+    return -line.verdict.rank, newest if line.verdict.rank else 0.0, line.dataset.name
 
 
-def _overview(site: Site, book: Book) -> tuple[Sequence[Backup], ClusterStatus | None]:
+def _overview(site: Site, dataset: Dataset) -> tuple[Sequence[Backup], ClusterStatus | None]:
     """The backups and the status. The status of a configured cluster lists its backups, so its repository is read only once."""
-    status = site.status_of(book) if book.config else None
-    own = next((copy.state for copy in status.copies if copy.name == book.source), None) if status is not None else None
+    status = site.status_of(dataset) if dataset.config else None
+    own = (
+        next((copy.state for copy in status.copies if copy.name == dataset.source), None)
+        if status is not None
+        else None
+    )
     if own is None or not own.listed:
-        return site.overview(book)
+        return site.overview(dataset)
     return [Backup(name, time, name, None, None, None, level) for name, time, level in own.listed], status
 
 
-def _line(site: Site, book: Book) -> Line:
-    if not book.is_repository:
-        return Line(book, Verdict("A single state, without backups"), None, 0)
+def _line(site: Site, dataset: Dataset) -> Line:
+    if not dataset.is_repository:
+        return Line(dataset, Verdict("A single state, without backups"), None, 0)
     try:
-        backups, status = _overview(site, book)
+        backups, status = _overview(site, dataset)
     except errors.BackstayError as problem:
-        return Line(book, Verdict(problem.what, 5), None, 0)
+        return Line(dataset, Verdict(problem.what, 5), None, 0)
     tasks = sum(finding.severity > Severity.NOTE for finding in status.findings) if status is not None else 0
-    return Line(book, verdict(backups, status, site.clock.now()), backups[-1] if backups else None, tasks)
+    return Line(dataset, verdict(backups, status, site.clock.now()), backups[-1] if backups else None, tasks)

@@ -7,10 +7,10 @@ from http import HTTPStatus
 from typing import Any
 
 from backstay import errors
-from backstay.console.request_context import Elsewhere, Visit
+from backstay.console.request_context import RedirectRequired, Visit
 from backstay.console.responses import Page
 from backstay.console.site import Site
-from backstay.console.source_cache import Shelf
+from backstay.console.source_cache import StateCache
 from backstay.console.time_scale import ruler_of
 
 _NOT_FOUND = {
@@ -23,16 +23,16 @@ _NOT_FOUND = {
 
 
 def page(
-    site: Site, shelf: Shelf, parts: Sequence[str], query: Mapping[str, str], problem: errors.BackstayError
+    site: Site, cache: StateCache, parts: Sequence[str], query: Mapping[str, str], problem: errors.BackstayError
 ) -> Page:
     """The page for `problem`, an error that the page at this address raised."""
     status = HTTPStatus.NOT_FOUND if problem.kind.code in _NOT_FOUND else HTTPStatus.BAD_REQUEST
-    book = site.books.get("".join(parts[:1]))
-    if book is None:
+    dataset = site.datasets.get("".join(parts[:1]))
+    if dataset is None:
         return Page("problem.html", {"problem": problem}, status)
     given = {name: value for name, value in query.items() if name != "as"}
-    asked = Visit(site, shelf, book, parts[1:], given)
-    newest = Visit(site, shelf, book, parts[1:], {name: given[name] for name in given if name not in ("at", "rev")})
+    asked = Visit(site, cache, dataset, parts[1:], given)
+    newest = Visit(site, cache, dataset, parts[1:], {name: given[name] for name in given if name not in ("at", "rev")})
     if problem.kind.code in _NOT_FOUND or problem.kind is errors.USAGE:  # otherwise the source itself may be unreadable
         for visit in (asked, newest):
             if scale := _scale(visit):
@@ -45,5 +45,5 @@ def _scale(visit: Visit) -> dict[str, Any]:
     try:
         with visit.state() as state:
             return {"ruler": ruler_of(visit, state), "moment": visit.moment, "revision": int(state.objects.revision)}
-    except (errors.BackstayError, Elsewhere):
+    except (errors.BackstayError, RedirectRequired):
         return {}

@@ -122,7 +122,7 @@ def _value(visit: Visit, state: State, found: Sequence[Record]) -> Value | None:
 
 def _written(visit: Visit, revision: int) -> str:
     """The backups between which a revision was written; empty without backups, because etcd itself stores no times."""
-    backups = [backup for backup in visit.site.backups(visit.book) if backup.revision is not None]
+    backups = [backup for backup in visit.site.backups(visit.dataset) if backup.revision is not None]
     later = next((number for number, backup in enumerate(backups) if (backup.revision or 0) >= revision), len(backups))
     before, after = (
         stamp(neighbours[0].time) if neighbours else ""

@@ -65,7 +65,7 @@ def page(visit: Visit) -> Answer:
     """The page `/CLUSTER/keys`."""
     wanted = visit.given("prefix") or visit.given("q")
     with visit.state() as state:
-        visit.book.has_objects = state.has_objects
+        visit.dataset.has_objects = state.has_objects
         found = _found(state, wanted, visit.given("in"), with_deleted=bool(visit.given("deleted")))
         words = visit.command("keys", "SOURCE", *found.options, given=found.arguments)
         if form := visit.given("as"):

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from backstay.console.request_context import Elsewhere, Visit
+from backstay.console.request_context import RedirectRequired, Visit
 from backstay.console.responses import Answer, Output
 from backstay.console.text_format import counted
 from backstay.etcd.messages.results import MemberStatus
@@ -27,9 +27,11 @@ class Row(NamedTuple):
 
 def page(visit: Visit) -> Answer:
     """The page `/CLUSTER/members`."""
-    if not visit.book.is_live:
-        raise Elsewhere(visit.link())
-    connection = (argument for argument in visit.book.options.source if argument.startswith("--") and "=" in argument)
+    if not visit.dataset.is_live:
+        raise RedirectRequired(visit.link())
+    connection = (
+        argument for argument in visit.dataset.options.source if argument.startswith("--") and "=" in argument
+    )
     words = ("ctl", "endpoint", "status", "--cluster", *connection)
     if form := visit.given("as"):
         return Output(words, form)

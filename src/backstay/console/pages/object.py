@@ -128,8 +128,8 @@ def page(visit: Visit) -> Answer:
 
 
 def _newest(visit: Visit) -> Moment:
-    """The newest moment of the book. The state at this moment has the most versions of an object."""
-    backups = visit.site.backups(visit.book)
+    """The newest moment of the dataset. The state at this moment has the most versions of an object."""
+    backups = visit.site.backups(visit.dataset)
     return Moment(backups[-1].at, 0, backups[-1]) if backups else Moment()
 
 
@@ -233,8 +233,8 @@ def _compared(item: JsonObject, *, with_status: bool) -> JsonObject:
 
 def _same(visit: Visit, name: str, where: Words, older: Moment, newer: Moment) -> Words:
     """The command that prints the same difference."""
-    source = visit.book.source
-    if not visit.book.is_repository:
+    source = visit.dataset.source
+    if not visit.dataset.is_repository:
         revisions = ("--from", str(older.revision), "--to", str(newer.revision))
         return visit.complete(("kube", "diff", source, name, *where, *revisions, "-o", "patch"))
     points = [

@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 from backstay import errors
 from backstay.console.backup_summary import Drop, largest_drop
 from backstay.console.pagination import listing
-from backstay.console.request_context import Elsewhere, Visit
+from backstay.console.request_context import RedirectRequired, Visit
 from backstay.console.responses import Answer, Output, Words
 from backstay.console.search import WITHOUT_NAMESPACE, Found, Search, is_about
 from backstay.console.search_query import Question, read_question
@@ -48,9 +48,9 @@ def page(visit: Visit) -> Answer:
     if form and not wanted:
         return Output(_list_words(visit, kind), form, name)
     with visit.state() as state:
-        visit.book.has_objects = bool(state.object_groups)
+        visit.dataset.has_objects = bool(state.object_groups)
         if not state.object_groups or (wanted.startswith("/") and state.index.below(key_bytes(wanted))):
-            raise Elsewhere(visit.link("keys", q=wanted))
+            raise RedirectRequired(visit.link("keys", q=wanted))
         question = read_question(wanted, state.objects.resources)
         if form:
             return Output(_search_words(visit, question), form, name)
@@ -112,11 +112,11 @@ def _is_in_other_keys(state: State, wanted: str) -> bool:
 
 def _deleted_later(visit: Visit, keys: Sequence[bytes]) -> int:
     """How many of `keys` are missing in the newest backup."""
-    backups = visit.site.backups(visit.book)
+    backups = visit.site.backups(visit.dataset)
     if not keys or not backups or visit.moment.at == backups[-1].at or backups[-1].keys is None:
         return 0
     try:
-        with visit.shelf.state(visit.book, backups[-1].at) as newest:
+        with visit.cache.state(visit.dataset, backups[-1].at) as newest:
             return sum(newest.index.row(key) is None for key in keys)
     except errors.BackstayError:  # an older backup is needed most when the newest one is damaged
         return 0
@@ -124,23 +124,23 @@ def _deleted_later(visit: Visit, keys: Sequence[bytes]) -> int:
 
 def _time(visit: Visit, state: State) -> datetime | None:
     """About when the shown objects existed, if the moment has no time itself. None for the present state of a running etcd."""
-    is_now = visit.book.is_live and not visit.moment.revision
+    is_now = visit.dataset.is_live and not visit.moment.revision
     return None if is_now or visit.moment.time is not None else state.time
 
 
 def _drop_after(visit: Visit) -> Drop | None:
     """The largest recent loss of keys, if it was before the moment of this visit. It may have deleted the wanted object."""
-    drop, moment = largest_drop(visit.site.backups(visit.book), visit.site.clock.now()), visit.moment.backup
+    drop, moment = largest_drop(visit.site.backups(visit.dataset), visit.site.clock.now()), visit.moment.backup
     return drop if drop is not None and moment is not None and moment.time >= drop.after.time else None
 
 
 def _since(visit: Visit, namespace: str) -> str:
     """The address of the changes since this moment; empty for the newest state."""
-    backups, moment = visit.site.backups(visit.book), visit.moment
+    backups, moment = visit.site.backups(visit.dataset), visit.moment
     if moment.backup is None or (moment.backup.id == backups[-1].id and not moment.revision):
         return ""
     inside = None if namespace == WITHOUT_NAMESPACE else namespace
-    return address(visit.book.name, "changes", **{"from": moment.at, "to": backups[-1].at, "ns": inside})
+    return address(visit.dataset.name, "changes", **{"from": moment.at, "to": backups[-1].at, "ns": inside})
 
 
 def _where(visit: Visit) -> Words:

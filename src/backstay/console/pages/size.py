@@ -53,14 +53,14 @@ def page(visit: Visit) -> Answer:
     if form := visit.given("as"):
         return Output(words, form, f"size.{form}")
     with visit.state() as state:
-        visit.book.has_objects = state.has_objects
-        name = visit.book.name, visit.moment.at, visit.moment.revision, state.version, "size"
-        usage, file_bytes, quota = visit.shelf.remembered(
+        visit.dataset.has_objects = state.has_objects
+        name = visit.dataset.name, visit.moment.at, visit.moment.revision, state.version, "size"
+        usage, file_bytes, quota = visit.cache.remembered(
             name,
             lambda: (
                 usage_of(state.objects, 10_000),
                 state.objects.source.file_size,
-                visit.site.quota(visit.book, state.objects),
+                visit.site.quota(visit.dataset, state.objects),
             ),
         )
         ruler = ruler_of(visit, state)
@@ -69,7 +69,7 @@ def page(visit: Visit) -> Answer:
         "size.html", heading, current="size", ruler=ruler, words=words, moment=visit.moment, revision=usage.revision,
         heading=heading, usage=usage, largest=usage.largest[:_LARGEST], parts_of=_parts(visit, usage),
         rows=_ROWS, busiest=usage.most_written[:1],
-        file_bytes=file_bytes, room=room_of(file_bytes, quota, visit.site.backups(visit.book)),
+        file_bytes=file_bytes, room=room_of(file_bytes, quota, visit.site.backups(visit.dataset)),
         compaction=suggest(OWN, "backstay ctl compaction {}", usage.revision),
     )  # fmt: skip
 
@@ -140,5 +140,5 @@ def _target(visit: Visit, name: str) -> str:
     """The list of the objects or keys that a tile stands for; empty if no list has exactly these."""
     if name.endswith("/"):
         return visit.link("keys", prefix=name)
-    is_kind = visit.book.has_objects and name not in SPECIAL and " " not in name
+    is_kind = visit.dataset.has_objects and name not in SPECIAL and " " not in name
     return visit.link("objects", kind=name, sort="-Bytes") if is_kind else ""

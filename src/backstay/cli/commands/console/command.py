@@ -66,12 +66,12 @@ def command(
         keys=kube.store_keys,
         show_secrets=show_secrets,
     )
-    first = next(iter(site.books.values()))
+    first = next(iter(site.datasets.values()))
     if not first.is_repository:
         with site.objects(first, "", 0):
             pass  # an unreadable file causes an error now, and not later in the browser
     environment = {**call.environment, **secret_variables(kube.sources.access)}
-    if len(site.books) == 1:  # the list of clusters needs only a few of them
+    if len(site.datasets) == 1:  # the list of clusters needs only a few of them
         compile_templates()
     gc.freeze()  # otherwise the collector walks all modules and templates again and again while an index is made
     asyncio.run(_serve(site, call, environment, port, opens=not no_browser))

@@ -12,7 +12,7 @@ from backstay.cli.options.shared import chosen_files
 from backstay.cli.output.reporter import Reporting
 from backstay.console.pages.backups import report
 from backstay.console.responses import Options, Words
-from backstay.console.site import Book, Site, Status, books_of
+from backstay.console.site import Dataset, Site, Status, datasets_of
 from backstay.console.templates import filled
 from backstay.durable import LocalDisk, write_durable
 from backstay.kube.objects import Settings
@@ -38,9 +38,9 @@ def made_site(
     Raises the errors of opening a repository or the configuration.
     """
     access, cluster = sources.access, sources.cluster
-    books = books_of(source, access, cluster, options) if source else _configured(access, cluster, options)
+    datasets = datasets_of(source, access, cluster, options) if source else _configured(access, cluster, options)
     status = _status_of(source, access, replace(reporting, quiet=True))
-    return Site(books, sources, settings, status=status, keys=keys, show_secrets=show_secrets)
+    return Site(datasets, sources, settings, status=status, keys=keys, show_secrets=show_secrets)
 
 
 def write_report(target: Path, source: str, cluster: str, access: Access, reporting: Reporting, words: Words) -> None:
@@ -50,20 +50,20 @@ def write_report(target: Path, source: str, cluster: str, access: Access, report
     write_durable(LocalDisk(), target, filled(page.template, page.values), mode=0o644)
 
 
-def _configured(access: Access, cluster: str, options: Options) -> Sequence[Book]:
+def _configured(access: Access, cluster: str, options: Options) -> Sequence[Dataset]:
     """The clusters of backstay.toml, or of all configurations in a directory, each with its first repository."""
     from backstay.config.model import Form
     from backstay.config.parser import load
 
     files = chosen_files(access.config)
-    found: dict[str, Book] = {}
+    found: dict[str, Dataset] = {}
     for file in files:
         own = options._replace(repository=_with_config(options.repository, file)) if len(files) > 1 else options
         for configured in load(file).clusters.values():
             repository = next((entry.name for entry in configured.repositories if entry.form is Form.REPOSITORY), None)
             if repository is not None and cluster in ("", configured.name):
                 name = configured.name if configured.name not in found else f"{configured.name} ({file.stem})"
-                found[name] = Book(name, repository, own, configured.name, str(file), is_repository=True)
+                found[name] = Dataset(name, repository, own, configured.name, str(file), is_repository=True)
     if not found:
         raise errors.USAGE.error(
             f"`{files[0]}` names no repository for {f'the cluster `{cluster}`' if cluster else 'any cluster'}",
@@ -81,22 +81,22 @@ def _with_config(options: Words, file: Path) -> Words:
 def _status_of(source: str, access: Access, reporting: Reporting) -> Status:
     """The function that compares the backups of a cluster with its promise, as `backstay status` does."""
 
-    def status(book: Book) -> ClusterStatus | None:
+    def status(dataset: Dataset) -> ClusterStatus | None:
         if not source:
             from backstay.resolve.configured_status import configured_statuses
 
-            own = replace(access, config=book.config)
-            return next(iter(configured_statuses(chosen_files(own.config), book.cluster, 1.0, own, reporting)), None)
+            own = replace(access, config=dataset.config)
+            return next(iter(configured_statuses(chosen_files(own.config), dataset.cluster, 1.0, own, reporting)), None)
         from backstay.cli.output.repository_status import repository_statuses
 
         found = find_repository(source, access)
         if found is None:
             return None
         try:
-            return next(iter(repository_statuses(found[0], book.cluster, found[2], reporting)), None)
+            return next(iter(repository_statuses(found[0], dataset.cluster, found[2], reporting)), None)
         except errors.BackstayError as problem:  # the page reports it, beside the backups that can still be read
             storage = CopyStorage("", "", object_store=False, plain=False)
             copy = CopyStatus(found[0], "repository", found[0], storage, None, problem)
-            return judge(book.name, None, [copy], SystemClock().now())
+            return judge(dataset.name, None, [copy], SystemClock().now())
 
     return status
