@@ -6,9 +6,10 @@ PYTHON ?= $(shell for python in python3 python3.11 python3.12 python3.13 python3
 	"$$python" -c '$(NEW_ENOUGH)' 2>/dev/null && echo "$$python" && exit; done; echo python3.11)
 RUN := .venv/bin/python
 PYTEST_ARGS ?=
+BASE :=
 
 .DEFAULT_GOAL := help
-.PHONY: help environment demo test pythons test-kubernetes test-cluster image etcd-suite peers peers-kubernetes lint format labs soak fuzz bench bench-large version release test-release lock clean
+.PHONY: help environment demo check test pythons test-kubernetes test-cluster image etcd-suite peers peers-kubernetes lint format labs soak fuzz bench bench-large version release test-release lock clean
 
 help: ## say what there is
 	@echo "backstay: make TARGET, where TARGET is one of"
@@ -20,6 +21,9 @@ environment: ## the virtual environment .venv with the locked dependencies
 demo: ## a backup, an accident and the recovery, in a temporary directory; about a minute
 	@$(PYTHON) tools/setup_environment.py --directory .venv-demo --lock requirements/base.lock --only-dependencies
 	@PYTHONPATH="$(CURDIR)/src" .venv-demo/bin/python -m tools.demo
+
+check: environment ## lint, types and the unit tests of what changed since main (or BASE=COMMIT); about a minute
+	@BASE="$(BASE)" $(RUN) -m tools.run_tests check -- $(PYTEST_ARGS)
 
 test: peers ## lint, then all tests (PYTEST_ARGS='-k name' chooses)
 	@$(RUN) -m tools.run_tests test -- $(PYTEST_ARGS)

@@ -7,6 +7,7 @@ import os
 import signal
 import sys
 import threading
+from collections import Counter
 from collections.abc import Generator, Iterator
 from contextlib import ExitStack
 from pathlib import Path
@@ -40,6 +41,8 @@ KEPT_SETTINGS = (
 FOREIGN_SETTINGS = ("BACKSTAY_", "ETCD_", "ETCDCTL_", "ETCDUTL_")
 
 LAST_WORDS_SECONDS = 60.0
+DESELECTED = pytest.StashKey[dict[str, int]]()
+"""The number of tests that were left to each command of `ELSEWHERE`."""
 
 IS_SOAK = os.environ.get("BACKSTAY_SOAK") == "1"
 hypothesis.settings.register_profile("test", deadline=None, print_blob=True, derandomize=True)
@@ -106,23 +109,41 @@ def pytest_sessionfinish(session: pytest.Session, exitstatus: int) -> None:
 
 
 @pytest.hookimpl(tryfirst=True)
-def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     """The long tests and those under a real API server wait for their own commands. What makes only a part of its proof in
     `make test` makes the whole in `make soak`.
     """
     for item in items if IS_SOAK else ():
         if "sample" in getattr(item, "fixturenames", ()) or getattr(getattr(item, "obj", None), "hypothesis", None):
             item.add_marker("soak")
+    commands = {item: command for item in items if (command := other_suite_of(item))}
+    items[:] = [item for item in items if item not in commands]
+    config.hook.pytest_deselected(items=list(commands))
+    config.stash[DESELECTED] = dict(Counter(commands.values()))
+    if hasattr(config, "workeroutput"):
+        config.workeroutput["deselected"] = config.stash[DESELECTED]
+
+
+def other_suite_of(item: pytest.Item) -> str:
+    """The command that runs `item`; "" if this run does."""
     for marker, (setting, command) in ELSEWHERE.items():
-        if os.environ.get(setting) == "1":
-            continue
-        for item in items:
-            if item.get_closest_marker(marker):
-                item.add_marker(pytest.mark.skip(reason=f"not in `make test`: `{command}` runs it"))
+        if item.get_closest_marker(marker) and os.environ.get(setting) != "1":
+            return command
+    return ""
+
+
+@pytest.hookimpl(optionalhook=True)
+def pytest_testnodedown(node: Any) -> None:
+    """With xdist, each worker collects all tests, and the process that prints the summary collects none."""
+    if counts := getattr(node, "workeroutput", {}).get("deselected"):
+        node.config.stash[DESELECTED] = counts
 
 
 def pytest_terminal_summary(terminalreporter: Any) -> None:
-    """Name each peer that is not here, the reason, and how many tests did not run for want of it."""
+    """Count the tests of other suites. Name each peer that is not here, the reason, and how many tests did not run."""
+    if counts := terminalreporter.config.stash.get(DESELECTED, {}):
+        suites = ", ".join(f"{count} for `{command}`" for command, count in sorted(counts.items()))
+        terminalreporter.write_line(f"deselected: {suites}")
     skipped: dict[str, int] = {}
     checks: list[str] = []
     for report in terminalreporter.stats.get("skipped", []):

@@ -1,4 +1,4 @@
-"""Run the checks and the tests, stage by stage: `make test`, `make pythons` and `make lint`.
+"""Run the checks and the tests, stage by stage: `make check`, `make test`, `make pythons` and `make lint`.
 
 The first stage that fails ends the run, and the last lines say which it was, what ran, and what could not. Arguments
 after `--` go to pytest. Stages: ruff, mypy, import-linter, house rules; rustfmt, clippy and the crate's tests where cargo
@@ -19,6 +19,7 @@ from functools import partial
 from pathlib import Path
 
 from backstay.runtime import native
+from tools.changed_tests import changed_files, unit_tests_of
 from tools.setup_environment import native_cache
 
 ROOT = Path(__file__).resolve().parent.parent
@@ -26,7 +27,8 @@ PYTHON = sys.executable
 PROGRAMS = Path(PYTHON).parent
 OTHER_PYTHONS = {"3.12": ["requirements/dev.lock", "requirements/oldest.lock"], "3.13": ["requirements/dev.lock"]}
 FAST_SUITES = ("tests/unit", "tests/contract", "tests/cli")
-COMMANDS = ("lint", "test", "pythons")
+COMMANDS = ("check", "lint", "test", "pythons")
+FILES_PER_WORKER = 4  # for fewer, starting a worker takes longer than the tests
 NOTHING_COLLECTED = 5  # pytest's exit status
 
 Stage = tuple[str, Callable[[], int]]
@@ -41,7 +43,13 @@ def main(arguments: list[str]) -> int:
     extra = arguments[arguments.index("--") + 1 :] if "--" in arguments else []
     notes: list[str] = []
     stages: list[Stage] = []
-    if command != "pythons":
+    if command == "check":
+        try:
+            stages += check_stages(changed_files(ROOT, os.environ.get("BASE", "")), extra, notes)
+        except ValueError as problem:
+            sys.stderr.write(f"{problem}: name a commit with BASE=, or run `make test`\n")
+            return 2
+    if command in ("lint", "test"):
         stages += lint_stages() + rust_stages(notes, with_tests=command == "test")
     if command == "test":
         stages.append(("pytest", partial(pytest, PYTHON, [], extra)))
@@ -80,6 +88,21 @@ def run_stages(stages: list[Stage], notes: list[str]) -> int:
         say(f"note: {note}")
     say(f"PASSED: {', '.join(passed)}")
     return 0
+
+
+def check_stages(changed: list[str], extra: list[str], notes: list[str]) -> list[Stage]:
+    """The linters, and the tests of the `changed` files."""
+    stages = lint_stages()
+    if any(path.startswith("native/") for path in changed):
+        stages += rust_stages(notes, with_tests=True)
+    tests = unit_tests_of(ROOT, changed)
+    notes.append(
+        f"changed files: {len(changed)}; files with their unit tests: {len(tests)}; `make test` runs all tests"
+    )
+    if tests:
+        workers = min(len(tests) // FILES_PER_WORKER, os.cpu_count() or 1)
+        stages.append(("pytest", partial(pytest, PYTHON, tests, ["-q", f"-n{workers}", *extra])))
+    return stages
 
 
 def lint_stages() -> list[Stage]:

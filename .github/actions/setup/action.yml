@@ -1,0 +1,23 @@
+name: Set up
+description: Installs the tools in a container of Debian 12 that has Rust, and restores the cache of etcd releases.
+runs:
+  using: composite
+  steps:
+    - name: Install Debian's packages, rustfmt and clippy
+      shell: bash
+      run: |
+        apt-get -qq update
+        apt-get -qq install --no-install-recommends python3-venv python3-dev npm iproute2 zstd
+        rustup component add rustfmt clippy
+        git config --global --add safe.directory "$GITHUB_WORKSPACE"
+    - uses: actions/setup-go@v5
+      with:
+        go-version: stable
+        cache: false
+    - uses: mamba-org/setup-micromamba@v2
+      with:
+        init-shell: none
+    - uses: actions/cache@v4
+      with:
+        path: ~/.cache/backstay/peers
+        key: peers-${{ runner.arch }}-${{ hashFiles('tools/peers/**') }}
