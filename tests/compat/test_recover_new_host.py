@@ -69,7 +69,8 @@ def test_the_kit_and_the_address_bring_a_lost_host_back(
         assert host.run(*command, "--plan") == 0, host.err
         assert f"replaced by those of the backup, and kept beside the journal: {SETTINGS}" in host.out
         assert files_of(plane) == bare
-        assert [path.name for path in plane.path("/var/lib").iterdir()] == ["kubelet"]
+        assert sorted(path.name for path in plane.path("/var/lib").iterdir()) == ["backstay", "kubelet"]
+        assert [path.name for path in plane.path("/var/lib/backstay").iterdir()] == ["log"]
 
         add = RecoveryJournal.add
 

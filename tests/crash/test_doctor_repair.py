@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import json
+import shutil
 import signal
 import subprocess
 import sys
@@ -11,10 +13,12 @@ from pathlib import Path
 import pytest
 
 from backstay.doctor.repairs import executor
-from backstay.doctor.repairs.steps import Move, Repair, RestartPod, WriteFile
+from backstay.doctor.repairs.steps import Compact, Move, Repair, RestartPod, WriteFile
 from tests.support import peers
+from tests.support.recoveries import fill
 from tests.support.refusing_etcd import KEYS, SKIPPED, Scene
 from tests.support.sampling import few
+from tests.support.three_hosts import command
 
 KILLED = """
 import os, signal, sys
@@ -112,3 +116,33 @@ def test_a_repair_that_does_harm_is_undone(harm: str, scene: Scene, monkeypatch:
     assert manifest.read_bytes() == before[manifest][3]
     scene.plane.wait_for(lambda: scene.count() == KEYS, "the keys are not back")
     assert Path(outcome["journal"]).with_name("before.db").exists()
+
+
+def test_an_undo_shows_the_writes_that_etcd_will_no_longer_serve(scene: Scene, monkeypatch: pytest.MonkeyPatch) -> None:
+    scene.stop()
+    other = Path(shutil.copytree(scene.data / "member", scene.data / "other/member")).parent
+    scene.plane.kubelet.go_on()
+    scene.wait_serving()
+    manifest = scene.plane.manifests / "etcd.yaml"
+    edit = WriteFile.of("switch", manifest, manifest.read_text().replace("/var/lib/etcd\n", "/var/lib/etcd/other\n", 1))
+    restart = RestartPod("etcd", manifest, is_changed=True, data_dirs=(str(scene.data),))
+    repair = Repair("use other data", (edit, restart), keys_from=other)
+    monkeypatch.setattr("backstay.cli.commands.doctor.repair_for", lambda *given, **named: repair)
+    assert scene.doctor("--fix", "--yes")["outcome"]["state"] == "repaired"
+    fill(scene.plane, 7)
+    _, _, plan = command(scene.plane, "doctor", "--undo", "--dry-run")
+    assert "etcd has stored 7 writes since the repair" in plan and f"stays in {other}" in plan
+    assert "7 writes" in scene.doctor("--undo", "--yes")["warning"]
+    scene.stop()
+    shutil.rmtree(other)
+
+
+def test_a_compaction_is_never_called_undone(scene: Scene, monkeypatch: pytest.MonkeyPatch) -> None:
+    scene.plane.kubelet.go_on()
+    scene.wait_serving()
+    repair = Repair("compact", (Compact(revision=2),))
+    monkeypatch.setattr("backstay.cli.commands.doctor.repair_for", lambda *given, **named: repair)
+    assert scene.doctor("--fix", "--yes")["outcome"]["state"] == "repaired"
+    status, out, _ = command(scene.plane, "doctor", "--undo", "--yes", "--only", "processes", "-o", "json")
+    assert (status, json.loads(out)["outcome"]["state"]) == (3, "not-undone")
+    assert "step 1: done" in scene.plane.path("/var/lib/backstay/log/repair.log").read_text()

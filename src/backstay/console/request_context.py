@@ -334,7 +334,7 @@ class Visit:
         raise RedirectRequired(self.here(**found))
 
     def _in_history(self, name: str, wanted: str, moment: Moment, problem: errors.BackstayError | None) -> Moment:
-        """Raise `RedirectRequired` with the revision that was current at the time `wanted`, or `problem` if the history lacks it."""
+        """Redirect to the revision that was current at the time `wanted`, or raise `problem` if the history lacks it."""
         if problem is not None and moment.backup is None:
             raise problem
         with self.state(moment) as state:

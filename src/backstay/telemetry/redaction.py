@@ -22,7 +22,7 @@ _PATH_VARIABLE = r"(?i)_(?:file|dir|directory|path|uri|credentials)$"
 _IN_URL = r"""[^\s`'"<>()]"""
 _PATTERNS = (
     (r"(?s)-----BEGIN [A-Z ]*PRIVATE KEY-----.*?(?:-----END [A-Z ]*-----|$)", MASK),
-    (r"AGE-(?:SECRET-KEY|PLUGIN)-[\w-]+", MASK),
+    (r"(?:AGE-SECRET-KEY|AGE-PLUGIN|BACKSTAY-SIGNING-KEY)-[\w-]+", MASK),
     (r"\beyJ[\w-]+\.[\w-]+\.[\w-]*", MASK),  # a JWT
     (r"\b(Bearer|Basic) [\w.~+/=-]{8,}", rf"\1 {MASK}"),
     (r"://\S*@", f"://{MASK}@"),

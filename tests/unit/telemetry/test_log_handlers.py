@@ -46,6 +46,7 @@ def test_a_message_is_one_line_without_control_characters() -> None:
         "az://container/path?sv=1&sig=CANARY",
         "`https://hooks.example/services/CANARY` refused",
         "AGE-SECRET-KEY-1CANARY",
+        "BACKSTAY-SIGNING-KEY-CANARY",
         "-----BEGIN EC PRIVATE KEY-----\nCANARY\n-----END EC PRIVATE KEY-----",
         "Authorization: Bearer xxCANARYxx",
         "eyJhbGc.CANARY.sig",

@@ -1,6 +1,6 @@
-"""A blob store in a bucket of S3 or of a compatible server (Ceph, MinIO, versitygw, ...), through obstore (see `objects`).
+"""A blob store in a bucket of S3 or of a compatible server (Ceph, MinIO, versitygw, ...), through obstore (see `object_store`).
 
-obstore does not support locks of objects, so the module `locks` sends the requests for them.
+obstore does not support locks of objects, so the module `object_lock` sends the requests for them.
 
 The parts of an interrupted upload may stay and cost money. A lifecycle rule of the bucket
 (AbortIncompleteMultipartUpload) deletes them.

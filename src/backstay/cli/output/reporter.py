@@ -97,7 +97,8 @@ class Reporting:
                 progress.finish()
 
     def _say(self, level: str, message: str, fields: dict[str, object]) -> None:
-        printed_log.info("%s: %s", level, message)
+        is_defect = fields.get("code") == "unexpected"  # its text may quote a value
+        printed_log.info("%s: %s", level, "an unexpected error" if is_defect else message)
         if self.quiet:
             return
         if self.log_format is LogFormat.JSON or self.json_phases:
