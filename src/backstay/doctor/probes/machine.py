@@ -48,6 +48,7 @@ _PROGRAM_DIRECTORIES = ("/usr/local/bin", "/usr/bin", "/bin", "/usr/local/sbin",
 _API_SERVER_UNIT = f"{API_SERVER}.service"
 _USUAL_PLACES_OF_MANIFESTS = ("/etc/kubernetes", "/root", "/tmp")
 _SYSTEMD_CGROUP = re.compile(r"^\s*SystemdCgroup\s*=\s*true\b", re.MULTILINE)
+_KUBEADM_KUBECONFIG = "/etc/kubernetes/controller-manager.conf"
 _CLOCK_STEP = timedelta(seconds=5)
 _ELF = b"\x7fELF"
 _PROCESSORS = {3: "i686", 21: "ppc64le", 22: "s390x", 40: "armv7l", 62: "x86_64", 183: "aarch64", 243: "riscv64"}
@@ -126,8 +127,8 @@ def with_files(facts: Facts, host: Host, clock: Clock) -> Facts:
         api_server=_with_readiness(facts),
         certificates=_certificates(facts),
         expired_kubelet_certificate=expired_certificate(HostFiles(host.root), facts.now) if has_static_pods else None,
-        outdated_pods=_outdated_pods(facts, host),
     )
+    facts = replace(facts, outdated_pods=_outdated_pods(facts, host))
     if etcd is None or etcd.data_dir is None:
         return facts
     return replace(
@@ -341,12 +342,21 @@ def _outdated_pods(facts: Facts, host: Host) -> tuple[str, ...]:
         is_pod = facts.discovery is not None and facts.discovery.pods_running(program) and facts.server is None
         return [facts.now - timedelta(seconds=age) for age in ages if age is not None and is_pod]
 
+    def started_before(kubeconfig: str) -> tuple[str, ...]:
+        try:
+            renewed = datetime.fromtimestamp(host.path(kubeconfig).stat().st_mtime, UTC)
+        except OSError:
+            return ()
+        if renewed > facts.now:
+            return ()
+        return tuple(name for name in STOP_ORDER if any(at < renewed - _CLOCK_STEP for at in started(name)))
+
     for program in CONTROLLERS:
         for process in facts.processes_of(program):
-            with contextlib.suppress(OSError):
-                if kubeconfig := process.flag("kubeconfig"):
-                    renewed = datetime.fromtimestamp(host.path(kubeconfig).stat().st_mtime, UTC)
-                    outdated = [name for name in STOP_ORDER if any(at < renewed - _CLOCK_STEP for at in started(name))]
-                    if program in outdated and renewed <= facts.now:
-                        return tuple(outdated)
+            kubeconfig = process.flag("kubeconfig")
+            if kubeconfig and program in (outdated := started_before(kubeconfig)):
+                return outdated
+    if facts.expired_kubelet_certificate is not None:
+        # The controllers exit when they lose their lease, and such a kubelet does not start them again.
+        return started_before(_KUBEADM_KUBECONFIG)
     return ()

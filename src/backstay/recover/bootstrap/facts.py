@@ -257,10 +257,11 @@ def _refuse_running(found: HostFacts, clock: Clock, choice: Choice | None) -> No
     raise errors.DIRECTORY_IN_USE.error(
         f"cannot recover from `{found.data_directory}` while etcd uses this directory",
         where=str(found.data_directory),
-        why=healthy,
+        why=healthy or "etcd runs, but is not healthy: it has no quorum, has an alarm, or is still starting",
         next_step="no data is lost, so no recovery is needed; to return to older data, specify a backup with --from FILE"
         if healthy
-        else f"stop the control plane of this host with `{stand_by}`, then start the recovery again",
+        else f"if `sudo backstay doctor` shows no better way, stop the control plane of this host with `{stand_by}`, then start "
+        "the recovery again",
     )
 
 
