@@ -143,3 +143,8 @@ def test_the_certificate_of_the_api_server_is_checked(node: ControlPlane, plan: 
     node.path("/etc/kubernetes/pki/apiserver.crt").unlink()
     status, said = plan()
     assert status == ExitStatus.REFUSED and "the API server's certificate" in said
+
+
+def test_a_mistyped_authority_is_refused_before_anything_stops(plan: Plan, tmp_path: Path) -> None:
+    status, said = plan("--cacert", str(tmp_path / "absent.crt"))
+    assert status == ExitStatus.REFUSED and "absent.crt" in said

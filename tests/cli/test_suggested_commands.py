@@ -171,3 +171,10 @@ def test_commands_for_distributions_quote_awkward_file_names(
     assert run(("recover", "--from", str(snapshot), *options), environment) == 0
     commands = [each["command"] for each in json.loads(capsys.readouterr().out)["steps"]]
     assert_typed(commands, empty, least=0 if distribution == "talos" else 1)  # its file lies in the current directory
+
+
+def test_the_command_that_unpacks_a_file_quotes_its_name(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    file = tmp_path / "my backup; x.db"
+    file.write_bytes(b"\x04\x22\x4d\x18" + bytes(20000))
+    assert run(["snapshot", "verify", str(file)], {}) != 0
+    assert f"lz4 -d '{file}'" in "".join(capsys.readouterr())

@@ -110,7 +110,7 @@ def _belongs(plan: HostPlan, listed: set[str]) -> bool:
 def _members_at(url: str, credentials: Credentials, clock: Clock) -> set[str] | None:
     """The ids of the members that the etcd at `url` lists; None if nothing answers.
 
-    Raises the error of an etcd that refuses the user: it runs, and may belong to the recovered cluster.
+    Raises an error if our credentials are of no use: that etcd runs, and may belong to the recovered cluster.
     """
     if not accepts(url):
         return None
@@ -121,6 +121,8 @@ def _members_at(url: str, credentials: Credentials, clock: Clock) -> set[str] | 
         except REFUSED_AND_ALIVE:
             if attempt == credentials:
                 raise
+        except (errors.CredentialsInvalid, errors.CredentialsUnreadable):
+            raise
         except BackstayError:
             break
     return None

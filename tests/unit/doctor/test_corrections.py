@@ -10,6 +10,7 @@ from unittest.mock import Mock
 import pytest
 
 from backstay.doctor.facts import ClosedPath
+from backstay.doctor.flag_values import mistakes
 from backstay.doctor.probes import disks, machine
 from backstay.doctor.repairs.steps import Machine, StopUnit
 from backstay.durable import LocalDisk
@@ -321,3 +322,12 @@ def test_the_diff_of_a_repair_shows_no_password(tmp_path: Path) -> None:
     run = "docker run -e ETCD_ROOT_PASSWORD=hunter2 -v /d:/default.etcd etcd:v3.6.1 etcd --quota-backend-bytes=8G"
     diff = repaired(host(tmp_path, unit=f"[Service]\nExecStart=/usr/bin/{run}\n")).repair.diff
     assert ("8589934592" in diff, "hunter2" in diff) == (True, False)
+
+
+def test_values_are_read_as_etcd_reads_them(tmp_path: Path) -> None:
+    facts = host(
+        tmp_path, unit="[Service]\nExecStart=/usr/bin/etcd --quota-backend-bytes=0x80000000 --force-new-cluster=0\n"
+    )
+    assert facts.installation is not None
+    assert list(mistakes(facts.installation, frozenset())) == []
+    assert "force-new-cluster" not in [finding.code for finding in said(facts).findings]

@@ -17,6 +17,7 @@ from backstay.errors.unknown import Unknown
 from backstay.host import LocalHost, silent_mounts
 from backstay.host.silent_mounts import Mount
 from backstay.restore import backup_files
+from backstay.telemetry import SilentProgress
 from tests.support.doctor_units import said
 from tests.unit.doctor.healthy import NOW
 
@@ -51,6 +52,7 @@ def test_no_search_enters_a_mount_that_hangs(tmp_path: Path, monkeypatch: pytest
         monkeypatch.setattr(Path, name, lambda path, real=real: touched.append(path) or real(path))  # type: ignore[func-returns-value]
     backup_files.look(LocalHost(tmp_path), (), None, silent)
     store.other_stores(Facts(NOW, silent_mounts=tuple(silent)), LocalHost(tmp_path))
+    store.of_member(tmp_path / "mnt/etcd", None, SilentProgress(), silent)
     assert touched
     assert not [each for each in touched if silent_mounts.is_below(each, silent)]
 

@@ -96,7 +96,7 @@ def _of_files(facts: Facts, search: Search, host: Host, progress: Progress) -> F
         stored = store.of_snapshot(search.snapshot, search.unpacking)
         return replace(facts, stored=stored, large_keys=backups.large_keys(stored, ()))
     log_dir = search.unpacking.log_of(search.data_dir) if search.unpacking is not None else None
-    stored = store.of_member(search.data_dir, log_dir, progress)
+    stored = store.of_member(search.data_dir, log_dir, progress, facts.silent_mounts)
     return replace(
         facts,
         data_dir=search.data_dir,
@@ -189,7 +189,7 @@ def _of_own_member(facts: Facts, search: Search, probes: Probes, host: Host, pro
     running: _Running = {"history": probes.start("the versions in the data", history)}
     if is_down:
         alone = suggest(OWN, "sudo backstay doctor --data-dir {}", data_dir)
-        stored = partial(store.of_member, data_dir, etcd.wal_dir, progress)
+        stored = partial(store.of_member, data_dir, etcd.wal_dir, progress, facts.silent_mounts)
         running["stored"] = probes.start("the state of the data", stored, alone)
     if is_down or facts.has_other_cgroup_driver or (facts.live is not None and facts.live.cut_off):
         running["log"] = probes.start("etcd's log", lambda: log_files.of_etcd(host, etcd), calls_program=True)

@@ -9,7 +9,7 @@ from __future__ import annotations
 import contextlib
 import os
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
 
@@ -32,7 +32,7 @@ from backstay.formats.requests import V2Request, decode_request
 from backstay.formats.startup_check import check_start
 from backstay.host import Host
 from backstay.host.control_plane import is_locked
-from backstay.host.silent_mounts import is_below
+from backstay.host.silent_mounts import Mount, is_below
 from backstay.recover.bootstrap.survivors import LogEnd, end_of_log
 from backstay.snapshot import restore as snapshot_restore
 from backstay.snapshot.consistency import NOT_ETCD
@@ -72,14 +72,16 @@ def of_snapshot(path: Path, unpacking: Unpacking | None = None) -> StoredFacts:
         return StoredFacts(path, None, problem=problem)
 
 
-def of_member(data_dir: Path, log_dir: Path | None, progress: Progress) -> StoredFacts:
+def of_member(
+    data_dir: Path, log_dir: Path | None, progress: Progress, silent_mounts: Sequence[Mount] = ()
+) -> StoredFacts:
     """Read a data directory, and find out what can be restored from it. Set `log_dir` if the log is not in `data_dir`."""
     stored = of_directory(data_dir, log_dir)
     log = end_of_log(log_dir or data_dir / "member" / "wal")
     source = _restorable(data_dir, log_dir, stored, progress) if stored.is_damaged else None
     if not stored.is_damaged and stored.revision:
         source = RestoreSource(data_dir, stored.revision)
-    return replace(stored, log=log, source=source, other_log=_other_log(data_dir, log_dir, log, stored))
+    return replace(stored, log=log, source=source, other_log=_other_log(data_dir, log_dir, log, stored, silent_mounts))
 
 
 def of_directory(data_dir: Path, log_dir: Path | None = None) -> StoredFacts:
@@ -173,13 +175,19 @@ def _restorable(data_dir: Path, log_dir: Path | None, stored: StoredFacts, progr
     return max((part for part in parts if part.revision), key=lambda part: part.revision, default=None)
 
 
-def _other_log(data_dir: Path, log_dir: Path | None, own: LogEnd, stored: StoredFacts) -> Path | None:
+def _other_log(
+    data_dir: Path, log_dir: Path | None, own: LogEnd, stored: StoredFacts, silent_mounts: Sequence[Mount]
+) -> Path | None:
     """Another log of this member with newer entries. --wal-dir may have named that directory earlier."""
     used = log_dir or data_dir / "member" / "wal"
     parents = dict.fromkeys((data_dir, data_dir.parent, used.parent))
     ids = {own.owner.node_id, *(member.id for member in stored.members)} - {0}
+    folders = {data_dir / "member" / "wal"}
+    for parent in parents:
+        with contextlib.suppress(OSError):
+            children = (child for child in parent.iterdir() if not is_below(child, silent_mounts))
+            folders.update(child for child in children if any(child.glob("*.wal")))
     with contextlib.suppress(OSError):
-        folders = {data_dir / "member" / "wal", *(path.parent for parent in parents for path in parent.glob("*/*.wal"))}
         for folder in sorted(folders - {used}):
             found = end_of_log(folder)
             # Compare the index, and not the term: an empty new log has a later term, but begins with index 1.

@@ -201,6 +201,8 @@ def _certificate_obstacles(
     certificate_paths = certificate_files.paths_from_flags(etcd.paths, frozenset())
     if etcd.credentials.cert:
         certificate_paths.append(CertificatePaths("client certificate", Path(etcd.credentials.cert)))
+    if etcd.credentials.cacert:
+        others = (*others, CertificatePaths("certificate authority", Path(etcd.credentials.cacert)))
     known = {paths.certificate for paths in certificate_paths}
     certificate_paths += [paths for paths in others if paths.certificate not in known]
     renew = (
