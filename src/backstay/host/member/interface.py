@@ -4,6 +4,8 @@ An answer that could not be found out is `Unknown`, and never "no". Only a proce
 Every method that changes something may be called again after an interruption.
 """
 
+# ruff: noqa: B027 (not every supervisor needs every step)
+
 from __future__ import annotations
 
 import logging
