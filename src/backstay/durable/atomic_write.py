@@ -114,7 +114,11 @@ def make_directories(disk: Disk, directory: Path, mode: int) -> None:
     """Create `directory` and its missing parents, each durably. Raises `OSError`."""
     missing = [parent for parent in (directory, *directory.parents) if not parent.exists()]
     for ancestor in reversed(missing):
-        disk.make_directory(ancestor, mode)
+        try:
+            disk.make_directory(ancestor, mode)
+        except FileExistsError:  # another thread or process may have been faster
+            if not ancestor.is_dir():
+                raise
         disk.sync_directory(ancestor.parent)
 
 
