@@ -36,6 +36,7 @@ if TYPE_CHECKING:  # loaded when a repository is opened: commands that only read
     from backstay.telemetry import Progress
 
 SYSTEM_STATE = "/var/lib/backstay"
+_STATUS_CACHE = "status-cache"
 _CHECKED = "checked-manifests"
 
 
@@ -202,6 +203,7 @@ def opened_repository(
     may_pin: bool = False,
     cache: Path | None = None,
     accepts_remains: bool = False,
+    reads_only_new: bool = False,
 ) -> Iterator[Repository]:
     """The repository at `location`, opened with the given identities, or else with this host's own and the configured ones.
 
@@ -211,6 +213,7 @@ def opened_repository(
     for blocks of a remote repository, which stay encrypted. Commands that verify or write must not use a cache.
 
     With `accepts_remains`, the recovery kit as an identity opens a repository whose older files are gone (`repair.recovery_kit`).
+    With `reads_only_new`, the documents of a remote repository come from the state directory, unless a listing shows a change.
     """
     from backstay.blobs import parse_location
     from backstay.blobs.wrappers.read_only import ReadOnlyStore
@@ -259,6 +262,14 @@ def opened_repository(
 
             # These objects never change, and each read checks their seal or signature.
             repository.store = CachingStore(store, cache, (object_names.RUNS, object_names.MANIFESTS))
+        documents = access.state_directory / _STATUS_CACHE / repository.id
+        if reads_only_new and parse_location(location).scheme != "file":
+            from backstay.blobs.wrappers.cache import ListingCacheStore
+            from backstay.repository.object_names import RUNS
+
+            with suppress(OSError):
+                access.state_directory.mkdir(mode=0o700, parents=True, exist_ok=True)
+            repository.store = ListingCacheStore(store, documents, uncached=() if repository.is_sealed else (RUNS,))
         repository.damage_reports = DamageReports(writable if may_pin else store, seen.directory)
         checked = seen.directory / _CHECKED
         repository.checked.load(checked)
@@ -268,6 +279,12 @@ def opened_repository(
             repository.checked.save(checked)
             if repository.has_used_identity and (may_pin or not read_only):
                 seen.note_key_use(SystemClock().now())
+        except (errors.ChainBroken, errors.SignatureWrong, errors.ObjectDamaged):
+            if reads_only_new:  # a faulty transfer must not stay in the cache
+                import shutil
+
+                shutil.rmtree(documents, ignore_errors=True)
+            raise
         except errors.SigningKeyInvalid as problem:
             from backstay.resolve.hints import explain_signing_key
 

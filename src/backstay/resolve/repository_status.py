@@ -32,7 +32,7 @@ class RepositoryStatus(NamedTuple):
 def read_status(location: str, cluster: str, access: Access, reporter: Reporter) -> RepositoryStatus:
     """All clusters with backups in one repository, without their promises."""
     now = SystemClock().now()
-    with opened_repository(location, access, reporter) as repository:
+    with opened_repository(location, access, reporter, reads_only_new=True) as repository:
         catalogue, facts = read_catalogue(repository).require_sound(), read_facts(repository)
         own_marks = state_of(access, repository).own_marks()
         told, going = notice(repository, catalogue, own_marks), read_marked_points(repository, catalogue)

@@ -3,18 +3,22 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Callable, Mapping, Sequence
+import shutil
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, TypeAlias
 
 from backstay import __version__, errors
+from backstay.blobs.wrappers.download import DownloadingStore
+from backstay.durable import scratch_directory
 from backstay.errors.findings import Finding
 from backstay.repository import object_names
 from backstay.repository.archive.index import is_log
 from backstay.repository.lineage.catalogue import Catalogue
 from backstay.repository.lineage.manifest import Manifest
+from backstay.repository.lineage.point_states import as_stored
 from backstay.repository.notes.verification_results import Fact, PointFact
 from backstay.repository.points.reader import PointReader
 from backstay.repository.repository import Entropy, Repository
@@ -27,6 +31,9 @@ from backstay.telemetry import Progress
 
 if TYPE_CHECKING:  # starting an etcd takes many modules, which only a drill needs
     from backstay.restore.drill import DrillReport
+
+_ROOM_FOR_DOWNLOAD = 10
+"""The download may take a tenth of the free space: the restored database needs more."""
 
 Drill: TypeAlias = "Callable[[PointReader], DrillReport]"
 
@@ -76,12 +83,14 @@ def verify(
         )
     verified = []
     for point in points:
-        with contextlib.ExitStack() as pins:
+        with contextlib.ExitStack() as stack:
             if clock is not None and level >= Level.REBUILT:
                 try:
-                    pins.enter_context(pinned(repository, point, clock=clock, entropy=entropy))
+                    stack.enter_context(pinned(repository, point, clock=clock, entropy=entropy))
                 except errors.PointNotFound:
                     continue
+            if level >= Level.COHERENT:
+                stack.enter_context(_downloaded_once(repository, as_stored(point, verifier.listed), spill))
             began = clock.monotonic() if clock is not None else 0.0
             outcome = verifier.verify(point, level)
             if outcome is None:
@@ -91,6 +100,22 @@ def verify(
             seconds = clock.monotonic() - began if clock is not None else None
             verified.append(replace(outcome, seconds=seconds))
     return RepositoryVerification(tuple(verified), tuple(found))
+
+
+@contextlib.contextmanager
+def _downloaded_once(repository: Repository, point: Manifest, spill: Path) -> Iterator[None]:
+    """Each level reads all runs of a point again. In this block, a remote storage sends them once, if `spill` has room."""
+    remote = repository.store
+    if remote.features().reads_at_once == 1:
+        yield
+        return
+    with scratch_directory(spill, in_clear=not repository.is_sealed) as directory:
+        if shutil.disk_usage(directory).free > _ROOM_FOR_DOWNLOAD * point.stored_bytes:
+            repository.store = DownloadingStore(remote, directory, [run.name for run in point.runs])
+        try:
+            yield
+        finally:
+            repository.store = remote
 
 
 def fact_of(verified: RepositoryVerification, now: datetime, level: str) -> Fact:

@@ -19,7 +19,7 @@ from contextlib import closing
 from dataclasses import dataclass
 from pathlib import Path
 
-from backstay.blobs.interface import BlobStore, Chunks, check_name, check_range
+from backstay.blobs.interface import Blob, BlobStore, Chunks, check_name, check_range
 from backstay.blobs.wrappers.base import ForwardingStore
 
 BLOCK_BYTES = 256 << 10
@@ -113,6 +113,42 @@ class CachingStore(ForwardingStore):
 
     def _key(self, name: str, number: int) -> str:
         return hashlib.sha256(f"{self.location}\n{name}\n{self._block}\n{number}".encode()).hexdigest()
+
+
+class ListingCacheStore(ForwardingStore):
+    """`inner`, whose small reads are repeated only if a listing shows that the object has another size or time.
+
+    Objects that were not listed through this store, and those below `uncached`, are always read.
+    """
+
+    def __init__(self, inner: BlobStore, directory: Path, *, uncached: tuple[str, ...] = ()) -> None:
+        super().__init__(inner)
+        self._disk = _Blocks(directory, LIMIT_BYTES // 4)
+        self._listed: dict[str, Blob] = {}
+        self._uncached = uncached
+
+    def list(self, prefix: str = "") -> Sequence[Blob]:
+        blobs = self._inner.list(prefix)
+        self._listed.update((blob.name, blob) for blob in blobs)
+        return blobs
+
+    def get(self, name: str, *, offset: int = 0, length: int | None = None) -> Chunks:
+        blob = self._listed.get(name)
+        if (
+            blob is None
+            or name.startswith(self._uncached)
+            or min(blob.size - offset, length or blob.size) > BLOCK_BYTES
+        ):
+            yield from self._inner.get(name, offset=offset, length=length)
+            return
+        key = hashlib.sha256(
+            f"{self.location}\n{name}\n{blob.size}\n{blob.modified}\n{offset}\n{length}".encode()
+        ).hexdigest()
+        content = self._disk.read(key)
+        if content is None:
+            content = b"".join(self._inner.get(name, offset=offset, length=length))
+            self._disk.write(key, content)
+        yield content
 
 
 class _Blocks:
