@@ -38,6 +38,15 @@ secrets:
   identity: ""
   # The credentials of the registry with the image.
   pull: ""
+  # Its files appear in /run/secrets/backstay-files, such as a key file of Google or the CA of Vault.
+  files: ""
+
+# For workload identities, such as `eks.amazonaws.com/role-arn`, and the label `azure.workload.identity/use: "true"`.
+serviceAccount:
+  annotations: {}
+podLabels: {}
+# Resolve the names of Services, such as an Alertmanager in the cluster. Then all names depend on the DNS of the cluster.
+clusterDNS: false
 
 # Run only on this node, so that every run finds the same `stateDir`. Recommended with several control planes.
 node: ""

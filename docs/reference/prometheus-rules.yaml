@@ -22,6 +22,12 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.cluster }}: nothing was ever saved"
+      - alert: BackstayTrouble
+        expr: max by (cluster, copy, code) (backstay_trouble) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.cluster }}: a promise does not hold: {{ $labels.code }} {{ $labels.copy }}"
       - alert: BackstaySilent
         expr: absent(backstay_last_run_timestamp_seconds)
         for: 15m

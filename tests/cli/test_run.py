@@ -353,5 +353,5 @@ def test_keys_beside_the_state_sign_where_the_state_is_lost(host: Host) -> None:
 def test_every_metric_has_a_name_of_ours_and_a_unit() -> None:
     for metric in METRICS:
         assert metric.name.startswith("backstay_")
-        units = ("_seconds", "_bytes", "_up", "_failures", "_missing", "_points", "_disputed", "_holes")
+        units = ("_seconds", "_bytes", "_up", "_failures", "_missing", "_points", "_disputed", "_holes", "_trouble")
         assert metric.name.endswith(units)

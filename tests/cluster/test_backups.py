@@ -116,3 +116,52 @@ def test_a_deleted_namespace_comes_back_and_its_pods_run(host: Host, scenario: S
     host.until_rolled_out()
     assert {key for key in scenario.lost if "/endpointslices/" not in key} == set(), "slices get new names"
     assert host.check("kubectl get secret word -n production -o jsonpath='{.data.word}' | base64 -d") == "open"
+
+
+FAILING, WORKING = "Backups of etcd fail", "Backups of etcd work again"
+
+
+def mail_alerts(host: Host) -> None:
+    """Send the alerts to a `sendmail` that collects them in a directory which the unit may write."""
+    host.guest.write("/usr/sbin/sendmail", "#!/bin/sh\ncat >>/var/lib/backstay/mails\n")
+    host.check("""chmod +x /usr/sbin/sendmail; sed -i '1i alert = "root@example.org"' backstay.toml""")
+
+
+def next_night(host: Host) -> list[str]:
+    """Run the unit when a backup is due. Returns the subjects of its alerts."""
+    host.check("date -s '+1 day'; : >/var/lib/backstay/mails")
+    host.run("systemctl start backstay-etcd")
+    return host.check("sed -n 's/^Subject: //p' /var/lib/backstay/mails").splitlines()
+
+
+def test_a_dead_share_a_killed_run_and_a_unit_that_cannot_start_alert(host: Host) -> None:
+    host.check("mkdir -p /export /mnt/nas; echo '/export /mnt/nas none bind,nofail' >>/etc/fstab")
+    host.check("systemctl daemon-reload; systemctl start mnt-nas.mount")
+    host.type(README, "sudo backstay config init --to /mnt/backups --to /mnt/nas", "--schedule 02:00")
+    host.check("sed -i '/^maintain/d' backstay.toml")
+    mail_alerts(host)
+    host.type(README, "sudo backstay deploy systemd --start")
+    host.check("systemctl stop backstay-etcd.timer")
+
+    host.check("systemctl stop mnt-nas.mount; sed -i.good 's#^/export .*#nas /mnt/nas nosuchfs nofail#' /etc/fstab")
+    host.check("systemctl daemon-reload")
+    assert next_night(host) == [FAILING]
+    host.check("systemctl is-failed mnt-nas.mount")
+    assert len(backups(host)) == 2
+    assert host.check("ls -A /mnt/nas") == ""
+    host.check("mv /etc/fstab.good /etc/fstab; systemctl daemon-reload")
+    assert next_night(host) == [WORKING], "the unit mounts the share"
+
+    override = "/etc/systemd/system/backstay-etcd.service.d"
+    kill = "until test -e /var/lib/backstay/clusters/etcd/attempt-agent; do sleep 0.1; done; systemctl kill -s KILL --kill-whom main backstay-etcd"
+    host.check(f"systemd-run sh -c '{kill}'")
+    assert next_night(host) == [FAILING]
+    assert "was killed" in host.check("cat /var/lib/backstay/mails")
+    assert next_night(host) == [WORKING]
+
+    host.check(f"mkdir {override}; printf '[Service]\\nReadWritePaths=/gone\\n' >{override}/gone.conf")
+    host.check("systemctl daemon-reload")
+    assert next_night(host) == [FAILING]
+    assert "status 226" in host.check("cat /var/lib/backstay/mails")
+    host.check(f"rm -r {override}; systemctl daemon-reload")
+    assert next_night(host) == [WORKING]

@@ -77,6 +77,14 @@ CASES: dict[str, tuple[str, list[str], dict[str, Any]]] = {
         {"cluster": "Payments_FRA", "secrets": {"identity": "operator", "signingKey": "signing"},
          "tolerate": ["dedicated"], "schedule": "5 * * * *", "metricsDir": "/var/lib/node_exporter"},
     ),
+    "identities": (
+        RANCHER.replace("/srv/other", "/mnt/nas/other"),
+        ["Payments_FRA", "--files-secret", "google", "--cluster-dns", "--pod-label", "azure.workload.identity/use=true",
+         "--account-annotation", "eks.amazonaws.com/role-arn=arn:aws:iam::1:role/a"],
+        {"cluster": "Payments_FRA", "secrets": {"files": "google"}, "clusterDNS": True,
+         "podLabels": {"azure.workload.identity/use": "true"},
+         "serviceAccount": {"annotations": {"eks.amazonaws.com/role-arn": "arn:aws:iam::1:role/a"}}},
+    ),
     "word": (KUBEADM, ["--schedule", "@hourly"], {"schedule": "@hourly"}),
     "openshift": (
         KUBEADM,

@@ -125,9 +125,13 @@ class Node(threading.Thread):
             self._image, spec, lambda volume: self._source(volume, place, namespace)
         )
         for each in spec["containers"][0].get("envFrom", ()):
-            environment |= {
-                key: text.decode() for key, text in self._secret(namespace, each["secretRef"]["name"]).items()
-            }
+            try:
+                secret = self._secret(namespace, each["secretRef"]["name"])
+            except Refused as refused:
+                if refused.status != 404 or not each["secretRef"].get("optional"):
+                    raise
+            else:
+                environment |= {key: text.decode() for key, text in secret.items()}
         with (self._place / f"{metadata['name']}.log").open("wb") as log:
             return subprocess.Popen([*MORTAL, *command], env=environment, stdout=log, stderr=log)
 
@@ -138,6 +142,8 @@ class Node(threading.Thread):
             kind = volume["hostPath"].get("type", "")
             if kind == "DirectoryOrCreate":
                 path.mkdir(parents=True, exist_ok=True)
+            if kind == "FileOrCreate":
+                path.touch()
             assert path.is_dir() or kind != "Directory", f"hostPath type check failed: {path} is not a directory"
             assert path.is_file() or kind != "File", f"hostPath type check failed: {path} is not a file"
             return path

@@ -91,7 +91,14 @@ class SimulatedDeployment:
         within = self.promise.verified_within
         found.append(
             PlainCopy(
-                "files", PLACES["files"], self.promise.keep, Sealing(compress=True), within, opened, LocalDisk(), "prod"
+                "files",
+                PLACES["files"],
+                self.promise.keep,
+                lambda: Sealing(compress=True),
+                within,
+                opened,
+                LocalDisk(),
+                "prod",
             )
         )
         return found

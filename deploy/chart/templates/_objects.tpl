@@ -38,6 +38,6 @@ spec:
       activeDeadlineSeconds: {{ .longest }}
       template:
         metadata:
-          labels: {{- $labels | nindent 12 }}
+          labels: {{- merge (fromYaml $labels) (.root.Values.podLabels | default dict) | toYaml | nindent 12 }}
         spec: {{- include "backstay.pod" . | nindent 10 }}
 {{- end -}}

@@ -15,8 +15,8 @@ serviceAccountName: {{ .description.name }}
 automountServiceAccountToken: false
 enableServiceLinks: false
 hostNetwork: true
-# The DNS resolver of the host, because the resolver of the cluster may be broken.
-dnsPolicy: Default
+# By default the DNS resolver of the host, because the resolver of the cluster may be broken.
+dnsPolicy: {{ $values.clusterDNS | default false | ternary "ClusterFirstWithHostNet" "Default" }}
 restartPolicy: {{ .restarts | ternary "Always" "Never" }}
 terminationGracePeriodSeconds: 30
 {{- if eq .root.Release.Namespace "kube-system" }}
@@ -40,10 +40,8 @@ containers:
       {{- if and .restarts $values.secrets.signingKey }}
       - {name: BACKSTAY_SIGNING_KEY, value: /run/secrets/backstay/signing.key}
       {{- end }}
-    {{- with $values.secrets.credentials | default (ternary .description.name "" .description.needsSecret) }}
     envFrom:
-      - secretRef: {name: {{ . }}}
-    {{- end }}
+      - secretRef: {name: {{ $values.secrets.credentials | default .description.name }}, optional: true}
     resources:
       requests: {cpu: 100m, memory: 256Mi, ephemeral-storage: 64Mi}
       # No limit on processor time: a throttled backup would take longer than the RPO allows.
@@ -63,6 +61,9 @@ containers:
       {{- range $volumes }}
       - name: {{ .name }}
         mountPath: {{ .path | quote }}
+        {{- if hasPrefix "copies" .name }}
+        mountPropagation: HostToContainer
+        {{- end }}
         {{- if .readOnly }}
         readOnly: true
         {{- end }}
@@ -133,7 +134,7 @@ tolerations:
 {{- range $files -}}
   {{- if has . (include "backstay.outermost" (append $seen .) | fromJsonArray) -}}
     {{- /* The kubelet checks the type, but on Talos it cannot see /system, which has etcd's certificates. */ -}}
-    {{- $source := ternary (dict "path" .) (dict "path" . "type" "File") (hasPrefix "/system/" .) -}}
+    {{- $source := ternary (dict "path" .) (dict "path" . "type" (has . $description.pki | ternary "File" "FileOrCreate")) (hasPrefix "/system/" .) -}}
     {{- $found = append $found (dict "name" (include "backstay.numbered" (list "pki" $number)) "path" . "readOnly" true "source" (dict "hostPath" $source)) -}}
     {{- $number = add1 $number -}}
   {{- end -}}
@@ -152,11 +153,13 @@ tolerations:
 {{- end -}}
 
 {{- $found = append $found (dict "name" "state" "path" .description.state "source" (dict "hostPath" (dict "path" .description.state "type" "DirectoryOrCreate"))) -}}
-{{- /* With the type `Directory`, the pod fails if the disk is not mounted. Otherwise it would fill the root file system of the node. */ -}}
+{{- /* A missing disk must not keep the pod from starting, so a share is reached through /mnt or /media. */ -}}
 {{- $number = 0 -}}
-{{- range include "backstay.outermost" (append .description.places .description.state) | fromJsonArray -}}
+{{- $places := list -}}
+{{- range .description.places }}{{ $places = append $places (regexReplaceAll "^(/mnt|/media)/.*" . "${1}") }}{{ end -}}
+{{- range include "backstay.outermost" (append $places .description.state) | fromJsonArray -}}
   {{- if ne . $description.state -}}
-    {{- $found = append $found (dict "name" (include "backstay.numbered" (list "copies" $number)) "path" . "source" (dict "hostPath" (dict "path" . "type" "Directory"))) -}}
+    {{- $found = append $found (dict "name" (include "backstay.numbered" (list "copies" $number)) "path" . "source" (dict "hostPath" (dict "path" . "type" "DirectoryOrCreate"))) -}}
     {{- $number = add1 $number -}}
   {{- end -}}
 {{- end -}}
@@ -168,6 +171,9 @@ tolerations:
 {{- end -}}
 {{- if .maintains -}}
   {{- $found = append $found (dict "name" "identity" "path" "/run/secrets/backstay-identity" "readOnly" true "source" (dict "secret" (dict "secretName" $values.secrets.identity "defaultMode" 0400))) -}}
+{{- end -}}
+{{- with $values.secrets.files -}}
+  {{- $found = append $found (dict "name" "files" "path" "/run/secrets/backstay-files" "readOnly" true "source" (dict "secret" (dict "secretName" . "defaultMode" 0400 "optional" true))) -}}
 {{- end -}}
 {{- append $found (dict "name" "scratch" "path" "/scratch" "source" (dict "emptyDir" (dict "sizeLimit" $values.scratch))) | toJson -}}
 {{- end -}}

@@ -8,6 +8,9 @@ metadata:
   labels:
     {{- $labels | nindent 4 }}
     app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
+  {{- with (.Values.serviceAccount).annotations }}
+  annotations: {{- toYaml . | nindent 4 }}
+  {{- end }}
 # backstay never uses the API server.
 automountServiceAccountToken: false
 ---

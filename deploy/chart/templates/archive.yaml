@@ -17,7 +17,7 @@ spec:
     matchLabels: {{- $labels | nindent 6 }}
   template:
     metadata:
-      labels: {{- $labels | nindent 8 }}
+      labels: {{- merge (fromYaml $labels) (.Values.podLabels | default dict) | toYaml | nindent 8 }}
       # The archive reads its configuration only once. With another one, Kubernetes starts a new pod.
       annotations:
         checksum/configuration: {{ include "backstay.toml" . | sha256sum }}

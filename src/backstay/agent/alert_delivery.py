@@ -21,7 +21,7 @@ from backstay import __version__, errors
 from backstay.agent.alert_formats import Message, hook_request
 from backstay.agent.alert_receivers import Receiver
 from backstay.https.loopback import is_loopback
-from backstay.https.request import NoAnswer, exchange
+from backstay.https.request import NoAnswer, client_context, exchange
 from backstay.runtime.child_processes import environment_for
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.workers import ThreadedWorkers
@@ -122,7 +122,7 @@ def _send_smtp(receiver: Receiver, mail: EmailMessage, server: str, environment:
             connection.ehlo()
             is_private = is_loopback(host) or isinstance(connection, smtplib.SMTP_SSL)
             if connection.has_extn("starttls") and not is_private:
-                connection.starttls(context=ssl.create_default_context())
+                connection.starttls(context=client_context() if user and password else _opportunistic_tls())
                 connection.ehlo()
                 is_private = True
             if user and password:
@@ -134,9 +134,17 @@ def _send_smtp(receiver: Receiver, mail: EmailMessage, server: str, environment:
         raise _unsent_error(receiver, f"the mail server {server} did not accept the message: {problem}") from problem
 
 
+def _opportunistic_tls() -> ssl.SSLContext:
+    """Without a password, the mail would also go to a server without TLS. So any certificate is better than none (RFC 7435)."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname = False
+    context.verify_mode = ssl.CERT_NONE
+    return context
+
+
 def _connect(host: str, port: int) -> smtplib.SMTP:
     if port == _TLS_PORT:
-        return smtplib.SMTP_SSL(host, port, timeout=PATIENCE_SECONDS, context=ssl.create_default_context())
+        return smtplib.SMTP_SSL(host, port, timeout=PATIENCE_SECONDS, context=client_context())
     return smtplib.SMTP(host, port, timeout=PATIENCE_SECONDS)
 
 

@@ -21,8 +21,11 @@ _LONGEST_NTFY_BYTES = 4000
 """ntfy turns a longer message into an attachment."""
 _LONGEST_CARD = 8000
 """Teams refuses a message of more than 28 kB."""
-_FIRING_FOR = {"failing": timedelta(days=2), "test": timedelta(minutes=5), "ok": timedelta(0)}
-"""Alertmanager ends an alert that is not repeated within minutes, unless it has its own end. Ours are repeated once a day."""
+_FIRING_FOR = {"failing": timedelta(days=2), "test": timedelta(minutes=5), "ok": timedelta(minutes=-5)}
+"""Alertmanager ends an alert that is not repeated within minutes, unless it has its own end.
+
+It resolves an alert only for an end in its own past, so that end leaves room for clocks that differ.
+"""
 _JSON = {"Content-Type": "application/json"}
 _TEXT = {"Content-Type": "text/plain; charset=utf-8"}
 
@@ -87,6 +90,7 @@ def chat_body(host: str, message: Message) -> dict[str, object]:
 
 
 def _alert(message: Message, now: datetime) -> dict[str, object]:
+    end = now + _FIRING_FOR[message.state]
     severity = "info" if message.state == "test" else "critical"
     return {
         "labels": {
@@ -96,6 +100,6 @@ def _alert(message: Message, now: datetime) -> dict[str, object]:
             "severity": severity,
         },
         "annotations": {"summary": message.subject, "description": message.text},
-        "startsAt": now.isoformat(timespec="milliseconds"),
-        "endsAt": (now + _FIRING_FOR[message.state]).isoformat(timespec="milliseconds"),
+        "startsAt": min(now, end).isoformat(timespec="milliseconds"),
+        "endsAt": end.isoformat(timespec="milliseconds"),
     }

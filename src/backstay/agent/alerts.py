@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import contextlib
 import json
+import logging
 import socket
 from collections.abc import Iterable, Mapping
 from dataclasses import field, replace
@@ -20,12 +21,15 @@ from pathlib import Path
 from backstay import errors
 from backstay.agent.alert_delivery import send
 from backstay.agent.alert_formats import Message
-from backstay.agent.alert_receivers import Receiver
+from backstay.agent.alert_receivers import Receiver, Service
 from backstay.durable import Disk, rewrite
 from backstay.errors.suggest import OWN, suggest
 from backstay.runtime.quick_dataclass import dataclass
 
+_log = logging.getLogger(__name__)
 REMIND_AFTER = timedelta(days=1)
+_REPEAT_TO_ALERTMANAGER = timedelta(minutes=1)
+"""Alertmanager forgets its alerts when it restarts. It expects repetitions, and does not pass them on."""
 FILE_PREFIX = "alert-"
 
 
@@ -89,6 +93,12 @@ RETENTION = Topic(
     ok="Old backups of {} are deleted as planned again",
     ok_text="On {}, the retention rules were applied without a problem.\n",
 )
+PROMISES = Topic(
+    name="BackstayPromiseBroken",
+    failing="Backups of {} are made, but not as backstay.toml promises",
+    ok="Backups of {} are as promised again",
+    ok_text="On {}, the last backup has its locks, its recipients and all its files.\n",
+)
 BREAKS = Topic(
     name="BackstayHistoryBreak",
     failing="The etcd of {} has lost data",
@@ -104,6 +114,27 @@ ARCHIVE = Topic(
 STALLED_ARCHIVE = replace(
     ARCHIVE, name="BackstayArchiveStalled", failing="The archive of {} has stopped", patience=timedelta(minutes=10)
 )
+# Each topic has its own file, because the agent, the maintainer and the archive of a host are different processes.
+_FILES = {
+    BACKUPS: "agent",
+    BREAKS: "breaks",
+    PROMISES: "promises",
+    CHECKS: "checks",
+    RETENTION: "retention",
+    MAINTENANCE: "maintainer",
+    ARCHIVE: "archive",
+    STALLED_ARCHIVE: "stalled-archive",
+}
+TOPICS = tuple(_FILES)
+
+
+@dataclass(frozen=True, slots=True)
+class OpenTrouble:
+    """One problem: the `code` of an error or a finding. `copy` is empty if it concerns all copies."""
+
+    copy: str
+    code: str
+    text: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -118,7 +149,12 @@ class LastAlert:
 
 
 def due_message(
-    cluster: str, trouble: Trouble, last: LastAlert, now: datetime, topic: Topic = BACKUPS
+    cluster: str,
+    trouble: Trouble,
+    last: LastAlert,
+    now: datetime,
+    topic: Topic = BACKUPS,
+    remind_after: timedelta = REMIND_AFTER,
 ) -> Message | None:
     """The message about the present `trouble` that is due now, if any."""
     if not trouble.codes:
@@ -129,12 +165,28 @@ def due_message(
             else None
         )
     is_known = set(trouble.codes) == set(last.codes)
-    if is_known and last.time is not None and timedelta(0) <= now - last.time < REMIND_AFTER:
+    if is_known and last.time is not None and timedelta(0) <= now - last.time < remind_after:
         return None
     look = suggest(OWN, "backstay status --cluster {}", cluster)
     where = f"Still on {socket.gethostname()}:" if is_known else f"On {socket.gethostname()}:"
     text = "\n".join([where, *trouble.lines, "", f"The state of all copies: {look}", ""])
     return Message(cluster=cluster, state="failing", subject=topic.failing.format(cluster), text=text, name=topic.name)
+
+
+def alert_file(state: Path, cluster: str, topic: Topic) -> Path:
+    """The file of a topic, below the state directory."""
+    return state / "clusters" / cluster / f"{FILE_PREFIX}{_FILES[topic]}"
+
+
+def open_troubles(state: Path, cluster: str, topics: Iterable[Topic]) -> list[OpenTrouble]:
+    """The troubles of a cluster that have begun on this host, and not ended."""
+    troubles = []
+    for topic in topics:
+        present = read_alert(alert_file(state, cluster, topic)).present
+        for key, text in zip(present.codes, present.lines, strict=True):
+            copy, _, code = key.rpartition(" ")
+            troubles.append(OpenTrouble(copy=copy, code=code, text=text))
+    return troubles
 
 
 def has_trouble(directory: Path) -> bool:
@@ -143,9 +195,12 @@ def has_trouble(directory: Path) -> bool:
 
 
 class Alarm:
-    """Sends the alerts about one topic of a cluster to `receiver`, and keeps its state in `file`."""
+    """Sends the alerts about one topic of a cluster to `receiver`, and keeps its state in `file`.
 
-    def __init__(self, receiver: Receiver, file: Path, cluster: str, disk: Disk, topic: Topic = BACKUPS) -> None:
+    Without a receiver, it only keeps the state, for `status` and the metrics.
+    """
+
+    def __init__(self, receiver: Receiver | None, file: Path, cluster: str, disk: Disk, topic: Topic = BACKUPS) -> None:
         self._topic = topic
         self._receiver = receiver
         self._file = file
@@ -168,18 +223,26 @@ class Alarm:
                 self._store(state)
         return state
 
-    def tell(self, trouble: Trouble | None, now: datetime, environment: Mapping[str, str]) -> bool:
+    def tell(
+        self, trouble: Trouble | None, now: datetime, environment: Mapping[str, str], *, is_alone: bool = True
+    ) -> bool:
         """Send the message that is due, and return whether there was one. `trouble` is None if there is no news.
 
-        Raises `ALERT_UNSENT`; then the next call tries again.
+        `is_alone` is false if another cluster with the same receiver has a trouble. Raises `ALERT_UNSENT`; then the next call
+        tries again.
         """
         state = self.last if trouble is None else self.note(trouble, now)
-        message = due_message(self._cluster, state.present, state, now, self._topic)
+        if self._receiver is None:
+            return False
+        remind_after = _REPEAT_TO_ALERTMANAGER if self._receiver.service is Service.ALERTMANAGER else REMIND_AFTER
+        message = due_message(self._cluster, state.present, state, now, self._topic, remind_after)
         is_early = state.since is not None and (state.checked or now) - state.since < self._topic.patience
         if message is None or (is_early and not state.codes):
             return False
         others = (file for file in self._file.parent.glob(f"{FILE_PREFIX}*") if file != self._file)
-        send(self._receiver, replace(message, is_last=not any(read_alert(file).codes for file in others)), environment)
+        is_last = is_alone and not any(read_alert(file).codes for file in others)
+        _log.info("sending the alert %r to %s", message.subject, self._receiver)
+        send(self._receiver, replace(message, is_last=is_last), environment)
         self._store(replace(state, codes=state.present.codes, time=now))
         return True
 

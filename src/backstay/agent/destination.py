@@ -51,6 +51,8 @@ class Stored:
     bytes: int
     note: str = ""
     findings: tuple[Finding, ...] = ()
+    needs_check: bool = False
+    """Whether a reader has reported damage in the copy."""
 
 
 @dataclass(frozen=True, slots=True)

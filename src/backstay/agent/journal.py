@@ -2,6 +2,7 @@
 
     STATE/clusters/<cluster>/runs-0000000000000042      JSON: the last runs of each copy, and when its backups were last verified
     STATE/clusters/<cluster>/requested                  exists if the next run of the agent has to make backups, due or not
+    STATE/clusters/<cluster>/attempt-<role>             when the present work began; a killed run leaves it behind
     STATE/clusters/<cluster>/lock                       locked while a run makes backups
     STATE/clusters/<cluster>/lock-maintainer            locked while a maintainer works, which may take hours and delays no backup
 
@@ -212,6 +213,23 @@ class RunJournal:
         """Forget the request, because a run has made the backups or reported why it could not."""
         with contextlib.suppress(OSError):
             (self._directory / _REQUEST).unlink()
+
+    def begin_attempt(self, role: str, now: datetime) -> None:
+        """Record that work begins. Call this with the lock."""
+        with contextlib.suppress(errors.BackstayError):  # a full disk must not prevent the backup
+            rewrite(self._disk, self._directory / f"attempt-{role}", now.isoformat().encode(), mode=0o600)
+
+    def end_attempt(self, role: str) -> None:
+        """Record that the work has ended, and that its result is reported."""
+        with contextlib.suppress(OSError):
+            (self._directory / f"attempt-{role}").unlink()
+
+    def unfinished_attempt(self, role: str) -> datetime | None:
+        """When an attempt began that has not ended. For the holder of the lock, that is a run which was killed."""
+        try:
+            return _time((self._directory / f"attempt-{role}").read_text())
+        except (OSError, ValueError):
+            return None
 
     def load(self) -> RunMemory:
         """Read the memory; empty if there is no readable file."""

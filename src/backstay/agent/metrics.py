@@ -10,6 +10,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass
 from datetime import datetime
 
+from backstay.agent.alerts import OpenTrouble
 from backstay.agent.journal import RunMemory
 from backstay.agent.objectives import Promised
 from backstay.agent.scheduler import plans_of
@@ -107,6 +108,11 @@ ARCHIVE_HOLES = Metric(
     "How often the archive of a copy has missed changes, and had to begin again with a new backup.",
     _COPY,
 )
+TROUBLE = Metric(
+    "backstay_trouble",
+    "1 for each promise of backstay.toml that does not hold now. `code` names the error or the finding.",
+    ("cluster", "copy", "code"),
+)
 
 METRICS = (
     RPO_PROMISED,
@@ -128,6 +134,7 @@ METRICS = (
     ARCHIVED,
     ARCHIVE_WAITING,
     ARCHIVE_HOLES,
+    TROUBLE,
 )
 
 
@@ -181,6 +188,11 @@ def samples(
         yield Sample(ARCHIVE_HOLES, labels, float(report.holes))
     if memory.maintained is not None:
         yield Sample(MAINTAINED, cluster, memory.maintained.timestamp())
+
+
+def trouble_samples(cluster: str, troubles: Iterable[OpenTrouble]) -> list[Sample]:
+    """One sample for each trouble, even if several topics have it."""
+    return list(dict.fromkeys(Sample(TROUBLE, (cluster, trouble.copy, trouble.code), 1.0) for trouble in troubles))
 
 
 def exposition(found: Iterable[Sample], *, without: Set[str] = frozenset()) -> str:

@@ -13,7 +13,7 @@ from datetime import datetime, timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from backstay.agent.destination import CheckResult, CopyState, MaintenanceResult, Stored, Verified
+from backstay.agent.destination import POINTS_VANISHED, CheckResult, CopyState, MaintenanceResult, Stored, Verified
 from backstay.durable import Disk
 from backstay.errors.findings import Finding, Severity, declare
 from backstay.history.last_backups import LastBackups
@@ -58,7 +58,8 @@ class PlainCopy:
     name: str
     place: CopyStorage
     keep: timedelta
-    sealing: Sealing
+    sealing: Callable[[], Sealing]
+    """Reads the recipients. A missing one must fail only this copy."""
     within: timedelta
     opened: Callable[[], AbstractContextManager[Destination]]
     disk: Disk
@@ -113,11 +114,12 @@ class OpenPlainCopy:
 
     def store(self, source: ReadCluster, taken: datetime) -> Stored:
         copy = self._copy
+        vanished = self._vanished_finding()
         parcel = pack(
             source.saved,
             source.scratch / f"sealed-{copy.name}",
             free_time(taken, self._names),
-            copy.sealing,
+            copy.sealing(),
             disk=copy.disk,
             progress=SilentProgress(),
             cluster_name=copy.cluster,
@@ -133,7 +135,19 @@ class OpenPlainCopy:
                 max_key_loss=copy.max_key_loss,
             )
         hold_before_break(self._destination, parcel, saved, taken, copy.disk)
-        return Stored(parcel.record.file, parcel.record.size, findings=self.breaks())
+        return Stored(
+            parcel.record.file, parcel.record.size, findings=(*self.breaks(), *vanished), needs_check=bool(vanished)
+        )
+
+    def _vanished_finding(self) -> tuple[Finding, ...]:
+        """Plain files need no set-up, so they would silently go into the empty directory below a disk that is not mounted."""
+        copy = self._copy
+        if self._names or copy.state_directory is None:
+            return ()
+        if not LastBackups(copy.state_directory, copy.cluster, self._destination.store.location, copy.disk).read():
+            return ()
+        remedy = "check whether the disk or share of this directory is mounted"
+        return (POINTS_VANISHED.at(copy.name, "all earlier backups are gone", remedy=remedy),)
 
     def breaks(self) -> tuple[Finding, ...]:
         """The breaks about which nobody has decided."""

@@ -31,6 +31,7 @@ from backstay.backup import create as create_backup
 from backstay.backup.archive.root_backup import expect_archive
 from backstay.backup.create import BackupOptions
 from backstay.backup.host_state import WriterState
+from backstay.blobs.capability_probe import lifecycle_findings
 from backstay.crypto.signatures import SigningKey
 from backstay.errors.findings import Finding, Severity
 from backstay.policy.key_loss import MAX_KEY_LOSS
@@ -50,6 +51,7 @@ from backstay.repository.notes.verification_results import (
     rank,
     read_facts,
 )
+from backstay.repository.notes.write_offs import written_off
 from backstay.repository.points.damage import damaged_points
 from backstay.repository.points.name_conflicts import NAME_SHARED, conflicting_clusters
 from backstay.repository.points.store_keys import newest_store_keys
@@ -180,7 +182,17 @@ class OpenRepositoryCopy:
             bytes=report.point.new_bytes,
             note=note,
             findings=(*source.findings, *report.findings, *lock_findings, *self.breaks()),
+            needs_check=self._has_reported_damage(),
         )
+
+    def _has_reported_damage(self) -> bool:
+        try:
+            reported = self._repository.damage_reports.read().keys()
+            if not reported or reported <= written_off(self._repository).files:
+                return False
+            return bool(damaged_points(self._repository, self._points(read_catalogue(self._repository))))
+        except errors.BackstayError:
+            return True  # the backup exists, and the check reports the error
 
     def check_and_mark(self, now: datetime, last: datetime | None) -> CheckResult:
         """Verify new points, and those with the oldest verification, up to `intact`. Mark old points if this host may maintain."""
@@ -195,7 +207,7 @@ class OpenRepositoryCopy:
         check = self._check_result(verified, catalogue, wrongly_marked, facts, INTACT, now, last)
         marked = self._mark_expired(catalogue, facts, self._state.signing_key(), now)
         lock_findings = self._extend_locks(self._points(catalogue), now)
-        findings = (*check.findings, *marked.findings, *lock_findings)
+        findings = (*check.findings, *marked.findings, *lock_findings, *lifecycle_findings(self._repository.store))
         return replace(check, removed=marked.count, recalled=recalled, findings=findings)
 
     def _verify_due(
@@ -206,6 +218,7 @@ class OpenRepositoryCopy:
         checked = _last_verifications(points, facts, INTACT)
         chosen = {point.id for point in checked if point.verified is None}
         chosen.update(due(checked, now, within=self._copy.within, last_round=last or _last_round(facts, INTACT)))
+        chosen.update(point.id for point in damaged_points(self._repository, points))
         _log.info("verifying %d of %d backups in %s", len(chosen), len(points), self._copy.name)
         results: list[RepositoryVerification] = []
         new_facts: list[Fact] = []

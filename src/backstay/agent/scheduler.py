@@ -13,7 +13,7 @@ reads the cluster. If a place fails, the report has its error, and the run conti
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import replace
 from datetime import datetime, timedelta
@@ -139,6 +139,7 @@ class Agent(Generic[Source]):
     """Makes the backups of one cluster. `open_source` reads the cluster once; its block ends when all copies are done.
 
     `has_other_history` tells whether the running etcd has left the history of the last backups, which then do not count.
+    `before_work` is called if a backup is due. The copies in `recheck` are checked after their backup, even if no check is due.
     """
 
     def __init__(
@@ -150,7 +151,11 @@ class Agent(Generic[Source]):
         clock: Clock,
         workers: Workers,
         has_other_history: Callable[[], bool] = lambda: False,
+        before_work: Callable[[], None] = lambda: None,
+        recheck: Collection[str] = (),
     ) -> None:
+        self._before_work = before_work
+        self._recheck = recheck
         self._has_other_history = has_other_history
         self._promised = promised
         self._copies = {copy.name: copy for copy in copies}
@@ -174,6 +179,8 @@ class Agent(Generic[Source]):
         began = self._clock.monotonic()
         plan = self.plan(memory)
         outcomes: dict[str, CopyOutcome] = {}
+        if at_once or plan.due:
+            self._before_work()
         if at_once:
             unverified = {name: replace(plan.memory.of(name), checked=None) for name in self._copies}
             due = dict.fromkeys(self._copies, Why.REQUESTED)
@@ -338,7 +345,7 @@ class Agent(Generic[Source]):
                 stored = opened.store(source, taken)
                 _log.info("stored %s in %s: %s", stored.point, name, stored.note or f"{stored.bytes} bytes")
                 saved[name] = outcome = CopyOutcome(name, stored, seconds=self._clock.monotonic() - read_from)
-                if not self._is_check_due(memory, taken):
+                if not (self._is_check_due(memory, taken) or stored.needs_check or name in self._recheck):
                     return outcome
                 try:
                     check = opened.check_and_mark(self._clock.now(), memory.checked)

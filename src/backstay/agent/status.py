@@ -133,6 +133,25 @@ ATTEMPT_FAILED = declare(
     "run `backstay run --now --cluster NAME`, which tries again at once, and prints the error if it fails",
 )
 
+RUN_KILLED = declare(
+    "run-killed",
+    Severity.WARNING,
+    "A run on this host was killed before it had finished its work.",
+    "if this host was not restarted, read the log of the run: it may need more memory or more time",
+)
+UNIT_FAILED = declare(
+    "unit-failed",
+    Severity.WARNING,
+    "systemd could not start the unit that makes the backups, or has ended it.",
+    "read the reason in the journal of the unit",
+)
+TROUBLE_OPEN = declare(
+    "trouble-open",
+    Severity.WARNING,
+    "The last run on this host could not keep a promise of backstay.toml, such as a lock, a recipient or the retention.",
+    "solve the problem that this finding names; `backstay run --now` then shows whether it is over",
+)
+
 ARCHIVE_BEHIND = declare(
     "archive-behind",
     Severity.WARNING,

@@ -1,20 +1,35 @@
-"""Finds the troubles in the report of a run, for each topic of `alerts`. A result of None means that the run has no news."""
+"""Whatever backstay.toml promises and a run could not keep is a trouble. It shows in `status` and the metrics, and causes alerts.
+
+The functions `of_...` find the troubles of one topic of `alerts` in the report of a run. None means that the run has no news.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
+from pathlib import Path
 
 from backstay import errors
-from backstay.agent.alerts import Trouble
+from backstay.agent.alerts import BACKUPS, CHECKS, MAINTENANCE, PROMISES, RETENTION, Trouble, open_troubles
 from backstay.agent.destination import POINTS_DISPUTED, POINTS_VANISHED
 from backstay.agent.maintainer import MaintenanceReport
+from backstay.agent.objectives import Promised
 from backstay.agent.scheduled_retention import RETENTION_WAITS
 from backstay.agent.scheduler import AgentReport, CopyOutcome
+from backstay.agent.status import RTO_BREACHED, RUN_KILLED, TROUBLE_OPEN, UNIT_FAILED
+from backstay.backup.companions.collect import LACKS
+from backstay.backup.create import SLOT_MISSING
+from backstay.blobs.capability_probe import STORE_EXPIRES_OBJECTS
 from backstay.errors.findings import Finding, Severity
 from backstay.repository.retention.break_holds import HISTORY_BREAK
+from backstay.retention.object_lock import NOT_LOCKED
+from backstay.text.values import span_text
 
 Problems = Iterator[tuple[str, str]]
 _OF_RETENTION = frozenset(kind.code for kind in (RETENTION_WAITS, POINTS_DISPUTED, POINTS_VANISHED))
+_OF_PROMISES = frozenset((SLOT_MISSING.code, NOT_LOCKED.code, STORE_EXPIRES_OBJECTS.code, *LACKS))
+"""Warnings about a backup that exists, but lacks something."""
+INTERRUPTED = "interrupted"
+"""The code of a run that has ended during its maintenance."""
 
 
 def of_backups(report: AgentReport) -> Trouble | None:
@@ -40,6 +55,31 @@ def of_breaks(report: AgentReport) -> Trouble | None:
         )
 
     return _of_copies(report, problems, lambda outcome: outcome.stored is not None)
+
+
+def of_promises(report: AgentReport, promised: Promised) -> Trouble | None:
+    """What the new backups lack, and test restores that took too long."""
+
+    def problems(outcome: CopyOutcome) -> Problems:
+        yield from _finding_problems(outcome.name, _broken_promises(outcome.findings))
+        yield from _finding_problems(
+            outcome.name, _slow_restore(report.memory.of(outcome.name).rebuilt_seconds, promised)
+        )
+
+    return _of_copies(report, problems, lambda outcome: outcome.stored is not None)
+
+
+def _broken_promises(findings: Iterable[Finding]) -> Iterable[Finding]:
+    return dict.fromkeys(
+        found for found in findings if found.code in _OF_PROMISES and found.severity is Severity.WARNING
+    )
+
+
+def _slow_restore(seconds: float | None, promised: Promised) -> Iterator[Finding]:
+    if seconds is not None and seconds > promised.rto.total_seconds():
+        yield RTO_BREACHED.at(
+            promised.cluster, f"a restore took {seconds:.0f} s, the tier allows {span_text(promised.rto)}"
+        )
 
 
 def of_checks(report: AgentReport) -> Trouble | None:
@@ -71,6 +111,9 @@ def of_maintenance(report: MaintenanceReport) -> Trouble:
     def problems() -> Problems:
         for outcome in report.outcomes:
             yield from _finding_problems(outcome.name, _errors(outcome.result.findings if outcome.result else ()))
+            yield from _finding_problems(
+                outcome.name, _broken_promises(outcome.result.findings if outcome.result else ())
+            )
             yield from _error_problems(outcome.name, outcome.failure)
 
     return Trouble.of(problems())
@@ -79,6 +122,37 @@ def of_maintenance(report: MaintenanceReport) -> Trouble:
 def of_error(problem: errors.BackstayError) -> Trouble:
     """The trouble of a run that `problem` has ended."""
     return Trouble((problem.kind.code,), (f"{problem}\nNext: {problem.next_step}",))
+
+
+def of_failed_run(finding: Finding, copies: Iterable[str]) -> Trouble:
+    """The trouble of a run that could not report anything about the `copies`."""
+    return Trouble.of([(finding.code, f"{finding.evidence}\nNext: {finding.remedy}")], copies)
+
+
+def copies_to_recheck(state: Path, cluster: str) -> frozenset[str]:
+    """The copies that are checked after each backup, so that the end of their trouble is noticed soon."""
+    return frozenset(trouble.copy for trouble in open_troubles(state, cluster, (CHECKS, PROMISES, RETENTION)))
+
+
+def status_findings(state: Path, cluster: str) -> list[Finding]:
+    """The open troubles that only this host knows. `status` finds the others in the storages, where they may have ended."""
+    found_by_status = (*LACKS, RTO_BREACHED.code, POINTS_DISPUTED.code)
+    of_runs = (RUN_KILLED.code, UNIT_FAILED.code, errors.CONFIGURATION_INVALID.code)
+    troubles = [
+        *(own for own in open_troubles(state, cluster, (PROMISES, RETENTION)) if own.code not in found_by_status),
+        *(own for own in open_troubles(state, cluster, (CHECKS, MAINTENANCE)) if own.code in errors.catalogue()),
+        *(own for own in open_troubles(state, cluster, (BACKUPS, MAINTENANCE)) if own.code in of_runs),
+    ]
+    return [
+        TROUBLE_OPEN.at(own.copy or cluster, own.text.partition("\n")[0].removeprefix(f"{own.copy}: "))
+        for own in troubles
+        if not _is_damage(own.code)
+    ]
+
+
+def _is_damage(code: str) -> bool:
+    kind = errors.catalogue().get(code)
+    return kind is not None and kind.exit_status in (errors.ExitStatus.TAMPERED, errors.ExitStatus.VERIFICATION_FAILED)
 
 
 def _of_copies(

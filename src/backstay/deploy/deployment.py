@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import re
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 from datetime import timedelta
 from pathlib import PurePosixPath
@@ -47,6 +47,8 @@ class Deployment:
     interval: timedelta = timedelta(0)
     schedule: str = ""
     maintains: bool = False
+    shares: frozenset[str] = frozenset()
+    """The mount points of the host's network shares."""
 
     @property
     def name(self) -> str:
@@ -68,10 +70,24 @@ class Deployment:
 _VARIABLES = {
     "s3": ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"),
     "az": ("AZURE_STORAGE_KEY",),
-    "gs": ("CLOUDSDK_AUTH_ACCESS_TOKEN",),
+    "gs": ("GOOGLE_APPLICATION_CREDENTIALS",),
     "sftp": ("BACKSTAY_SFTP_PASSWORD",),
 }
 """The usual variables by scheme. docs/reference/storages.md lists all variables."""
+
+
+def above_shares(place: PurePosixPath, shares: Collection[str] = ()) -> PurePosixPath:
+    """The directory through which a sandbox gets `place`.
+
+    systemd and the kubelet open each path that they pass on, and start nothing if that fails or hangs. So a share is reached
+    through the directory above its mount point. Everything below /mnt and /media may be on a share.
+    """
+    for path in (*reversed(place.parents), place)[1:]:
+        if str(path) in shares:
+            return path.parent
+        if str(path) in ("/mnt", "/media"):
+            return path
+    return place
 
 
 def outermost(paths: Iterable[PurePosixPath]) -> tuple[PurePosixPath, ...]:

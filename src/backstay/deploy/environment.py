@@ -19,8 +19,10 @@ _OF_STORAGES = {
     "az": ("AZURE_",),
     "gs": ("GOOGLE_", "CLOUDSDK_"),
     "sftp": ("BACKSTAY_SFTP_",),
+    "vault-transit": ("VAULT_",),
+    "aws-kms": ("AWS_",),
 }
-"""How the names of the variables begin, by the scheme of the location."""
+"""How the names of the variables begin, by the scheme of the location or the type of the key service."""
 _PROXIES = ("HTTPS_PROXY", "HTTP_PROXY", "NO_PROXY", "https_proxy", "http_proxy", "no_proxy")
 _ALERTS = ("BACKSTAY_ALERT", "BACKSTAY_PUSH_TO", "BACKSTAY_SMTP_USER", "BACKSTAY_SMTP_PASSWORD")
 TEMPORARY = ("AWS_SESSION_TOKEN", "CLOUDSDK_AUTH_ACCESS_TOKEN", "GOOGLE_OAUTH_ACCESS_TOKEN")

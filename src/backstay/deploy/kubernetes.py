@@ -40,8 +40,11 @@ _ENDINGS = {"agent": "", "archive": "-archive", "maintainer": "-maint"}
 
 def cronjob_objects(deployment: Deployment, options: PodOptions) -> list[KubernetesObject]:
     """All objects, in the order in which to apply them."""
+    account = _metadata(deployment, options)
+    if options.account_annotations:
+        account["annotations"] = dict(options.account_annotations)
     objects = [
-        _object("v1", "ServiceAccount", _metadata(deployment, options), {"automountServiceAccountToken": False}),
+        _object("v1", "ServiceAccount", account, {"automountServiceAccountToken": False}),
         _object(
             "v1", "ConfigMap", _metadata(deployment, options), {"data": {"backstay.toml": deployment.configuration}}
         ),
@@ -95,7 +98,7 @@ def _cronjob(
                 # Kubernetes must not repeat a failed job. The next job tries again when `run` allows it.
                 "backoffLimit": 0,
                 "activeDeadlineSeconds": longest // timedelta(seconds=1),
-                "template": {"metadata": {"labels": labels}, "spec": pod},
+                "template": {"metadata": {"labels": {**options.pod_labels, **labels}}, "spec": pod},
             },
         },
     }
@@ -115,7 +118,7 @@ def _archive(deployment: Deployment, options: PodOptions) -> KubernetesObject:
         "replicas": 1,
         "strategy": {"type": "Recreate"},
         "selector": {"matchLabels": labels},
-        "template": {"metadata": {"labels": labels, "annotations": annotations}, "spec": pod},
+        "template": {"metadata": {"labels": {**options.pod_labels, **labels}, "annotations": annotations}, "spec": pod},
     }
     metadata = _metadata(deployment, options, "archive")
     return _object("apps/v1", "Deployment", metadata, {"spec": spec})

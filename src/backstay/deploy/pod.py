@@ -17,12 +17,12 @@ So the pods select nodes by the name of a label, whatever its value is. Nodes wi
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import PurePosixPath
 from typing import Any, NamedTuple
 
 from backstay.backup.companions.paths import DATA, LAYOUTS
-from backstay.deploy.deployment import Deployment, outermost
+from backstay.deploy.deployment import Deployment, above_shares, outermost
 
 KubernetesObject = dict[str, Any]
 
@@ -30,6 +30,7 @@ SYSTEM = "kube-system"
 CONFIGURATION = PurePosixPath("/etc/backstay")
 SIGNING_KEY = PurePosixPath("/run/secrets/backstay/signing.key")
 IDENTITY = PurePosixPath("/run/secrets/backstay-identity/operator.key")
+FILES = PurePosixPath("/run/secrets/backstay-files")
 SCRATCH = PurePosixPath("/scratch")
 _HIDDEN_FROM_KUBELET = PurePosixPath("/system")
 """Talos has etcd's certificates below this directory. Its kubelet runs in a container without it; the container runtime sees it."""
@@ -62,6 +63,11 @@ class PodOptions:
     taints: tuple[str, ...] = ()
     identity_secret: str = ""
     openshift: bool = False
+    files_secret: str = ""
+    """A Secret whose files the pods get in `FILES`, such as the key of a service account of Google."""
+    cluster_dns: bool = False
+    pod_labels: Mapping[str, str] = field(default_factory=dict)
+    account_annotations: Mapping[str, str] = field(default_factory=dict)
 
 
 def placement(node: str, taints: Sequence[str]) -> dict[str, Any]:
@@ -150,15 +156,15 @@ def pod_spec(
         },
         "terminationMessagePolicy": "FallbackToLogsOnError",
     }
-    if options.secret:
-        container["envFrom"] = [{"secretRef": {"name": options.secret}}]
+    # Without the Secret, the pod still starts: it may have a role, and otherwise it serves the other copies and sends an alert.
+    container["envFrom"] = [{"secretRef": {"name": options.secret or deployment.name, "optional": True}}]
     pod: KubernetesObject = {
         "serviceAccountName": deployment.name,
         "automountServiceAccountToken": False,
         "enableServiceLinks": False,
         "hostNetwork": True,
-        # Use the DNS resolver of the host, because the resolver of the cluster may be broken.
-        "dnsPolicy": "Default",
+        # By default, use the DNS resolver of the host, because the resolver of the cluster may be broken.
+        "dnsPolicy": "ClusterFirstWithHostNet" if options.cluster_dns else "Default",
         "restartPolicy": "Never",
         "terminationGracePeriodSeconds": _GRACE_SECONDS,
         **placement(options.node, options.taints),
@@ -197,20 +203,29 @@ def _volumes(
     seen = [path.path for path in companions]
     # Mount only these files, and not their directory, because the directory also has the keys of the CA and of the server.
     files = dict.fromkeys((*(() if maintains else deployment.pki), *deployment.authorities))
-    add_host("pki", [path for path in files if path in outermost([path, *seen])], "File", is_read_only=True)
+    for number, path in enumerate(path for path in files if path in outermost([path, *seen])):
+        # The CA of one storage must not keep the pod from starting.
+        kind = "File" if path in deployment.pki else "FileOrCreate"
+        add(f"pki-{number}" if number else "pki", path, _host_volume(path, kind), is_read_only=True)
     for number, companion in enumerate(companions):
         add(f"companions-{number}", companion.path, _host_volume(*companion), is_read_only=True)
     images = _IMAGES_OF_RKE2 if "rke2" in deployment.companions else _IMAGES
     if drills and images in outermost([images, *seen]) and images not in seen:
         add_host("images", [images], "DirectoryOrCreate", is_read_only=True)
     add_host("state", [deployment.state], "DirectoryOrCreate")
-    # With the type `Directory`, the pod fails if the disk is not mounted. Otherwise it would fill the root file system of the host.
-    inside = outermost([*deployment.places, deployment.state])
-    add_host("copies", [path for path in inside if path in deployment.places and path != deployment.state], "Directory")
+    # A missing disk must not keep the pod from starting. The run finds no repository there, and reports that.
+    first_copy = len(mounts)
+    places = outermost([*map(above_shares, deployment.places), deployment.state])
+    add_host("copies", [path for path in places if path != deployment.state], "DirectoryOrCreate")
+    for mount in mounts[first_copy:]:
+        mount["mountPropagation"] = "HostToContainer"  # a pod that never ends gets a share that is mounted later
     if deployment.metrics is not None:
         add_host("metrics", [deployment.metrics], "Directory")
     add_secret("signing-key", SIGNING_KEY, options.signing_key_secret)
     if maintains:
         add_secret("identity", IDENTITY, options.identity_secret)
+    if options.files_secret:
+        source = {"secretName": options.files_secret, "defaultMode": 0o400, "optional": True}
+        add("files", FILES, {"secret": source}, is_read_only=True)
     add("scratch", SCRATCH, {"emptyDir": {"sizeLimit": options.scratch}}, is_read_only=False)
     return volumes, mounts

@@ -14,13 +14,15 @@ failure: another run of the same cluster is active.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from datetime import timedelta
 from pathlib import PurePosixPath
 
-from backstay.deploy.deployment import LONGEST_MAINTENANCE, Deployment, calendar_text, outermost
+from backstay.deploy.deployment import LONGEST_MAINTENANCE, Deployment, above_shares, calendar_text, outermost
 
 _HOUR_MINUTES = 60
+_ROOT = PurePosixPath("/")
 _STATE_ROOT = PurePosixPath("/var/lib")
 """systemd creates the `StateDirectory=` of a service below this directory."""
 
@@ -39,7 +41,7 @@ Wants=network-online.target
 [Service]
 {kind}
 {before}ExecStart={command}
-# Keys of object stores and BACKSTAY_PASSWORD, one VARIABLE=value a line, readable by root alone.
+{after}# Keys of object stores and BACKSTAY_PASSWORD, one VARIABLE=value a line, readable by root alone.
 {variables}# Status 75: another run of this cluster is active.
 SuccessExitStatus=75
 {limit}
@@ -51,7 +53,7 @@ NoNewPrivileges=true
 CapabilityBoundingSet=CAP_DAC_OVERRIDE CAP_DAC_READ_SEARCH
 PrivateTmp={has_own_tmp}
 PrivateDevices=true
-ProtectSystem=strict
+ProtectSystem={protection}
 ProtectHome=read-only
 ProtectKernelTunables=true
 ProtectKernelModules=true
@@ -66,6 +68,11 @@ RestrictRealtime=true
 LockPersonality=true
 SystemCallArchitectures=native
 {writable}"""
+
+_AFTER_FAILURE = """\
+# Sends an alert if the run could not start, or was killed. `+`: even if the sandbox cannot be set up.
+ExecStopPost=-+/bin/sh -c 'case "$$SERVICE_RESULT" in success) ;; *) exec "$$@" --unit-failed; esac' sh {command}
+"""
 
 _INSTALL = """
 [Install]
@@ -157,7 +164,8 @@ def _service(
     never_ends: bool = False,
 ) -> str:
     """A unit that cannot read the files in `hidden`."""
-    others = [*deployment.places, *([deployment.metrics] if deployment.metrics else [])]
+    places = [above_shares(place, deployment.shares) for place in deployment.places]
+    others = [*(place for place in places if place != _ROOT), *([deployment.metrics] if deployment.metrics else [])]
     own = before = ""
     if deployment.state.parts[:3] == _STATE_ROOT.parts and len(deployment.state.parts) > len(_STATE_ROOT.parts):
         own = f"StateDirectory={_path(deployment.state.relative_to(_STATE_ROOT))}\nStateDirectoryMode=0700\n"
@@ -169,8 +177,10 @@ def _service(
     uses_tmp = any(_TEMPORARY & set(map(str, path.parents)) for path in (*read, *deployment.places))
     if uses_tmp:  # without its own ones, the service could not write to these directories, and it needs temporary files
         others += map(PurePosixPath, sorted(_TEMPORARY))
-    # If a place is on its own disk, systemd must mount the disk first. Otherwise the run would write into the empty mount point.
-    requires = "".join(f"RequiresMountsFor={_path(path)}\n" for path in deployment.places)
+    # systemd tries to mount the disks of the places first. If that fails, the other places still get their backups.
+    mounts = " ".join(dict.fromkeys(unit for place in deployment.places for unit in _mount_units(place)))
+    requires = f"Wants={mounts}\nAfter={mounts}\n" if mounts else ""
+    after = "" if never_ends else _AFTER_FAILURE.format(command=" ".join(map(quoted, words)))
     return _SERVICE.format(
         # The variables of a later file replace those of an earlier one: maintenance may have keys that can delete.
         variables="".join(
@@ -187,12 +197,23 @@ def _service(
         requires=requires,
         has_own_tmp="false" if uses_tmp else "true",
         before=before,
+        after=after,
+        protection="full" if _ROOT in places else "strict",
         advice=advice,
         writable=own
-        + "".join(f"ReadWritePaths={_path(path)}\n" for path in outermost(others))
+        + "".join(f"ReadWritePaths={_path(f'-{path}')}\n" for path in outermost(others))
         + "".join(f"InaccessiblePaths={_path(f'-{path}')}\n" for path in hidden)
         + (_INSTALL if never_ends else ""),
     )
+
+
+def _mount_units(path: PurePosixPath) -> list[str]:
+    """The names that mounts at or above `path` would have, as `systemd-escape` writes them. Missing units do no harm."""
+    names = []
+    for point in (*reversed(path.parents), path)[1:]:
+        escaped = re.sub(rb"^\.|[^\w:./]", lambda found: b"\\x%02x" % found[0][0], bytes(point.relative_to(_ROOT)))
+        names.append(f"{escaped.decode().replace('/', '-')}.mount")
+    return names
 
 
 def _timer(deployment: Deployment, what: str, minutes: int) -> str:

@@ -10,20 +10,31 @@ import re
 from pathlib import Path
 
 FSTAB = Path("/etc/fstab")
+_SHARES = ("nfs", "cifs", "smb", "ceph", "glusterfs", "fuse", "sshfs", "autofs")
 _MOUNTED = Path("/proc/self/mountinfo")
 
 
 def unmounted(path: str | Path, table: Path = FSTAB) -> str:
     """The mount point above `path`, or `path` itself, that `table` lists and at which nothing is mounted; otherwise empty."""
-    try:
-        lines = table.read_text("utf-8", "replace").splitlines()
-    except OSError:
-        return ""
-    rows = [line.split() for line in lines if not line.lstrip().startswith("#")]
-    points = {_plain(row[1]) for row in rows if len(row) > 2}
+    points = {_plain(row[1]) for row in _rows(table)}
     absolute = Path(os.path.abspath(path))
     above = next((str(ancestor) for ancestor in (absolute, *absolute.parents) if str(ancestor) in points), "/")
     return "" if above == "/" or _is_mounted(above) else above
+
+
+def share_mount_points(table: Path = FSTAB) -> frozenset[str]:
+    """Where network shares are or should be mounted. None of them is touched, because a dead one would not answer."""
+    rows = (*_rows(table), *_rows(Path("/proc/self/mounts")))
+    return frozenset(_plain(row[1]) for row in rows if row[2].startswith(_SHARES) or "automount" in " ".join(row[3:]))
+
+
+def _rows(table: Path) -> list[list[str]]:
+    try:
+        lines = table.read_text("utf-8", "replace").splitlines()
+    except OSError:
+        return []
+    rows = [line.split() for line in lines if not line.lstrip().startswith("#")]
+    return [row for row in rows if len(row) > 2]
 
 
 def _is_mounted(point: str) -> bool:

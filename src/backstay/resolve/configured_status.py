@@ -16,6 +16,7 @@ from backstay.agent.journal import CopyMemory, RunJournal, RunMemory
 from backstay.agent.objectives import Promised
 from backstay.agent.scheduler import plans_of
 from backstay.agent.status import ClusterStatus, CopyStatus, FailedAttempts, judge
+from backstay.agent.troubles import status_findings
 from backstay.backup.archive.status_files import present_problems
 from backstay.backup.companions.collect import COMPANION_LEFT_OUT
 from backstay.backup.companions.gaps import gaps
@@ -48,7 +49,7 @@ def configured_statuses(
         chosen = [named_cluster(configuration, cluster, file)] if cluster else list(configuration.clusters.values())
         if not chosen:
             reporter.warn(f"{file} has no cluster to check; add a section [clusters.NAME] for each cluster")
-        wiring = Wiring(access=own, reporter=reporter, tools=usual_tools(own, reporter))
+        wiring = Wiring(access=own, reporter=reporter, tools=usual_tools(own, reporter), reads_only_new=True)
         jobs += [partial(_of_cluster, configured, promised_to(configured, scale), wiring) for configured in chosen]
     if cluster and not jobs:
         raise errors.USAGE.error(
@@ -81,7 +82,8 @@ def _of_cluster(cluster: Cluster, promise: Promised, wiring: Wiring) -> ClusterS
             next_start = newest + promise.interval if promise.schedule is None else promise.schedule.after(newest)
     status = judge(cluster.name, promise, statuses, now, next_start)
     lacking = _lacking(cluster, memory, host_root(wiring.access.environment))
-    return replace(status, findings=(*status.findings, *lacking), is_running=journal.is_running)
+    troubles = status_findings(wiring.access.state_directory, cluster.name)
+    return replace(status, findings=(*status.findings, *lacking, *troubles), is_running=journal.is_running)
 
 
 def _lacking(cluster: Cluster, memory: RunMemory, root: Path) -> list[Finding]:

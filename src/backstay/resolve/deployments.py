@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from datetime import timedelta
+from functools import partial
 from pathlib import Path, PurePosixPath
 
 from backstay import errors
@@ -11,10 +13,13 @@ from backstay.config.model import Cluster
 from backstay.config.objectives import promise_of
 from backstay.config.parser import load
 from backstay.deploy.deployment import Deployment, minutes_between_looks, timing_of
+from backstay.durable.mounts import share_mount_points
 from backstay.resolve import repositories
 from backstay.resolve.repository_names import named_cluster
+from backstay.runtime.workers import ThreadedWorkers
 from backstay.text.encoding import decode_text
 
+_ANSWER_SECONDS = 20.0
 _LONGEST_RUN = timedelta(hours=4)
 
 
@@ -47,7 +52,23 @@ def deployment_of(path: Path, cluster: str, *, state: str, metrics: str) -> Depl
         interval=promise.interval,
         schedule=str(schedule or ""),
         maintains=chosen.maintain,
+        shares=share_mount_points(),
     )
+
+
+def key_services_of(path: Path, cluster: str, environment: Mapping[str, str]) -> tuple[str, ...]:
+    """The types of the key services among the recipients of the cluster's repositories, as far as these answer."""
+    from backstay.repository.repository import open_repository
+
+    def read_types(location: str) -> list[str]:
+        with repositories.opened_store(location, repositories.Access.from_arguments((), environment)) as store:
+            return [recipient.type for recipient in open_repository(store, ()).trust.recipients if recipient.is_service]
+
+    places = named_cluster(load(path), cluster, path).places
+    answers = ThreadedWorkers().work(
+        {name: partial(read_types, place) for name, place in places.items()}, _ANSWER_SECONDS
+    )
+    return tuple(sorted({kind for answer in answers.values() if isinstance(answer, list) for kind in answer}))
 
 
 def host_path(text: str, option: str) -> PurePosixPath:

@@ -22,6 +22,7 @@ from backstay.crypto.signatures import SigningKey
 from backstay.durable import LocalDisk
 from backstay.policy.three_two_one import CopyStorage
 from backstay.repository.repository import Documents, Repository
+from backstay.resolve.hints import require_mounted
 from backstay.resolve.identities import with_recipient_files
 from backstay.resolve.repositories import Access, opened_repository, opened_store
 from backstay.rotate.compress_encrypt import Sealing
@@ -49,6 +50,8 @@ class Wiring:
     keys: tuple[SigningKey, ...] = ()
     documents: dict[str, Documents] = field(default_factory=dict)
     """What the run has read, by the location of the repository. The next run reads and checks everything again."""
+    reads_only_new: bool = False
+    """For `status`: see `opened_repository`."""
 
     def copies(self, cluster: Cluster, promise: Promised) -> list[ConfiguredCopy]:
         """Every copy of `cluster`, in the order of the configuration."""
@@ -62,10 +65,10 @@ class Wiring:
         seconds = min(LONGEST_PATIENCE_SECONDS, promise.copy_timeout.total_seconds() / 4)
         retry_policy = RetryPolicy(attempts=ATTEMPTS, total_seconds=seconds)
         if entry.form is Form.PLAIN:
-            sealing = Sealing(
-                compress=True,
-                recipients=read_recipients(with_recipient_files(entry.recipients), self.access.environment),
-            )
+
+            def sealing() -> Sealing:
+                recipients = read_recipients(with_recipient_files(entry.recipients), self.access.environment)
+                return Sealing(compress=True, recipients=recipients)
 
             def opened_place() -> AbstractContextManager[Destination]:
                 return self._open_destination(entry.location, retry_policy)
@@ -85,7 +88,9 @@ class Wiring:
             )
 
         def opener(location: str) -> Callable[[], AbstractContextManager[Repository]]:
-            return lambda: opened_repository(location, self.access, self.reporter, retry_policy)
+            return lambda: opened_repository(
+                location, self.access, self.reporter, retry_policy, reads_only_new=self.reads_only_new
+            )
 
         others = [
             repository
@@ -114,6 +119,7 @@ class Wiring:
     @contextmanager
     def _open_destination(self, location: str, retry_policy: RetryPolicy) -> Iterator[Destination]:
         where = parse_location(location)
+        require_mounted(location, "the backup would be stored")
         with opened_store(location, self.access, retry_policy) as store:
             yield Destination(store, Path(where.path) if where.scheme == "file" else None)
 

@@ -1,7 +1,4 @@
-"""Hints for a repository that does not open: a disk that is not mounted, a mistyped path, a wrong key, the key of another user.
-
-This module is imported only after a failure.
-"""
+"""Hints for a repository that does not open: a disk that is not mounted, a mistyped path, a wrong key, another user's key."""
 
 from __future__ import annotations
 
@@ -37,6 +34,18 @@ class TriedKeys(NamedTuple):
     asks_services: bool
     has_read: bool  # an identity from a file
     has_asked: bool  # an identity from a passphrase or a key service
+
+
+def require_mounted(location: str, consequence: str) -> None:
+    """Raise `STORAGE_ABSENT` if /etc/fstab has a disk or share for `location` that is not mounted."""
+    where = parse_location(location)
+    if where.scheme == "file" and (point := unmounted(where.path)):
+        from backstay.blobs.hints import not_mounted
+
+        why, step = not_mounted(point)
+        raise errors.STORAGE_ABSENT.error(
+            f"`{point}` is not mounted, so {consequence} on the system disk", where=location, why=why, next_step=step
+        )
 
 
 def explain_location(problem: errors.BackstayError, location: str) -> None:

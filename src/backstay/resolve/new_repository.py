@@ -9,14 +9,13 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from backstay import errors
 from backstay.backup import init
 from backstay.backup.init import Founded, InitOptions
 from backstay.blobs.location import create_sftp_directory, parse_location
 from backstay.crypto.key_slots import AgeIdentity, identity_of
 from backstay.durable import LocalDisk, write_durable
-from backstay.durable.mounts import unmounted
 from backstay.errors.findings import Severity
+from backstay.resolve.hints import require_mounted
 from backstay.resolve.repositories import Access, opened_store, state_of
 from backstay.runtime.clock import SystemClock
 from backstay.telemetry import Reporter
@@ -106,16 +105,7 @@ def _make_directory(location: str, access: Access, reporter: Reporter) -> None:
     if parsed.scheme == "sftp" and create_sftp_directory(parsed, access.environment):
         reporter.note(f"created the directory {parsed}")
     path = Path(parsed.path)
-    if parsed.scheme == "file" and (point := unmounted(path)):
-        from backstay.blobs.hints import not_mounted
-
-        why, step = not_mounted(point)
-        raise errors.STORAGE_ABSENT.error(
-            f"`{point}` is not mounted, so the repository would be created on the system disk",
-            where=location,
-            why=why,
-            next_step=step,
-        )
+    require_mounted(location, "the repository would be created")
     if parsed.scheme == "file" and not path.exists() and path.parent.is_dir():
         path.mkdir(mode=0o700)
         reporter.note(f"created the directory {path}")

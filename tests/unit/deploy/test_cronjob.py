@@ -98,7 +98,7 @@ def test_written_files_are_on_the_host_or_deleted_with_the_pod() -> None:
         each["mountPath"]: volumes[each["name"]] for each in container["volumeMounts"] if not each.get("readOnly")
     }
     assert set(writable) == {"/var/lib/backstay", "/srv/backups", "/var/lib/node_exporter", "/scratch"}
-    assert writable["/srv/backups"]["hostPath"]["type"] == "Directory"  # one that is not mounted must not be made
+    assert writable["/srv/backups"]["hostPath"]["type"] == "DirectoryOrCreate"  # the pod starts without the disk
     assert "emptyDir" in writable["/scratch"]
     assert {"name": "TMPDIR", "value": "/scratch"} in container["env"]
 
@@ -127,7 +127,7 @@ def test_secrets_come_from_a_secret_and_are_in_no_object() -> None:
     objects = cronjob_objects(deployment(), WISH)
     assert [each["kind"] for each in objects] == ["ServiceAccount", "ConfigMap", "CronJob"]
     _, _, container = parts()
-    assert container["envFrom"] == [{"secretRef": {"name": "keys"}}]
+    assert container["envFrom"] == [{"secretRef": {"name": "keys", "optional": True}}]
     assert deployment().variables == ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY")
 
 

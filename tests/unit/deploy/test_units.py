@@ -84,12 +84,12 @@ def test_a_failed_run_is_a_failed_unit() -> None:
 def test_nothing_but_state_and_copies_is_writable() -> None:
     text = units()["backstay-payments-fra.service"]
     writable = [line.split("=")[1] for line in text.splitlines() if line.startswith("ReadWritePaths=")]
-    assert writable == ["/srv/backups", "/var/lib/node_exporter"]
+    assert writable == ["-/srv/backups", "-/var/lib/node_exporter"]
     assert "StateDirectory=backstay" in text
-    assert "RequiresMountsFor=/srv/backups" in text
+    assert "Wants=srv.mount srv-backups.mount\nAfter=srv.mount srv-backups.mount" in text
     assert "ProtectSystem=strict" in text
     elsewhere = units(state=PurePosixPath("/srv/state"))["backstay-payments-fra.service"]
-    assert "ReadWritePaths=/srv/state" in elsewhere
+    assert "ReadWritePaths=-/srv/state" in elsewhere
 
 
 def test_words_with_everything_in_them_stay_one_word() -> None:
@@ -103,7 +103,7 @@ def test_a_place_in_tmp_is_there_for_the_service_too(place: str, has_own: str) -
     text = found["backstay-payments-fra.service"]
     assert parsed(text)["Service"]["PrivateTmp"] == has_own
     writable = [line.partition("=")[2] for line in text.splitlines() if line.startswith("ReadWritePaths=")]
-    assert ({"/tmp", "/var/tmp"} <= set(writable)) == (has_own == "false"), "a backup needs temporary files"
+    assert ({"-/tmp", "-/var/tmp"} <= set(writable)) == (has_own == "false"), "a backup needs temporary files"
 
 
 def test_every_service_reads_the_variables_that_start_has_written() -> None:

@@ -152,7 +152,7 @@ def test_a_fresh_backup_of_another_cluster_is_ignored() -> None:
     def newest(cluster: str) -> tuple[datetime | None, str]:
         keep = timedelta(days=30)
         place = CopyStorage("disk", "", False, True)
-        with PlainCopy("files", place, keep, Sealing(), keep, opened, LocalDisk(), cluster).open() as there:
+        with PlainCopy("files", place, keep, Sealing, keep, opened, LocalDisk(), cluster).open() as there:
             return there.newest(NOW), there.state(NOW).point
 
     assert newest("prod") == (NOW - timedelta(days=9), own)
@@ -173,7 +173,7 @@ def test_a_backup_that_arrives_or_goes_meanwhile_is_not_called_bad() -> None:
         "files",
         CopyStorage("disk", "", False, True),
         keep,
-        Sealing(compress=True),
+        lambda: Sealing(compress=True),
         timedelta(days=1),
         opened,
         LocalDisk(),

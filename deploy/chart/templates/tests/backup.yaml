@@ -7,7 +7,7 @@ kind: Pod
 metadata:
   name: {{ $description.name }}-test
   namespace: {{ .Release.Namespace }}
-  labels: {{- include "backstay.labels" (list $description.name "test") | nindent 4 }}
+  labels: {{- merge (include "backstay.labels" (list $description.name "test") | fromYaml) (.Values.podLabels | default dict) | toYaml | nindent 4 }}
   annotations:
     helm.sh/hook: test
     helm.sh/hook-delete-policy: before-hook-creation

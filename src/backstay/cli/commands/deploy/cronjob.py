@@ -15,7 +15,7 @@ from backstay.cli.output.reporter import Reporting
 from backstay.config.parser import load
 from backstay.deploy.deployment import Deployment
 from backstay.deploy.kubernetes import cronjob_objects
-from backstay.deploy.pod import SYSTEM, PodOptions
+from backstay.deploy.pod import FILES, SYSTEM, PodOptions
 from backstay.errors.suggest import ROUTINE, suggest
 from backstay.formats.cron import first_times, longest_pause, read_schedule
 from backstay.formats.sizes import kubernetes_quantity
@@ -97,6 +97,24 @@ IMAGE = "backstay:latest"
     help="The Secret with the file operator.key, which decrypts backups. Adds a CronJob that tests restores and deletes "
     "expired backups.",
 )
+@click.option(
+    "--files-secret",
+    default="",
+    metavar="NAME",
+    help=f"A Secret whose files the pods get in {FILES}, such as a key file of Google.",
+)
+@click.option(
+    "--account-annotation",
+    multiple=True,
+    metavar="KEY=VALUE",
+    help="An annotation of the ServiceAccount, for a workload identity; repeatable.",
+)
+@click.option("--pod-label", multiple=True, metavar="KEY=VALUE", help="A further label of the pods; repeatable.")
+@click.option(
+    "--cluster-dns",
+    is_flag=True,
+    help="Resolve the names of Services. Then all names depend on the DNS of the cluster.",
+)
 @click.option("--openshift", is_flag=True, help="Add the SecurityContextConstraints that the pods need on OpenShift.")
 @click.option(
     "--pull-secret", default="", metavar="NAME", help="The Secret with the registry credentials to pull the image."
@@ -126,6 +144,10 @@ def cronjob(
     secret: str,
     signing_key_secret: str,
     identity_secret: str,
+    files_secret: str,
+    account_annotation: tuple[str, ...],
+    pod_label: tuple[str, ...],
+    cluster_dns: bool,
     openshift: bool,
     pull_secret: str,
     memory: str,
@@ -141,18 +163,22 @@ def cronjob(
     """
     deployment = deployment_of(chosen_file(config), cluster, state=state_dir, metrics=metrics_dir)
     options = PodOptions(
-        image,
-        namespace,
-        node,
-        _schedule(schedule),
-        secret or (deployment.name if deployment.variables else ""),
-        signing_key_secret,
-        pull_secret,
-        _quantity(scratch_size, "--scratch-size"),
-        _quantity(memory, "--memory"),
-        tolerate,
-        identity_secret,
-        openshift,
+        image=image,
+        namespace=namespace,
+        node=node,
+        schedule=_schedule(schedule),
+        secret=secret or (deployment.name if deployment.variables else ""),
+        signing_key_secret=signing_key_secret,
+        pull_secret=pull_secret,
+        scratch=_quantity(scratch_size, "--scratch-size"),
+        memory=_quantity(memory, "--memory"),
+        taints=tolerate,
+        identity_secret=identity_secret,
+        openshift=openshift,
+        files_secret=files_secret,
+        cluster_dns=cluster_dns,
+        pod_labels=_pairs(pod_label, "--pod-label"),
+        account_annotations=_pairs(account_annotation, "--account-annotation"),
     )
     if options.schedule:
         _tell_schedule(options.schedule, deployment, call.reporting)
@@ -173,6 +199,13 @@ def cronjob(
     documents["cronjob.yaml"] = heading + documents["cronjob.yaml"]
     click.echo(deliver(documents, directory, ""))
     click.echo(f"\nNext: {suggest(ROUTINE, 'kubectl apply -f {}', directory)}")
+
+
+def _pairs(texts: tuple[str, ...], option: str) -> dict[str, str]:
+    for text in texts:
+        if text.find("=") < 1:
+            raise errors.USAGE.error(f"`{text}` does not have the form KEY=VALUE", where=option)
+    return dict(text.split("=", 1) for text in texts)
 
 
 def _schedule(text: str) -> str:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from backstay.deploy.deployment import Deployment
-from backstay.deploy.pod import KubernetesObject, PodOptions
+from backstay.deploy.pod import FILES, KubernetesObject, PodOptions
 from backstay.errors.suggest import OWN, ROUTINE, Command, fragment, suggest
 
 
@@ -56,6 +56,10 @@ def manifests_heading(deployment: Deployment, options: PodOptions) -> str:
         ]
     if options.identity_secret:
         lines.append(_create_secret(options.identity_secret, where, Command(" --from-file=operator.key")))
+    if "gs" in deployment.credentials:
+        lines.append(
+            f"Google's key file comes from --files-secret: GOOGLE_APPLICATION_CREDENTIALS is then {FILES}/NAME."
+        )
     if "sftp" in deployment.credentials:
         lines.append(
             "The image of `make image` does not support SFTP: add backstay's extra `sftp` to it, or use `deploy systemd`."

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sys
+from dataclasses import replace
 from pathlib import Path, PurePosixPath
 
 import click
@@ -14,7 +15,7 @@ from backstay.cli.options.shared import Format, chosen_file, config_option
 from backstay.deploy.systemd import systemd_units
 from backstay.errors import ExitStatus
 from backstay.errors.suggest import ROUTINE, arguments, suggest
-from backstay.resolve.deployments import deployment_of, host_path
+from backstay.resolve.deployments import deployment_of, host_path, key_services_of
 
 
 @own_command(
@@ -82,9 +83,9 @@ def systemd(
 ) -> ExitStatus:
     """Print a systemd service and timer that back up CLUSTER of backstay.toml. With --start, install and start them.
 
-    The credentials for object stores come from /etc/backstay/backstay-CLUSTER.env, which only root can read. If this file does
-    not exist, --start writes it from the variables of this shell. If backstay.toml sets `archive` for the cluster, a second
-    service stores every change.
+    The credentials for storages and Vault come from /etc/backstay/backstay-CLUSTER.env, which only root can read. If this
+    file does not exist, --start writes it from the variables of this shell. If backstay.toml sets `archive` for the cluster,
+    a second service stores every change.
 
     If /etc/backstay/backstay.toml does not exist, --start creates it as a link to your configuration, so that every command finds
     it. With --start, the exit status is 3 if the first backup has a warning, or did not reach every repository.
@@ -100,6 +101,8 @@ def systemd(
     if start and not call.dry_run:
         from backstay.cli.commands.deploy.systemd_start import start_units
 
+        services = key_services_of(chosen_file(config), cluster, call.environment)
+        deployment = replace(deployment, credentials=(*deployment.credentials, *services))
         return start_units(call, deployment, units, directory, words, Path(config_path))
     if start:
         call.reporting.note(

@@ -5,10 +5,13 @@ If sending fails, the run only warns.
 
 from __future__ import annotations
 
+import re
 import socket
+import tomllib
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from datetime import datetime
+from pathlib import Path
 
 from backstay import errors
 from backstay.agent import troubles
@@ -20,17 +23,20 @@ from backstay.agent.alerts import (
     BACKUPS,
     BREAKS,
     CHECKS,
-    FILE_PREFIX,
     MAINTENANCE,
+    PROMISES,
     RETENTION,
     STALLED_ARCHIVE,
     Alarm,
     Topic,
     Trouble,
+    alert_file,
     has_trouble,
 )
 from backstay.agent.maintainer import MaintenanceReport
+from backstay.agent.objectives import Promised
 from backstay.agent.scheduler import AgentReport
+from backstay.agent.status import RUN_KILLED, UNIT_FAILED
 from backstay.cli.output.reporter import Reporting
 from backstay.config.model import Configuration
 from backstay.durable import LocalDisk
@@ -38,22 +44,12 @@ from backstay.errors import ExitStatus
 from backstay.resolve.repositories import Access
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.workers import unexpected
+from backstay.text.encoding import decode_text
 from backstay.text.values import span_text
 
-# Each topic has its own file, because the agent, the maintainer and the archive of a host are different processes.
-_FILES = {
-    BACKUPS: "agent",
-    BREAKS: "breaks",
-    CHECKS: "checks",
-    RETENTION: "retention",
-    MAINTENANCE: "maintainer",
-    ARCHIVE: "archive",
-    STALLED_ARCHIVE: "stalled-archive",
-}
-_INTERRUPTED = (
-    "the run ended during its test restore or while it deleted old backups\n"
-    "Next: if this host was not restarted, read the log of the run: it may need more memory or more time"
-)
+_INTERRUPTED = f"the run ended during its test restore or while it deleted old backups\nNext: {RUN_KILLED.remedy}"
+_OF_START = frozenset((UNIT_FAILED.code, errors.CONFIGURATION_INVALID.code))
+"""These troubles are over as soon as a run starts."""
 
 
 def chosen_receiver(configuration: Configuration, environment: Mapping[str, str]) -> Receiver | None:
@@ -95,6 +91,26 @@ def archive_alarm(
     return tell
 
 
+def tell_invalid_configuration(
+    file: Path, problem: errors.BackstayError, cluster: str, access: Access, reporting: Reporting
+) -> None:
+    """Send the alert about a backstay.toml with a mistake, with the settings of those lines that can still be read."""
+    settings: dict[str, str] = {}
+    with suppress(OSError, ValueError, errors.BackstayError):
+        text = decode_text(file.read_bytes())
+        for line in re.findall(r"^\s*(?:alert|state_dir)\s*=[^\r\n]*", text, re.MULTILINE):
+            settings |= {key: str(value) for key, value in tomllib.loads(line).items()}
+        state = Path(settings["state_dir"]) if "state_dir" in settings else None
+        configuration = Configuration(
+            clusters={}, repositories={}, tiers={}, state_dir=state, alert=settings.get("alert", "")
+        )
+        access = access.of(configuration)
+        # Only clusters that this host has backed up: a mistake in a first draft needs no alert.
+        for directory in sorted((access.state_directory / "clusters").iterdir()):
+            if directory.name == cluster or (not cluster and directory.name in text):
+                Alerts(configuration, directory.name, access, reporting).tell_error(problem)
+
+
 class Alerts:
     """Sends the alerts of one run. `status` is `WARNINGS` if a message could not be sent; then no further one is tried."""
 
@@ -108,7 +124,10 @@ class Alerts:
         is_silent: bool = False,
     ) -> None:
         self._receiver = None if is_silent else chosen_receiver(configuration, access.environment)
-        self._directory = access.state_directory / "clusters" / cluster
+        self._is_silent = is_silent
+        self._state = access.state_directory
+        self._other_clusters = configuration.clusters.keys() - {cluster}
+        self._copies = tuple(configuration.clusters[cluster].places) if cluster in configuration.clusters else ()
         self._cluster = cluster
         self._environment = access.environment
         self._reporting = reporting
@@ -116,10 +135,38 @@ class Alerts:
         self._is_expecting = False
         self.status = ExitStatus.OK
 
+    def tell_killed_run(self, began: datetime | None) -> bool:
+        """Tell that the last run was killed, if it was. `began` is the time of its unfinished attempt. Call this with the lock."""
+        if began is not None:
+            finding = RUN_KILLED.at(self._cluster, f"the run that began at {began:%Y-%m-%d %H:%M} UTC was killed")
+            self.tell(self._of_errors, troubles.of_failed_run(finding, self._copies))
+            return True
+        if self._of_errors is BACKUPS and troubles.INTERRUPTED in self._present_codes(CHECKS):
+            self.tell(CHECKS, None)
+            return True
+        return False
+
+    def tell_failed_unit(self, reason: str) -> None:
+        """Tell that systemd has given up on a run that had no chance to say so."""
+        self.tell(self._of_errors, troubles.of_failed_run(UNIT_FAILED.at(self._cluster, reason), self._copies))
+
+    @property
+    def has_told_error(self) -> bool:
+        """Whether the last run has reported a failure itself."""
+        return bool(set(self._present_codes(self._of_errors)) - {UNIT_FAILED.code})
+
+    def tell_error(self, problem: errors.BackstayError) -> None:
+        """Tell that an error has ended the run."""
+        self.tell(self._of_errors, troubles.of_error(problem))
+
     def tell_backups(self, report: AgentReport, missed_since: datetime | None) -> None:
         """Tell whether the backups were made. `missed_since` is the time of the backup before, if that is older than the RPO."""
         self.tell(BREAKS, troubles.of_breaks(report))
-        is_told = self.tell(BACKUPS, troubles.of_backups(report))
+        trouble = troubles.of_backups(report)
+        has_failures = any(report.memory.of(name).problem for name in report.copies)
+        if trouble is None and not has_failures and not _OF_START.isdisjoint(self._present_codes(BACKUPS)):
+            trouble = Trouble()
+        is_told = self.tell(BACKUPS, trouble)
         if missed_since is not None and report.has_saved and not is_told:
             # Nobody was told, so no run has failed: none was started.
             text = (
@@ -133,16 +180,18 @@ class Alerts:
         if (alarm := self._alarm(CHECKS)) is not None:
             self._is_expecting = True
             alarm.note(
-                Trouble(codes=("interrupted",), lines=(_INTERRUPTED,), unchecked=report.copies), SystemClock().now()
+                Trouble(codes=(troubles.INTERRUPTED,), lines=(_INTERRUPTED,), unchecked=report.copies),
+                SystemClock().now(),
             )
 
-    def tell_results(self, report: AgentReport | MaintenanceReport) -> None:
+    def tell_results(self, report: AgentReport | MaintenanceReport, promised: Promised) -> None:
         """Tell how verification and maintenance have ended. Healthchecks also gets a message after each good backup."""
         if isinstance(report, MaintenanceReport):
             self.tell(MAINTENANCE, troubles.of_maintenance(report))
             return
         checks = troubles.of_checks(report)
         self.tell(CHECKS, Trouble(unchecked=report.copies) if checks is None and self._is_expecting else checks)
+        self.tell(PROMISES, troubles.of_promises(report, promised))
         self.tell(RETENTION, troubles.of_retention(report))
         if self._receiver is not None and self._receiver.service is Service.HEALTHCHECKS and report.has_saved:
             self._send_good_news(f"A backup of {self._cluster} was made", "")
@@ -166,7 +215,7 @@ class Alerts:
                 alarm.note(trouble, now)
             return False
         try:
-            return alarm.tell(trouble, now, self._environment)
+            return alarm.tell(trouble, now, self._environment, is_alone=self._is_alone())
         except errors.BackstayError as problem:
             self._warn(problem)
             return True
@@ -179,19 +228,38 @@ class Alerts:
         except Exception as defect:  # any error, because perhaps nobody reads the log of this run
             problem = defect if isinstance(defect, errors.BackstayError) else unexpected(defect)
             if problem.kind is not errors.RUN_AT_WORK:
-                self.tell(self._of_errors, troubles.of_error(problem))
+                self.tell_error(problem)
             raise
 
     def _alarm(self, topic: Topic) -> Alarm | None:
-        file = self._directory / f"{FILE_PREFIX}{_FILES[topic]}"
-        return None if self._receiver is None else Alarm(self._receiver, file, self._cluster, LocalDisk(), topic)
+        file = alert_file(self._state, self._cluster, topic)
+        return None if self._is_silent else Alarm(self._receiver, file, self._cluster, LocalDisk(), topic)
+
+    def _present_codes(self, topic: Topic) -> tuple[str, ...]:
+        alarm = self._alarm(topic)
+        return () if alarm is None else alarm.last.present.codes
+
+    def _is_alone(self) -> bool:
+        """Whether no other cluster has a trouble. At Healthchecks, all clusters share one check, which good news would reset."""
+        return not any(has_trouble(self._state / "clusters" / name) for name in self._other_clusters)
 
     def _send_good_news(self, subject: str, text: str) -> None:
-        if self._receiver is not None and self.status is ExitStatus.OK and not has_trouble(self._directory):
+        if (
+            self._receiver is not None
+            and self.status is ExitStatus.OK
+            and not has_trouble(self._state / "clusters" / self._cluster)
+        ):
             try:
                 send(
                     self._receiver,
-                    Message(cluster=self._cluster, state="ok", subject=subject, text=text, name=BACKUPS.name),
+                    Message(
+                        cluster=self._cluster,
+                        state="ok",
+                        subject=subject,
+                        text=text,
+                        name=BACKUPS.name,
+                        is_last=self._is_alone(),
+                    ),
                     self._environment,
                 )
             except errors.BackstayError as problem:

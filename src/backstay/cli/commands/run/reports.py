@@ -170,7 +170,7 @@ def agent_text(report: AgentReport, restored: RestoredPoint | None = None) -> st
                     f"    no longer marked, because the retention rules keep them now: {outcome.check.recalled}"
                 )
         lines += _own_lines(outcome.maintenance)
-        lines += [f"    {found}" for found in outcome.findings if found.severity > Severity.NOTE]
+        lines += [f"    {found}" for found in dict.fromkeys(outcome.findings) if found.severity > Severity.NOTE]
         if outcome.check_failure is not None:
             lines.append(f"    saved, but not verified, and no old one marked: {outcome.check_failure}")
     return "\n".join(lines)

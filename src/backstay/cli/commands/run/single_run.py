@@ -1,0 +1,391 @@
+"""One run: it reads backstay.toml, does what is due, and reports that in its output, in alerts and in metrics."""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import os
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import AbstractContextManager, contextmanager
+from dataclasses import dataclass, replace
+from datetime import datetime
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from backstay import errors
+from backstay.agent.alerts import MAINTENANCE, TOPICS, open_troubles
+from backstay.agent.journal import RunJournal, RunMemory
+from backstay.agent.maintainer import MaintenanceReport, maintain, wants_rebuild
+from backstay.agent.metrics import AGENT, LAST_SUCCESS, MAINTAINER, exposition, samples, trouble_samples
+from backstay.agent.metrics_export import push, series_beside, write_textfile
+from backstay.agent.objectives import Promised
+from backstay.agent.own_maintenance import is_due, maintain_own
+from backstay.agent.repository_destination import RepositoryCopy, Tools
+from backstay.agent.scheduler import Agent, AgentReport
+from backstay.agent.stalled_archives import stalled_archives
+from backstay.agent.troubles import copies_to_recheck
+from backstay.backup.archive.status_files import read_reports
+from backstay.backup.live_snapshot import CompanionOptions, ReadCluster, read_cluster
+from backstay.cli import invocation
+from backstay.cli.commands.run.alerts import Alerts, archive_alarm, tell_invalid_configuration
+from backstay.cli.commands.run.archive_threads import Archives, reached_options
+from backstay.cli.commands.run.reports import (
+    agent_plain,
+    agent_text,
+    maintenance_plain,
+    maintenance_text,
+    plan_plain,
+    plan_text,
+    rebuilds_plain,
+    rebuilds_text,
+)
+from backstay.cli.commands.run.signing_keys import signing_keys
+from backstay.cli.context import Call
+from backstay.cli.options.shared import Format, chosen_file
+from backstay.cli.output.reporter import Reporting
+from backstay.config.model import Cluster
+from backstay.config.objectives import promise_of
+from backstay.config.parser import load
+from backstay.durable import LocalDisk, remove_leftovers
+from backstay.errors import ExitStatus
+from backstay.etcd.connection_options import ConnectionOptions
+from backstay.resolve.clusters import host_root
+from backstay.resolve.connection_options import ConnectionSettings
+from backstay.resolve.destinations import ConfiguredCopy, Wiring, promised_to, usual_tools
+from backstay.resolve.etcd_program import etcd_for_drills
+from backstay.resolve.repositories import Access
+from backstay.resolve.repository_names import named_cluster
+from backstay.resolve.running_history import has_other_history
+from backstay.restore.drill_backup import drill_point
+from backstay.restore.verify import Drill
+from backstay.runtime.clock import SystemClock
+from backstay.runtime.workers import ThreadedWorkers
+
+if TYPE_CHECKING:
+    from backstay.restore.restore import RestoredPoint
+
+
+_FIRST_OF_SYSTEMD = 200
+"""From this exit status on, systemd could not start the program (systemd.exec(5))."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RunOptions:
+    """The options of `backstay run`."""
+
+    cluster: str
+    connection: ConnectionSettings
+    access: Access
+    signing_keys: tuple[Path, ...]
+    scratch: Path | None
+    metrics_file: Path | None
+    push_to: str
+    etcd: Path | None
+    scale: float
+    is_test: bool
+    is_requested: bool
+
+
+class SingleRun:
+    """Each run reads backstay.toml, the credentials and the storages anew. Raises the errors of reading that file."""
+
+    def __init__(self, call: Call, options: RunOptions) -> None:
+        file = chosen_file(options.access.config)
+        try:
+            self._configuration = load(file)
+        except errors.ConfigurationInvalid as problem:
+            if not call.dry_run:
+                tell_invalid_configuration(file, problem, options.cluster, options.access, call.reporting)
+            raise
+        self._call = call
+        self._options = options
+        self._cluster = cluster = named_cluster(self._configuration, options.cluster, file)
+        self._access = access = options.access.of(self._configuration)
+        if not call.dry_run:
+            invocation.current().log.keep(access.state_directory, "run")
+        self._alerts = Alerts(self._configuration, cluster.name, access, call.reporting, is_silent=call.dry_run)
+        self._journal = RunJournal(access.state_directory, cluster.name, LocalDisk(), cluster.places)
+        self._promise = promised_to(cluster, options.scale)
+        self._restored: list[RestoredPoint] = []
+        self._status = ExitStatus.OK
+
+    def work(self, *, tells_idle: bool = True, archives: Archives | None = None) -> ExitStatus:
+        """Do what is due. `archives` are those of a command that keeps running."""
+        with self._alerts.guarding():
+            role = self._role()
+            wiring = self._wiring()
+            try:
+                if self._call.dry_run:
+                    self._show_plan(role, wiring)
+                    return ExitStatus.OK
+                with self._attempt(role):
+                    with contextlib.suppress(OSError):  # a drill that was killed has left its backup unencrypted
+                        remove_leftovers(wiring.tools.spill)
+                    report, memory = self._maintain(wiring) if role == MAINTAINER else self._back_up(wiring)
+                    self._alerts.tell_results(report, self._promise)
+            finally:
+                wiring.tools.progress.finish()
+            if role == AGENT and self._promise.has_archive:
+                self._keep_archives(wiring, archives)
+            self._show_report(report, role, tells_idle=tells_idle)
+            self._publish_metrics(memory, role)
+            return _worse(_worse(report.exit_status, self._status), self._alerts.status)
+
+    def report_failed_unit(self) -> ExitStatus:
+        """Send the alert about a failed unit, unless its run has sent one. systemd describes the failure in variables."""
+        result = self._access.environment.get("SERVICE_RESULT", "unknown")
+        status = self._access.environment.get("EXIT_STATUS", "")
+        if result == "exit-code" and status.isdecimal() and ExitStatus.USAGE <= int(status) < _FIRST_OF_SYSTEMD:
+            return ExitStatus.OK
+        role = MAINTAINER if self._access.is_given else AGENT
+        with self._journal.lock(is_maintainer=role == MAINTAINER):
+            has_crashed = status == "1" and self._alerts.has_told_error
+            if not self._alerts.tell_killed_run(self._journal.unfinished_attempt(role)) and not has_crashed:
+                self._alerts.tell_failed_unit(
+                    f"the unit has failed with the result `{result}`, status {status or 'unknown'}"
+                )
+        self._publish_metrics(self._journal.load(), role)
+        return self._alerts.status
+
+    @contextmanager
+    def _attempt(self, role: str) -> Iterator[None]:
+        """Hold the lock. A killed run is reported first, because this one may be killed at the same step."""
+        with self._journal.lock(is_maintainer=role == MAINTAINER, waits=self._options.is_test):
+            began = self._journal.unfinished_attempt(role)
+            if self._alerts.tell_killed_run(began) and began is not None:
+                self._publish_metrics(self._journal.load(), role)
+            is_terminated = False
+            try:
+                yield
+            except KeyboardInterrupt as interruption:
+                # systemd and Kubernetes end a run that takes too long with SIGTERM. A person types Ctrl-C.
+                is_terminated = str(interruption) == "SIGTERM"
+                raise
+            finally:
+                if not is_terminated:
+                    self._journal.end_attempt(role)
+
+    def _role(self) -> str:
+        access = self._access
+        if not (access.identities() or access.passphrase or access.asks_services):
+            return AGENT
+        if self._options.is_test or self._options.is_requested:
+            option = "--test" if self._options.is_test else "--now"
+            raise errors.USAGE.error(
+                f"{option} cannot be used with an identity (private key)",
+                where=option,
+                why=f"{option} makes a backup, but with an identity, `run` only tests, merges and deletes existing backups",
+                next_step="leave out --identity and --passphrase, and unset BACKSTAY_IDENTITY and BACKSTAY_PASSPHRASE",
+            )
+        _tell_role(access, self._call.reporting)
+        return MAINTAINER
+
+    def _wiring(self) -> Wiring:
+        return Wiring(
+            access=self._access,
+            reporter=self._call.reporting,
+            tools=usual_tools(self._access, self._call.reporting, self._options.scratch),
+            keys=signing_keys(self._options.signing_keys, self._access.environment),
+        )
+
+    def _copies_with_drill(self, wiring: Wiring) -> list[ConfiguredCopy]:
+        drill = _drill_with(self._options.etcd, self._cluster, self._access, wiring.tools)
+        return replace(wiring, tools=replace(wiring.tools, drill=drill)).copies(self._cluster, self._promise)
+
+    def _reach(self) -> ConnectionOptions:
+        return reached_options(self._cluster, self._options.connection, self._access)
+
+    def _agent(self, wiring: Wiring) -> Agent[ReadCluster]:
+        state = self._access.state_directory
+        reach = functools.cache(self._reach)
+        open_source = _opener(self._cluster, reach, self._access, self._options.scratch, self._call.reporting)
+        if self._options.is_test:
+            open_source = _with_test_restore(open_source, wiring.tools, self._restored)
+        return Agent(
+            self._promise,
+            wiring.copies(self._cluster, self._promise),
+            open_source,
+            clock=wiring.tools.clock,
+            workers=ThreadedWorkers(),
+            has_other_history=lambda: has_other_history(state, self._cluster.name, reach),
+            before_work=lambda: self._journal.begin_attempt(AGENT, self._call.now()),
+            recheck=copies_to_recheck(state, self._cluster.name),
+        )
+
+    def _back_up(self, wiring: Wiring) -> tuple[AgentReport, RunMemory]:
+        before = self._journal.load()
+        at_once = self._options.is_test or self._options.is_requested or self._journal.is_requested
+        report = self._agent(wiring).run(before, at_once=at_once)
+        memory = self._save_memory(report.memory, before)
+        self._journal.clear_request()
+        self._alerts.tell_backups(report, _missed_since(self._promise, before, report.started))
+        if not self._promise.maintains or not any(map(is_due, report.outcomes)):
+            return report, memory
+        # From here on, a killed run has made its backups, and is a trouble of the checks.
+        self._alerts.expect_maintenance(report)
+        self._journal.end_attempt(AGENT)
+        maintained = maintain_own(
+            self._promise, _repositories(self._copies_with_drill(wiring)), report, wiring.tools.clock
+        )
+        return maintained, self._save_memory(maintained.memory, report.memory)
+
+    def _maintain(self, wiring: Wiring) -> tuple[MaintenanceReport, RunMemory]:
+        if self._options.etcd is not None:
+            etcd_for_drills(self._options.etcd, self._access.environment)  # refuse a wrong --etcd at once
+        before = self._journal.load()
+        self._journal.begin_attempt(MAINTAINER, self._call.now())
+        report = maintain(self._promise, self._copies_with_drill(wiring), before, clock=wiring.tools.clock)
+        return report, self._save_memory(report.memory, before)
+
+    def _keep_archives(self, wiring: Wiring, archives: Archives | None) -> None:
+        state = self._access.state_directory
+        name = self._cluster.name
+        copies = _repositories(wiring.copies(self._cluster, self._promise))
+        if archives is not None:
+            tell = archive_alarm(self._configuration, name, self._access, self._call.reporting)
+            archives.keep(name, copies, self._reach, state, tell)
+        self._alerts.tell_stalled_archive(lambda: stalled_archives(state, name, copies, self._call.now()))
+
+    def _save_memory(self, memory: RunMemory, before: RunMemory) -> RunMemory:
+        with self._as_warning("the results of this run could not be saved in the state directory of this host: "):
+            memory = self._journal.save(memory, before)
+        return memory
+
+    def _show_plan(self, role: str, wiring: Wiring) -> None:
+        memory = self._journal.load()
+        if role == MAINTAINER:
+            rebuilds = {
+                name: wants_rebuild(self._promise, memory.of(name), self._call.now()) for name in self._cluster.places
+            }
+            self._call.show(rebuilds_plain(rebuilds), lambda: rebuilds_text(rebuilds))
+        else:
+            plan = self._agent(wiring).plan(memory)
+            self._call.show(plan_plain(plan), lambda: plan_text(plan))
+
+    def _show_report(self, report: AgentReport | MaintenanceReport, role: str, *, tells_idle: bool) -> None:
+        status = _worse(report.exit_status, self._status)
+        if isinstance(report, AgentReport):
+            data = agent_plain(report, *self._restored)
+            text = agent_text(report, *self._restored)
+        else:
+            data = maintenance_plain(report)
+            text = maintenance_text(report)
+        has_worked = not isinstance(report, AgentReport) or bool(report.due)
+        is_shown = has_worked or tells_idle
+        if self._call.reporting.quiet and self._call.output is Format.TABLE:  # in cron: every line becomes a mail
+            is_shown = has_worked and status is not ExitStatus.OK
+        log = invocation.current().log.path
+        if log is not None and status is not ExitStatus.OK:
+            data = {**data, "log": str(log)}
+            text = f"{text.rstrip()}\nlog: {log}"
+        if is_shown:
+            self._call.show({**data, "role": role, "exit_status": int(status)}, lambda: text)
+
+    def _publish_metrics(self, memory: RunMemory, role: str) -> None:
+        state = self._access.state_directory
+        name = self._cluster.name
+        storages = {copy.name: copy.place for copy in promise_of(self._cluster).copies}
+        archives = read_reports(state, name) if role == AGENT else {}
+        measured = list(samples(self._promise, storages, memory, self._call.now(), role, archives))
+        topics = [topic for topic in TOPICS if (topic is MAINTENANCE) == (role == MAINTAINER)]
+        measured += trouble_samples(name, open_troubles(state, name, topics))
+        if (file := self._options.metrics_file) is not None:
+            # A maintainer leaves out the metrics that the agent writes too: the agent runs more often, so its numbers are newer.
+            left_out = series_beside(file) if role == MAINTAINER else frozenset()
+            with self._as_warning():
+                write_textfile(LocalDisk(), file, exposition(measured, without=left_out))
+        if self._options.push_to:
+            is_whole = sum(sample.metric is LAST_SUCCESS for sample in measured) == len(storages)
+            with self._as_warning():
+                push(self._options.push_to, (("cluster", name), ("role", role)), exposition(measured), replace=is_whole)
+
+    @contextmanager
+    def _as_warning(self, introduction: str = "") -> Iterator[None]:
+        """For the steps after the backups, which exist even if the step fails."""
+        try:
+            yield
+        except errors.BackstayError as problem:
+            self._call.reporting.warn(f"{introduction}{problem}", code=problem.kind.code)
+            self._status = ExitStatus.WARNINGS
+
+
+def _repositories(copies: Sequence[ConfiguredCopy]) -> list[RepositoryCopy]:
+    return [copy for copy in copies if isinstance(copy, RepositoryCopy)]
+
+
+def _missed_since(promise: Promised, memory: RunMemory, now: datetime) -> datetime | None:
+    """The time of the last backup of this host, if it is so old that at least one later backup was missed."""
+    last = max((run.started for copy in memory.copies.values() if (run := copy.last_good) is not None), default=None)
+    return last if last is not None and now - last > promise.rpo + promise.interval / 2 else None
+
+
+def _tell_role(access: Access, reporting: Reporting) -> None:
+    """Tell that a run makes no backup because of a variable, which may have been set for another command."""
+    names = ("BACKSTAY_IDENTITY", "BACKSTAY_PASSPHRASE")
+    if not access.identity_files and (given := next((name for name in names if access.environment.get(name)), "")):
+        reporting.note(
+            f"{given} is set, so `run` makes no backups: with a key that decrypts backups, it only tests, merges and deletes "
+            "existing backups"
+        )
+
+
+def _opener(
+    cluster: Cluster,
+    reached: Callable[[], ConnectionOptions],
+    access: Access,
+    scratch: Path | None,
+    reporting: Reporting,
+) -> Callable[[], AbstractContextManager[ReadCluster]]:
+    def opened() -> AbstractContextManager[ReadCluster]:
+        root = host_root(access.environment)
+        return read_cluster(
+            reached(),
+            access.scratch(scratch),
+            disk=LocalDisk(),
+            clock=SystemClock(),
+            progress=reporting.watch(),
+            companions=CompanionOptions(root, cluster.companions, cluster.companion_recipients),
+        )
+
+    return opened
+
+
+def _with_test_restore(
+    opener: Callable[[], AbstractContextManager[ReadCluster]], tools: Tools, restored: list[RestoredPoint]
+) -> Callable[[], AbstractContextManager[ReadCluster]]:
+    """Like `opener`, but restores the data as a test before any place gets it, and adds the result to `restored`."""
+    from backstay.agent.restore_test import restore_as_test
+
+    @contextmanager
+    def opened() -> Iterator[ReadCluster]:
+        with opener() as source:
+            restored.append(restore_as_test(source, tools))
+            yield source
+
+    return opened
+
+
+def _worse(status: ExitStatus, other: ExitStatus) -> ExitStatus:
+    """`other` if `status` is OK, else `status`."""
+    return other if status is ExitStatus.OK else status
+
+
+def _drill_with(etcd: Path | None, cluster: Cluster, access: Access, tools: Tools) -> Drill | None:
+    """The function that tests a restored backup with a real etcd; None if no etcd program was found.
+
+    If the program `etcd` does not work, the drill fails.
+    """
+    if etcd is None and etcd_for_drills(None, access.environment) is None:
+        return None
+    # The agent runs for months, and an upgrade replaces etcd's image. So each drill looks for the program again.
+    return lambda point: drill_point(
+        point,
+        etcd_for_drills(etcd, access.environment),
+        scratch=tools.spill,
+        user=cluster.user,
+        password=access.environment.get("BACKSTAY_PASSWORD", "") if cluster.user else "",
+        disk=LocalDisk(),
+        clock=SystemClock(),
+        entropy=os.urandom,
+        progress=tools.progress,
+    )
