@@ -153,8 +153,8 @@ def test_a_dead_share_a_killed_run_and_a_unit_that_cannot_start_alert(host: Host
     assert next_night(host) == [WORKING], "the unit mounts the share"
 
     override = "/etc/systemd/system/backstay-etcd.service.d"
-    kill = "until test -e /var/lib/backstay/clusters/etcd/attempt-agent; do sleep 0.1; done; systemctl kill -s KILL --kill-whom main backstay-etcd"
-    host.check(f"systemd-run sh -c '{kill}'")
+    wait = "until test -e /var/lib/backstay/clusters/etcd/attempt-agent; do sleep 0.1; done"
+    host.check(f"systemd-run sh -c '{wait}; systemctl kill -s KILL --kill-whom main backstay-etcd'")
     assert next_night(host) == [FAILING]
     assert "was killed" in host.check("cat /var/lib/backstay/mails")
     assert next_night(host) == [WORKING]

@@ -16,6 +16,7 @@ from backstay.agent.alert_formats import Message
 from backstay.agent.alert_receivers import read_receiver
 from backstay.agent.alerts import BACKUPS, CHECKS, REMIND_AFTER, Alarm, Trouble
 from backstay.durable import LocalDisk
+from backstay.runtime.clock import SystemClock
 from tests.support import peers
 from tests.support.alert_servers import SENDER, Alertmanager, Postfix
 
@@ -40,7 +41,7 @@ def test_postfix_takes_a_complete_mail_from_the_sender_that_it_knows_and_a_refus
     assert mail.get_payload(decode=True) == message.text.encode()
 
 
-def test_alertmanager_fires_each_trouble_until_it_ends(tmp_path: Path) -> None:
+def test_alertmanager_fires_each_trouble_until_it_ends(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     now = datetime.now(UTC)
     with Alertmanager(peers.tool("alertmanager"), tmp_path) as server:
         backups, checks = (
@@ -58,3 +59,10 @@ def test_alertmanager_fires_each_trouble_until_it_ends(tmp_path: Path) -> None:
         )
         backups.tell(Trouble(), now + REMIND_AFTER, {})
         assert [alert["labels"]["alertname"] for alert in server.firing()] == [CHECKS.name]
+    with server:  # it forgets its alerts when it restarts
+        checks = Alarm(read_receiver(server.address), tmp_path / f"alert-{CHECKS.name}", "shop", LocalDisk(), CHECKS)
+        checks.tell(None, now + timedelta(minutes=1), {})
+        assert [alert["labels"]["alertname"] for alert in server.firing()] == [CHECKS.name]
+        monkeypatch.setattr(SystemClock, "now", lambda _: datetime.now(UTC) + timedelta(minutes=1))
+        checks.tell(Trouble(), now + timedelta(minutes=2), {})
+        assert not server.firing(), "although the clock of this host is ahead"

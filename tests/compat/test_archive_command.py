@@ -7,7 +7,7 @@ import re
 import subprocess
 import sys
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -22,6 +22,7 @@ from backstay.snapshot.opened import open_file
 from backstay.testing import Etcd as Served
 from tests.support.etcd_process import EtcdCluster, StartEtcd
 from tests.support.peers import Peer
+from tests.support.s3_stand_in import Refusal, S3StandIn
 
 TOML = """
 state_dir = "{root}/state"
@@ -125,6 +126,34 @@ def test_run_sends_an_alert_about_its_archive_and_ends_cleanly(
         etcd.launch()
         until(lambda: bool(re.search("^ok .* the archive stores", alerts.read_text(), re.MULTILINE)))
     assert process.returncode == 0
+
+
+def test_a_refused_archive_reads_its_new_credentials(
+    newest_peer: Peer, start_etcd: StartEtcd, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def refuse(_method: str, _path: str, headers: Mapping[str, str]) -> Refusal | None:
+        return None if f"={valid}/" in headers["authorization"] else (403, "InvalidAccessKeyId")
+
+    def batches() -> int:
+        return sum("/log/" in name for name in [*bucket.objects])
+
+    etcd = start_etcd(newest_peer)
+    _, common = configured(tmp_path, etcd.endpoint)
+    valid = "old"
+    credentials = tmp_path / "credentials"
+    credentials.write_text("[default]\naws_access_key_id = old\naws_secret_access_key = long-secret\n")
+    monkeypatch.setenv("AWS_SHARED_CREDENTIALS_FILE", str(credentials))
+    with S3StandIn(refuse) as bucket, Client(ConnectionOptions.of([etcd.endpoint])) as client:
+        near = LocalStore(tmp_path / "near")
+        bucket.objects |= {f"pre/{blob.name}": (tmp_path / "near" / blob.name).read_bytes() for blob in near.list()}
+        file = tmp_path / "backstay.toml"
+        file.write_text(file.read_text().replace(str(tmp_path / "near"), bucket.location()))
+        with archived("archive", common):
+            until(lambda: batches() > 0)
+            valid = "new"
+            credentials.write_text(credentials.read_text().replace("old", valid))
+            client.kv.put(KEY.encode(), b"after")
+            until(lambda: any(how == "PUT" and not refuse(how, path, headers) for how, path, headers in bucket.asked))
 
 
 def test_a_running_archive_follows_new_keys_and_ends_when_its_key_is_revoked(

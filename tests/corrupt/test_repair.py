@@ -18,6 +18,7 @@ from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.losses import Losses, ManifestRange
 from backstay.repository.notes.write_offs import put_write_off
 from backstay.repository.points.damage import lost_points
+from tests.support.followed_cluster import BatchWriter, state_of
 from tests.support.maintained_repository import MaintainedRepository
 from tests.support.repository_cli import RepositoryCli
 from tests.support.sample_repository import Cluster
@@ -111,6 +112,43 @@ def test_after_a_repair_all_that_is_listed_restores_and_nothing_that_restored_is
         assert not site.json("repair", site.place)["changed"], file
         site.json("copy", site.place, _empty(site.directory / "mirror"))
         site.json("retention", "sweep", site.place)
+
+
+@pytest.mark.parametrize("harm", few([flip, Path.unlink], 1))
+def test_a_repair_keeps_each_revision_of_an_archive_and_of_merged_files(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], harm: Callable[[Path], None], sample: Sample
+) -> None:
+    site = Site(tmp_path, capsys)
+    repo = MaintainedRepository(store=LocalStore(site.place), spill=tmp_path)
+    site.cluster = cluster = Cluster()
+    points = []
+    for number in range(5):
+        cluster.put(b"/key", b"%d" % number * 300)
+        points.append(repo.back_up(cluster))
+    repo.expire([point.manifest for point in points[1:3]])
+    repo.pass_time(days=2)
+    repo.merge()
+    assert site.files("runs/*/merged/**/*")
+    archive = BatchWriter(repo, points[-1])
+    for number in range(5):
+        cluster.put(b"/archived", b"%d" % number)
+        archive.cut(cluster, seconds=[(int(repo.now.timestamp()), cluster.revision)])
+        repo.pass_time(seconds=1)
+        if number == 1:
+            repo.back_up(cluster)
+    cluster.file(tmp_path / f"{cluster.revision}.db")
+    site.key.touch(0o600)
+    site.key.write_text(repo.operator.secret)
+    state_of(repo, site.state)
+    revisions = [str(revision) for revision in range(2, cluster.revision + 1)]
+    assert len(site.restored(revisions, site.key)) >= 8, site.err
+    for file in site.damaged_in_turn(list(sample(site.files("runs/**/*") + site.files("manifests/*/*"), 7)), harm):
+        before = site.restored(revisions, site.key)
+        assert site.repair("--yes", "-i", site.key) == 0, (file, site.err)
+        assert before.keys() <= site.restored(revisions, site.key).keys(), file
+        assert list(site.restored(site.listed(), site.key)) == site.listed(), file
+        assert site.run("verify", site.place, "--all", "-i", site.key) == 0, (file, site.out, site.err)
+        assert site.run("status", site.place, "-i", site.key) == 0, (file, site.out, site.err)
 
 
 def _empty(directory: Path) -> Path:

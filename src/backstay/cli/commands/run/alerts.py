@@ -37,6 +37,7 @@ from backstay.agent.maintainer import MaintenanceReport
 from backstay.agent.objectives import Promised
 from backstay.agent.scheduler import AgentReport
 from backstay.agent.status import RUN_KILLED, UNIT_FAILED
+from backstay.backup.archive.status_files import present_problems
 from backstay.cli.output.reporter import Reporting
 from backstay.config.model import Configuration
 from backstay.durable import LocalDisk
@@ -203,6 +204,13 @@ class Alerts:
             now = SystemClock().now()
             is_due = checked is None or not checked <= now < checked + STALLED_ARCHIVE.patience
             self.tell(STALLED_ARCHIVE, look() if is_due else None)
+
+    def end_archive_troubles(self) -> None:
+        """End the troubles of an archive that backstay.toml no longer asks for."""
+        if present_problems(self._state, self._cluster, SystemClock().now()):
+            return  # somebody runs `backstay archive` all the same
+        for topic in (ARCHIVE, STALLED_ARCHIVE):
+            self.tell(topic, Trouble() if self._present_codes(topic) else None)
 
     def tell(self, topic: Topic, trouble: Trouble | None) -> bool:
         """Send the message that is due about `topic`. Returns whether one was due. `trouble` is None if there is no news."""

@@ -127,6 +127,8 @@ class SingleRun:
                 wiring.tools.progress.finish()
             if role == AGENT and self._promise.has_archive:
                 self._keep_archives(wiring, archives)
+            elif role == AGENT:
+                self._alerts.end_archive_troubles()
             self._show_report(report, role, tells_idle=tells_idle)
             self._publish_metrics(memory, role)
             return _worse(_worse(report.exit_status, self._status), self._alerts.status)

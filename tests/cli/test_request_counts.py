@@ -1,0 +1,68 @@
+"""What `status` and a test restore ask of a bucket, where each request and each byte costs money."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from tests.support.repository_cli import RepositoryCli
+from tests.support.s3_stand_in import S3StandIn
+from tests.support.sample_repository import Cluster
+from tests.support.sampling import few
+
+KEYS = {"AWS_ACCESS_KEY_ID": "key", "AWS_SECRET_ACCESS_KEY": "long-secret"}
+
+
+@pytest.fixture
+def bucket() -> Iterator[S3StandIn]:
+    with S3StandIn() as server:
+        yield server
+
+
+@pytest.fixture
+def cli(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> RepositoryCli:
+    cli = RepositoryCli(tmp_path, capsys)
+    cli.found()
+    return cli
+
+
+def upload_backups(cli: RepositoryCli, bucket: S3StandIn, cluster: Cluster, count: int) -> None:
+    for number in range(count):
+        cluster.put(b"/key", b"%d" % number)
+        cli.back_up(cluster)
+    cli.json("verify", cli.place, "-i", cli.key)
+    files = (path for path in cli.place.rglob("*") if path.is_file())
+    bucket.objects |= {f"pre/{path.relative_to(cli.place)}": path.read_bytes() for path in files}
+
+
+@pytest.mark.parametrize("backups", few([24, 720], 1))
+def test_status_reads_only_what_is_new_and_still_notices_a_deleted_backup(
+    cli: RepositoryCli, bucket: S3StandIn, backups: int
+) -> None:
+    def requests(status: int = 0) -> int:
+        bucket.asked.clear()
+        assert cli.run("status", bucket.location(), "-i", cli.key, **KEYS) == status, cli.out + cli.err
+        return len(bucket.asked)
+
+    cluster = Cluster()
+    upload_backups(cli, bucket, cluster, backups)
+    assert requests() > backups
+    repeated = requests()
+    assert repeated <= 20, [path for _, path, _ in bucket.asked]
+    upload_backups(cli, bucket, cluster, 1)
+    assert repeated < requests() <= repeated + 3
+    del bucket.objects[max(name for name in bucket.objects if "/manifests/" in name)]
+    requests(status=6)
+
+
+def test_a_test_restore_downloads_each_file_once(cli: RepositoryCli, bucket: S3StandIn) -> None:
+    cluster = Cluster()
+    for number in range(8):
+        cluster.put(b"/large/%d" % number, os.urandom(500_000))
+    upload_backups(cli, bucket, cluster, 2)
+    assert cli.run("verify", bucket.location(), "--level", "rebuilt", "-i", cli.key, **KEYS) == 0, cli.err
+    downloads = [path for method, path, _ in bucket.asked if method == "GET" and "/pre/runs/" in path]
+    assert len(downloads) == len(set(downloads)) >= 2
