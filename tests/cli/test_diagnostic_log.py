@@ -92,6 +92,7 @@ def test_the_log_names_a_slow_storage(host: Host, monkeypatch: pytest.MonkeyPatc
 def test_the_log_names_an_expired_credential(host: Host) -> None:
     host.on_request = lambda: (400, "ExpiredToken")
     assert host.run("run", "--now") != 0
+    assert f"log: {host.log}" in host.out
     assert re.search(r"s3://backups/pre at \S+ failed .*ExpiredToken", host.log.read_text())
 
 
@@ -101,6 +102,7 @@ def test_the_log_names_a_full_disk(host: Host, monkeypatch: pytest.MonkeyPatch) 
 
     monkeypatch.setattr(LocalDisk, "write", write)
     assert host.run("run", "--now") != 0
+    assert f"log: {host.log}" in host.out
     assert re.search(f"etcd could not be read: .*{host.directory}.*No space left on device", host.log.read_text())
 
 

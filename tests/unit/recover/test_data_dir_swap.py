@@ -7,12 +7,12 @@ import shutil
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from types import SimpleNamespace
-from typing import Any, cast
+from typing import Any
 
 import pytest
 
 from backstay.durable import LocalDisk
-from backstay.host.member.data_dir_swap import DirectoryExchange, put_in_place, take_out
+from backstay.host.member.data_dir_swap import DirectoryExchange, RestoredDataLost, put_in_place, take_out
 from backstay.recover.host import control_plane
 
 
@@ -94,8 +94,30 @@ def test_services_restarted_by_a_boot_are_stopped_before_the_exchange(
     plan = SimpleNamespace(
         components=("etcd",), exchanges=(exchange,), data_directory=exchange.live, data_target=exchange.restored
     )
-    control_plane.exchange(cast(Any, SimpleNamespace(plan=plan, etcd=etcd, members=lambda: [etcd])))
+    work: Any = SimpleNamespace(plan=plan, etcd=etcd, members=lambda: [etcd], journal=journal_after_stop())
+    control_plane.exchange(work)
     assert acts == ["stop", "exchange"]
+
+
+def test_old_data_stays_in_place_if_the_restored_directory_was_deleted(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(control_plane, "stop", lambda work: None)
+    exchange = DirectoryExchange.of(tmp_path / "etcd", "ID")
+    make(exchange.live, "old")
+    plan = SimpleNamespace(exchanges=(exchange,))
+    work: Any = SimpleNamespace(plan=plan, disk=LocalDisk(), journal=journal_after_stop(exchange.live))
+
+    with pytest.raises(RestoredDataLost):
+        control_plane.exchange(work)
+    control_plane.put_old_data_back(work, written_by="restore")
+
+    assert content(exchange.live) == "old"
+
+
+def journal_after_stop(*old: Path) -> SimpleNamespace:
+    results = {"stop": {"old": [str(directory) for directory in old]}}
+    return SimpleNamespace(result=results.get, has_begun=lambda step: True, state=None, advance=lambda event: None)
 
 
 def boot(exchange: DirectoryExchange) -> None:

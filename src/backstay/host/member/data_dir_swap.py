@@ -25,6 +25,15 @@ from backstay.durable.rename import move
 class RestoredDataLost(errors.SourceNotFound):
     """Somebody has removed the new directory, so the exchange cannot be finished."""
 
+    @classmethod
+    def of(cls, exchange: DirectoryExchange) -> RestoredDataLost:
+        """The error for `exchange`."""
+        return cls(
+            "the restored data has disappeared: it is neither in its temporary directory nor in etcd's data directory",
+            where=f"{exchange.restored}, {exchange.live}",
+            next_step="undo this recovery with `backstay recover --rollback`, then begin a new one",
+        )
+
 
 @dataclass(frozen=True, slots=True)
 class DirectoryExchange:
@@ -61,11 +70,7 @@ def put_in_place(exchange: DirectoryExchange, disk: Disk) -> None:
     """Move the old directory aside, if there is one. Then move the restored directory into its place."""
     if exchange.is_done:
         if not exchange.live.exists():
-            raise RestoredDataLost(
-                "the restored data has disappeared: it is neither in its temporary directory nor in etcd's data directory",
-                where=f"{exchange.restored}, {exchange.live}",
-                next_step="undo this recovery with `backstay recover --rollback`, then begin a new one",
-            )
+            raise RestoredDataLost.of(exchange)
         return
     _move_boot_directory_aside(exchange, disk)
     if os.path.lexists(exchange.live):

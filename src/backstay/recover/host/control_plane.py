@@ -13,7 +13,7 @@ from backstay import errors
 from backstay.durable import translated
 from backstay.host.api_server_readiness import readiness
 from backstay.host.control_plane import API_SERVER, CONTROLLERS, STOP_ORDER, Component, Supervisor
-from backstay.host.member.data_dir_swap import take_out
+from backstay.host.member.data_dir_swap import DirectoryExchange, RestoredDataLost, take_out
 from backstay.host.member.interface import HostMember
 from backstay.host.member.static_pod import GRACE_SECONDS, put_copies_back
 from backstay.host.ownership import give_tree
@@ -73,7 +73,7 @@ def stop(work: Work[HostPlan]) -> Result:
     if work.plan.manifests is not None:
         _wait_settled(work, members)
     work.etcd.wait_unlocked(work.plan.data_directory)
-    return {}
+    return {"old": [str(swap.live) for swap in work.plan.exchanges if swap.live.exists()]}
 
 
 def stop_and_hold(work: Work[HostPlan]) -> Result:
@@ -141,11 +141,25 @@ def start_all_again(work: Work[HostPlan], left: Collection[str] = ()) -> tuple[s
 def exchange(work: Work[HostPlan]) -> Result:
     """Put the new directories in the place of the old ones."""
     plan = work.plan
+    for swap in plan.exchanges:
+        if _has_lost_new_directory(work, swap):
+            raise RestoredDataLost.of(swap)
     if any(member.is_running() is not False for member in work.members()):
         stop(work)  # the host has booted since, and systemd has started its units again
     work.etcd.exchange_data(plan.data_directory, plan.exchanges)
     remove_empty(plan.data_target)
     return {"kept": [str(swap.kept) for swap in plan.exchanges if swap.kept.exists()]}
+
+
+def _has_lost_new_directory(work: Work[HostPlan], swap: DirectoryExchange) -> bool:
+    """Whether somebody removed the new directory while the old one was still in its place.
+
+    By the names alone, this looks like a finished exchange on a host that had no old data.
+    """
+    if work.journal.result("exchange") is not None:
+        return False
+    stopped = work.journal.result("stop") or {}
+    return str(swap.live) in stopped.get("old", ()) and swap.is_done and not swap.kept.exists()
 
 
 def _has_exchanged(work: Work[HostPlan]) -> bool:
@@ -165,6 +179,8 @@ def put_old_data_back(work: Work[HostPlan], *, written_by: str) -> None:
     if is_exchanged:
         stop(work)
     for swap in work.plan.exchanges:
+        if _has_lost_new_directory(work, swap):
+            continue
         if is_exchanged or not swap.is_done:
             take_out(swap, work.disk)
     work.journal.advance(Event.PUT_OLD_DATA_BACK)
