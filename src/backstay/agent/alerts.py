@@ -13,7 +13,7 @@ import contextlib
 import json
 import logging
 import socket
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import field, replace
 from datetime import datetime, timedelta
 from pathlib import Path
@@ -72,18 +72,22 @@ class Topic:
     ok: str
     ok_text: str
     patience: timedelta = timedelta(0)
+    left_to_others: timedelta = timedelta(0)
+    """For how long this host does not repeat the alert of another host. That is limited, because the other one may lie."""
 
 
 BACKUPS = Topic(
     name="BackstayBackupFailed",
     failing="Backups of {} fail",
     ok="Backups of {} work again",
+    left_to_others=REMIND_AFTER,
     ok_text="The last run on {} saved and verified everything that was due.\n",
 )
 CHECKS = Topic(
     name="BackstayCheckFailed",
     failing="Backups of {} fail their checks",
     ok="Backups of {} pass their checks again",
+    left_to_others=REMIND_AFTER,
     ok_text="On {}, the last verification and the last test restore have passed.\n",
 )
 MAINTENANCE = replace(CHECKS, name="BackstayMaintenanceFailed")
@@ -97,7 +101,15 @@ PROMISES = Topic(
     name="BackstayPromiseBroken",
     failing="Backups of {} are made, but not as backstay.toml promises",
     ok="Backups of {} are as promised again",
+    left_to_others=REMIND_AFTER,
     ok_text="On {}, the last backup has its locks, its recipients and all its files.\n",
+)
+HOSTS = Topic(
+    name="BackstayHostMissing",
+    failing="A host that backs up {} has fallen silent",
+    ok="No host that backs up {} is silent any more",
+    ok_text="On {}, no other host is missed.\n",
+    left_to_others=timedelta.max,
 )
 BREAKS = Topic(
     name="BackstayHistoryBreak",
@@ -118,6 +130,7 @@ STALLED_ARCHIVE = replace(
 _FILES = {
     BACKUPS: "agent",
     BREAKS: "breaks",
+    HOSTS: "hosts",
     PROMISES: "promises",
     CHECKS: "checks",
     RETENTION: "retention",
@@ -146,6 +159,8 @@ class LastAlert:
     present: Trouble = field(default_factory=Trouble)
     since: datetime | None = None
     checked: datetime | None = None
+    is_sent_elsewhere: bool = False
+    """Whether another host has sent the alert about `present`."""
 
 
 def due_message(
@@ -189,6 +204,11 @@ def open_troubles(state: Path, cluster: str, topics: Iterable[Topic]) -> list[Op
     return troubles
 
 
+def sent_alerts(state: Path, cluster: str) -> list[str]:
+    """The alerts that this host has sent and not ended, in the form in which hosts compare them."""
+    return [f"{topic.name} {code}" for topic in TOPICS for code in read_alert(alert_file(state, cluster, topic)).codes]
+
+
 def has_trouble(directory: Path) -> bool:
     """Whether the last message of any topic in the `directory` of a cluster was about a trouble."""
     return any(read_alert(file).codes for file in directory.glob(f"{FILE_PREFIX}*"))
@@ -212,27 +232,40 @@ class Alarm:
         """The stored state."""
         return read_alert(self._file)
 
-    def note(self, trouble: Trouble, now: datetime) -> LastAlert:
+    def note(self, trouble: Trouble, now: datetime, sent_elsewhere: Collection[str] = ()) -> LastAlert:
         """Remember `trouble` for the next `tell`. Returns the new state, even if it cannot be stored."""
         before = self.last
         present = trouble.after(before.present)
         since = (min(before.since or now, now)) if present.codes else None
-        state = replace(before, present=present, since=since, checked=now if self._topic.patience else None)
+        state = replace(
+            before,
+            present=present,
+            since=since,
+            checked=now if self._topic.patience else None,
+            is_sent_elsewhere=since is not None
+            and all(f"{self._topic.name} {code}" in sent_elsewhere for code in present.codes),
+        )
         if state != before:
             with contextlib.suppress(errors.BackstayError):  # a full disk must not prevent the alert about it
                 self._store(state)
         return state
 
     def tell(
-        self, trouble: Trouble | None, now: datetime, environment: Mapping[str, str], *, is_alone: bool = True
+        self,
+        trouble: Trouble | None,
+        now: datetime,
+        environment: Mapping[str, str],
+        *,
+        is_alone: bool = True,
+        sent_elsewhere: Collection[str] = (),
     ) -> bool:
         """Send the message that is due, and return whether there was one. `trouble` is None if there is no news.
 
         `is_alone` is false if another cluster with the same receiver has a trouble. Raises `ALERT_UNSENT`; then the next call
         tries again.
         """
-        state = self.last if trouble is None else self.note(trouble, now)
-        if self._receiver is None:
+        state = self.last if trouble is None else self.note(trouble, now, sent_elsewhere)
+        if self._receiver is None or self._is_left_to_others(state, self._receiver, now):
             return False
         remind_after = _REPEAT_TO_ALERTMANAGER if self._receiver.service is Service.ALERTMANAGER else REMIND_AFTER
         message = due_message(self._cluster, state.present, state, now, self._topic, remind_after)
@@ -246,10 +279,17 @@ class Alarm:
         self._store(replace(state, codes=state.present.codes, time=now))
         return True
 
+    def _is_left_to_others(self, state: LastAlert, receiver: Receiver, now: datetime) -> bool:
+        if receiver.service in (Service.ALERTMANAGER, Service.HEALTHCHECKS):
+            return False  # they keep a state, and group the messages themselves
+        is_recent = state.since is not None and abs(now - state.since) < self._topic.left_to_others
+        return state.is_sent_elsewhere and is_recent and not state.codes
+
     def _store(self, state: LastAlert) -> None:
         times = {"time": state.time, "since": state.since, "checked": state.checked}
         value = {
             "codes": state.codes,
+            "sent_elsewhere": state.is_sent_elsewhere,
             "present": dict(zip(state.present.codes, state.present.lines, strict=True)),
             **{name: time.isoformat() for name, time in times.items() if time is not None},
         }
@@ -271,6 +311,7 @@ def read_alert(file: Path) -> LastAlert:
             present=Trouble.of((code, str(line)) for code, line in present.items()),
             since=since,
             checked=checked,
+            is_sent_elsewhere=bool(stored.get("sent_elsewhere")),
         )
     except (OSError, ValueError, TypeError, KeyError, AttributeError):
         return LastAlert()

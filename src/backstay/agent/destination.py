@@ -88,6 +88,8 @@ class CheckResult:
     """How many points were marked since the last time, as the policy allows."""
     recalled: int = 0
     """How many points this host had marked, and has brought back because the policy has changed."""
+    drilled_elsewhere: Verified | None = None
+    """The last test restore, if it has passed with the backup of another host."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,6 +1,6 @@
 """With `maintain = true`, the agent maintains its own backups, although it cannot read yesterday's (decision 0063).
 
-    drill    once a day, restore the backup that was just made, and start a real etcd on it
+    drill    once a day, on one host, restore the backup that was just made, and start a real etcd on it
     delete   sweep what was marked a day ago, unless the last drill has failed
 
 This follows the run, when the snapshot is gone and the backups are recorded, and takes one copy after the other: a drill needs as
@@ -44,6 +44,9 @@ def maintain_own(
         now = clock.now()
         if outcome is None or not is_due(outcome):
             continue
+        if outcome.check is not None and not memory.of(copy.name).has_failed_drill:
+            elsewhere = OwnMaintenance(drilled=outcome.check.drilled_elsewhere)
+            memory = memory.with_copy(copy.name, _updated_memory(memory.of(copy.name), elsewhere))
         is_wanted = report.due[copy.name] is Why.REQUESTED or _is_drill_due(promised, memory.of(copy.name), now)
         result = _maintain_copy(copy, outcome.stored.point if outcome.stored is not None and is_wanted else "", now)
         done.append(result)

@@ -42,6 +42,7 @@ from backstay.repository.archive.timeline import Timeline
 from backstay.repository.lineage.catalogue import Catalogue, read_catalogue, readable_facts
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.notes.recipient_proofs import last_proven, read_proofs
+from backstay.repository.notes.turns import TurnNotes
 from backstay.repository.notes.verification_results import (
     DRILLED,
     LEVELS,
@@ -208,7 +209,21 @@ class OpenRepositoryCopy:
         marked = self._mark_expired(catalogue, facts, self._state.signing_key(), now)
         lock_findings = self._extend_locks(self._points(catalogue), now)
         findings = (*check.findings, *marked.findings, *lock_findings, *lifecycle_findings(self._repository.store))
-        return replace(check, removed=marked.count, recalled=recalled, findings=findings)
+        self._prune_turns()
+        drilled = self._drill_of_other_host(self._points(catalogue), facts, now)
+        return replace(check, removed=marked.count, recalled=recalled, findings=findings, drilled_elsewhere=drilled)
+
+    def _prune_turns(self) -> None:
+        if len(self._repository.trust.writers) > 1:
+            TurnNotes(self._repository, self._copy.cluster).prune()
+
+    def _drill_of_other_host(self, points: Sequence[Manifest], facts: Sequence[Fact], now: datetime) -> Verified | None:
+        state = copy_state_of(points, facts, now)
+        if state.rebuilt is None or state.failed_drill is not None or state.rebuilt.time > now:
+            return None
+        own_key = self._state.signing_key().public
+        is_foreign = any(point.id == state.rebuilt.point and point.writer != own_key for point in points)
+        return state.rebuilt if is_foreign else None
 
     def _verify_due(
         self, catalogue: Catalogue, facts: Sequence[Fact], now: datetime, last: datetime | None
@@ -319,6 +334,7 @@ class OpenRepositoryCopy:
             state=self._state,
         )
         swept = self._sweep(catalogue, key)
+        self._prune_turns()
         return MaintenanceResult(
             check=check,
             merged=merged.count,

@@ -2,6 +2,7 @@
 
     decide    find the copies that are due; a place is asked for its newest backup if this host has no record of it
     reach     ask the due places first: if none needs a backup, or none answers, the cluster is not read
+    claim     if other hosts back up the cluster too, take the turn, or leave it to one of them
     read      read the source once, and close the connection to it before anything is sent
     store     make one backup at every place, independently
     check     every few hours, verify backups and mark old ones
@@ -24,10 +25,11 @@ from backstay import errors
 from backstay.agent.destination import CheckResult, Copy, OwnMaintenance, Stored, with_vanished_finding
 from backstay.agent.journal import CopyMemory, RunMemory
 from backstay.agent.objectives import LEAST_PATIENCE, Promised
+from backstay.agent.turns import DueBackup, Turns
 from backstay.backup.companions.collect import LACKS
 from backstay.errors import ExitStatus
 from backstay.errors.findings import Finding, Severity, worst
-from backstay.policy.schedule import NextRun, Run, Why, exposure, next_run
+from backstay.policy.schedule import NextRun, Run, Why, allowance, exposure, next_run
 from backstay.runtime.clock import Clock
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.runtime.workers import Workers, unexpected
@@ -40,7 +42,7 @@ _JOINS_EARLY = 10
 _SAME_POINT = 20
 """If the newest backup is later than this host's own by more than a twentieth of the interval, another host made it."""
 _ROUNDS_WITHOUT_OWN = 4
-"""If other hosts make the backups, a host still makes one itself after four times `check_every`."""
+"""If other hosts make the backups, a host still makes one itself after four times `check_every`, or when each has had a turn."""
 _SEVERE = (ExitStatus.TAMPERED, ExitStatus.VERIFICATION_FAILED)
 """Errors of one copy that decide the exit status, although other copies succeeded."""
 
@@ -90,6 +92,8 @@ class AgentReport:
     next_start: datetime
     memory: RunMemory
     copies: tuple[str, ...]
+    turn_of: str = ""
+    """The host to which this run has left a due backup."""
 
     @property
     def has_saved(self) -> bool:
@@ -128,6 +132,7 @@ class AgentPlan:
     unreachable: Mapping[str, errors.BackstayError]
     memory: RunMemory
     timeout: timedelta
+    turn_of: str = ""
 
     @property
     def next_start(self) -> datetime:
@@ -153,7 +158,9 @@ class Agent(Generic[Source]):
         has_other_history: Callable[[], bool] = lambda: False,
         before_work: Callable[[], None] = lambda: None,
         recheck: Collection[str] = (),
+        turns: Turns | None = None,
     ) -> None:
+        self._turns = turns or Turns(promised, (), workers)
         self._before_work = before_work
         self._recheck = recheck
         self._has_other_history = has_other_history
@@ -214,6 +221,7 @@ class Agent(Generic[Source]):
             next_start=min(planned.start for planned in following.values()),
             memory=memory,
             copies=tuple(self._copies),
+            turn_of=plan.turn_of,
         )
 
     def _back_up(
@@ -279,22 +287,55 @@ class Agent(Generic[Source]):
             name: _failed(name, result) for name, result in answers.items() if isinstance(result, errors.BackstayError)
         }
         memory = plan.memory
-        for name, answer in answers.items():
-            if isinstance(answer, datetime) and self._is_from_other_host(memory.of(name), name, answer, plan.now):
+        working = (name for name in self._copies if name in answers or not memory.of(name).failures)
+        self._turns.read(name for name in working if name not in failed)
+        newest = {name: answer for name, answer in answers.items() if isinstance(answer, datetime)}
+        for name, answer in newest.items():
+            if self._is_from_other_host(memory.of(name), name, answer, plan.now):
                 _log.info("another host has made a backup in %s at %s", name, answer)
                 memory = memory.with_copy(name, memory.of(name).with_point_of_other_host(answer))
         if memory is not plan.memory:
             following = self._decide(memory, plan.now, plan.unreachable)
             plan = replace(following, due={name: why for name, why in following.due.items() if name in plan.due})
+        plan = self._take_turn(plan, newest, failed)
         return plan, {name: outcome for name, outcome in failed.items() if name in plan.due}
 
-    def _is_from_other_host(self, memory: CopyMemory, name: str, newest: datetime, now: datetime) -> bool:
+    def _take_turn(self, plan: AgentPlan, newest: Mapping[str, datetime], failed: Collection[str]) -> AgentPlan:
+        """Claim the backups in shared copies, or return the plan without them."""
+        shared = {
+            name: DueBackup(
+                copy=name,
+                after=newest[name],
+                since=plan.plans[name].start,
+                allowance=allowance(plan.memory.of(name).runs, self._promised.rpo, self._promised.timing),
+            )
+            for name in plan.due
+            if name in newest and self._turns.is_shared(name)
+        }
+        if not shared:
+            return plan
+        may_wait = all(self._may_skip(plan.memory.of(name), name, plan.now) for name in shared)
+        if may_wait and any(plan.now < due.after < plan.now + due.allowance for due in shared.values()):
+            host = "another host"  # it has just made the backup, or its clock is ahead
+        else:
+            host = self._turns.take([*shared.values()], plan.now, may_wait=may_wait)
+        if not host:
+            return plan
+        _log.info("it is the turn of %s", host)
+        # That host also meets the failed copies first, and sends the one alert about them.
+        own = {name: why for name, why in plan.due.items() if name not in shared and name not in failed}
+        return replace(plan, due=own, turn_of=host)
+
+    def _may_skip(self, memory: CopyMemory, name: str, now: datetime) -> bool:
         # Points of other hosts may be false: a thief may have a key, or another cluster may have the same name. So a
-        # host relies on them only after it has made a point itself, and for a day at most.
-        if (
-            memory.own is None
-            or not timedelta(0) <= now - memory.own < _ROUNDS_WITHOUT_OWN * self._promised.check_every
-        ):
+        # host relies on them only after it has made a point itself, and only for a day, or until its own turn.
+        longest = _ROUNDS_WITHOUT_OWN * self._promised.check_every
+        if (hosts := self._turns.hosts(name)) > 1:
+            longest = max(longest, hosts * self._promised.interval_of(name))
+        return memory.own is not None and timedelta(0) <= now - memory.own < longest and self._turns.may_skip(name)
+
+    def _is_from_other_host(self, memory: CopyMemory, name: str, newest: datetime, now: datetime) -> bool:
+        if not self._may_skip(memory, name, now):
             return False
         # The time in a file name is rounded to seconds, so our own point may look a little newer.
         tolerance = self._promised.interval_of(name) / _SAME_POINT

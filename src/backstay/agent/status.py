@@ -145,6 +145,12 @@ UNIT_FAILED = declare(
     "systemd could not start the unit that makes the backups, or has ended it.",
     "read the reason in the journal of the unit",
 )
+HOST_SILENT = declare(
+    "host-silent",
+    Severity.WARNING,
+    "A host that took turns with this one no longer runs backstay. The other hosts make its backups.",
+    "check that host and its timer; if it is gone for good, run `backstay revoke REPO HOST --root-key KIT` for each repository",
+)
 TROUBLE_OPEN = declare(
     "trouble-open",
     Severity.WARNING,

@@ -5,21 +5,32 @@ The functions `of_...` find the troubles of one topic of `alerts` in the report 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator
 from pathlib import Path
 
 from backstay import errors
-from backstay.agent.alerts import BACKUPS, CHECKS, MAINTENANCE, PROMISES, RETENTION, Trouble, open_troubles
+from backstay.agent.alerts import (
+    BACKUPS,
+    BREAKS,
+    CHECKS,
+    HOSTS,
+    MAINTENANCE,
+    PROMISES,
+    RETENTION,
+    Trouble,
+    open_troubles,
+)
 from backstay.agent.destination import POINTS_DISPUTED, POINTS_VANISHED
 from backstay.agent.maintainer import MaintenanceReport
 from backstay.agent.objectives import Promised
 from backstay.agent.scheduled_retention import RETENTION_WAITS
 from backstay.agent.scheduler import AgentReport, CopyOutcome
-from backstay.agent.status import RTO_BREACHED, RUN_KILLED, TROUBLE_OPEN, UNIT_FAILED
+from backstay.agent.status import HOST_SILENT, RTO_BREACHED, RUN_KILLED, TROUBLE_OPEN, UNIT_FAILED
 from backstay.backup.companions.collect import LACKS
 from backstay.backup.create import SLOT_MISSING
 from backstay.blobs.capability_probe import STORE_EXPIRES_OBJECTS
 from backstay.errors.findings import Finding, Severity
+from backstay.repository.notes.turns import Heartbeat
 from backstay.repository.retention.break_holds import HISTORY_BREAK
 from backstay.retention.object_lock import NOT_LOCKED
 from backstay.text.values import span_text
@@ -129,6 +140,20 @@ def of_failed_run(finding: Finding, copies: Iterable[str]) -> Trouble:
     return Trouble.of([(finding.code, f"{finding.evidence}\nNext: {finding.remedy}")], copies)
 
 
+def of_silent_hosts(heartbeats: Iterable[Heartbeat]) -> Trouble:
+    """The trouble with the hosts that have sent no heartbeat after these."""
+    return Trouble.of(
+        (HOST_SILENT.code, f"{last.host} has not run since {last.time:%Y-%m-%d %H:%M} UTC\nNext: {HOST_SILENT.remedy}")
+        for last in heartbeats
+    )
+
+
+def troubled_copies(state: Path, cluster: str, copies: Collection[str]) -> Collection[str]:
+    """The copies with a trouble whose end this host learns only from a backup of its own."""
+    names = {own.copy for own in open_troubles(state, cluster, (BACKUPS, BREAKS, CHECKS, PROMISES, RETENTION))}
+    return copies if "" in names else names
+
+
 def copies_to_recheck(state: Path, cluster: str) -> frozenset[str]:
     """The copies that are checked after each backup, so that the end of their trouble is noticed soon."""
     return frozenset(trouble.copy for trouble in open_troubles(state, cluster, (CHECKS, PROMISES, RETENTION)))
@@ -139,7 +164,11 @@ def status_findings(state: Path, cluster: str) -> list[Finding]:
     found_by_status = (*LACKS, RTO_BREACHED.code, POINTS_DISPUTED.code)
     of_runs = (RUN_KILLED.code, UNIT_FAILED.code, errors.CONFIGURATION_INVALID.code)
     troubles = [
-        *(own for own in open_troubles(state, cluster, (PROMISES, RETENTION)) if own.code not in found_by_status),
+        *(
+            own
+            for own in open_troubles(state, cluster, (PROMISES, RETENTION, HOSTS))
+            if own.code not in found_by_status
+        ),
         *(own for own in open_troubles(state, cluster, (CHECKS, MAINTENANCE)) if own.code in errors.catalogue()),
         *(own for own in open_troubles(state, cluster, (BACKUPS, MAINTENANCE)) if own.code in of_runs),
     ]

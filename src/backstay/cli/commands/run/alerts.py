@@ -8,7 +8,7 @@ from __future__ import annotations
 import re
 import socket
 import tomllib
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from datetime import datetime
 from pathlib import Path
@@ -23,6 +23,7 @@ from backstay.agent.alerts import (
     BACKUPS,
     BREAKS,
     CHECKS,
+    HOSTS,
     MAINTENANCE,
     PROMISES,
     RETENTION,
@@ -42,6 +43,7 @@ from backstay.cli.output.reporter import Reporting
 from backstay.config.model import Configuration
 from backstay.durable import LocalDisk
 from backstay.errors import ExitStatus
+from backstay.repository.notes.turns import Heartbeat
 from backstay.resolve.repositories import Access
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.workers import unexpected
@@ -135,6 +137,8 @@ class Alerts:
         self._of_errors = MAINTENANCE if access.is_given else BACKUPS
         self._is_expecting = False
         self.status = ExitStatus.OK
+        self.sent_elsewhere: frozenset[str] = frozenset()
+        """The alerts that other hosts of the cluster have sent."""
 
     def tell_killed_run(self, began: datetime | None) -> bool:
         """Tell that the last run was killed, if it was. `began` is the time of its unfinished attempt. Call this with the lock."""
@@ -197,6 +201,11 @@ class Alerts:
         if self._receiver is not None and self._receiver.service is Service.HEALTHCHECKS and report.has_saved:
             self._send_good_news(f"A backup of {self._cluster} was made", "")
 
+    def tell_silent_hosts(self, silent: Sequence[Heartbeat] | None, *, has_turn: bool) -> None:
+        """Tell that hosts have fallen silent. All others notice that at once, so it is left to the one that has the turn."""
+        is_news = silent is not None and (has_turn or not silent)
+        self.tell(HOSTS, troubles.of_silent_hosts(silent or ()) if is_news else None)
+
     def tell_stalled_archive(self, look: Callable[[], Trouble]) -> None:
         """Tell whether the archives have stopped. `look` may ask the storages, so most runs do not call it."""
         if (alarm := self._alarm(STALLED_ARCHIVE)) is not None:
@@ -223,7 +232,9 @@ class Alerts:
                 alarm.note(trouble, now)
             return False
         try:
-            return alarm.tell(trouble, now, self._environment, is_alone=self._is_alone())
+            return alarm.tell(
+                trouble, now, self._environment, is_alone=self._is_alone(), sent_elsewhere=self.sent_elsewhere
+            )
         except errors.BackstayError as problem:
             self._warn(problem)
             return True

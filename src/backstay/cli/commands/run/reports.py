@@ -59,6 +59,7 @@ def agent_plain(report: AgentReport, restored: RestoredPoint | None = None) -> d
     failure = report.source_failure
     return {
         **({} if restored is None else {"restored": _restored_plain(restored)}),
+        **({"turn_of": report.turn_of} if report.turn_of else {}),
         "cluster": report.cluster,
         "started": time_plain(report.started),
         "seconds": round(report.seconds, 3),
@@ -132,6 +133,8 @@ def _problem_plain(problem: errors.BackstayError) -> dict[str, Plain]:
 def agent_text(report: AgentReport, restored: RestoredPoint | None = None) -> str:
     """The run of an agent for people. `restored` is the restore of `run --test`."""
     following = f"next run {report.next_start:%Y-%m-%d %H:%M:%S} UTC"
+    if report.turn_of and not report.due:
+        return f"{report.cluster}: it is the turn of {report.turn_of}; if no backup arrives, this host makes one in a few minutes"
     if not report.due:
         # After a failure, nothing is due for a while. Report the failure again, because "nothing is due" sounds like a success.
         waiting = {name: problem for name in report.copies if (problem := report.memory.of(name).problem)}

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from backstay import errors
-from backstay.agent.alerts import MAINTENANCE, TOPICS, open_troubles
+from backstay.agent.alerts import MAINTENANCE, TOPICS, open_troubles, sent_alerts
 from backstay.agent.journal import RunJournal, RunMemory
 from backstay.agent.maintainer import MaintenanceReport, maintain, wants_rebuild
 from backstay.agent.metrics import AGENT, LAST_SUCCESS, MAINTAINER, exposition, samples, trouble_samples
@@ -23,7 +23,8 @@ from backstay.agent.own_maintenance import is_due, maintain_own
 from backstay.agent.repository_destination import RepositoryCopy, Tools
 from backstay.agent.scheduler import Agent, AgentReport
 from backstay.agent.stalled_archives import stalled_archives
-from backstay.agent.troubles import copies_to_recheck
+from backstay.agent.troubles import copies_to_recheck, troubled_copies
+from backstay.agent.turns import Turns
 from backstay.backup.archive.status_files import read_reports
 from backstay.backup.live_snapshot import CompanionOptions, ReadCluster, read_cluster
 from backstay.cli import invocation
@@ -122,7 +123,6 @@ class SingleRun:
                     with contextlib.suppress(OSError):  # a drill that was killed has left its backup unencrypted
                         remove_leftovers(wiring.tools.spill)
                     report, memory = self._maintain(wiring) if role == MAINTAINER else self._back_up(wiring)
-                    self._alerts.tell_results(report, self._promise)
             finally:
                 wiring.tools.progress.finish()
             if role == AGENT and self._promise.has_archive:
@@ -197,7 +197,7 @@ class SingleRun:
     def _reach(self) -> ConnectionOptions:
         return reached_options(self._cluster, self._options.connection, self._access)
 
-    def _agent(self, wiring: Wiring) -> Agent[ReadCluster]:
+    def _agent(self, wiring: Wiring, turns: Turns | None = None) -> Agent[ReadCluster]:
         state = self._access.state_directory
         reach = functools.cache(self._reach)
         open_source = _opener(self._cluster, reach, self._access, self._options.scratch, self._call.reporting)
@@ -212,15 +212,40 @@ class SingleRun:
             has_other_history=lambda: has_other_history(state, self._cluster.name, reach),
             before_work=lambda: self._journal.begin_attempt(AGENT, self._call.now()),
             recheck=copies_to_recheck(state, self._cluster.name),
+            turns=turns,
         )
 
     def _back_up(self, wiring: Wiring) -> tuple[AgentReport, RunMemory]:
         before = self._journal.load()
         at_once = self._options.is_test or self._options.is_requested or self._journal.is_requested
-        report = self._agent(wiring).run(before, at_once=at_once)
+        troubled = troubled_copies(self._access.state_directory, self._cluster.name, self._cluster.places)
+        turns = Turns(
+            self._promise, _repositories(wiring.copies(self._cluster, self._promise)), ThreadedWorkers(), troubled
+        )
+        report = self._agent(wiring, turns).run(before, at_once=at_once)
         memory = self._save_memory(report.memory, before)
         self._journal.clear_request()
+        turns.read(outcome.name for outcome in report.outcomes if outcome.failure is None)
+        self._alerts.sent_elsewhere = turns.alerts_of_others(self._call.now())
         self._alerts.tell_backups(report, _missed_since(self._promise, before, report.started))
+        self._alerts.tell_silent_hosts(turns.silent_hosts(self._call.now()), has_turn=report.has_saved)
+        sent = self._put_heartbeats(turns, report, None)
+        report, memory = self._maintain_own(wiring, report, memory)
+        self._alerts.tell_results(report, self._promise)
+        self._put_heartbeats(turns, report, sent)
+        return report, memory
+
+    def _put_heartbeats(self, turns: Turns, report: AgentReport, sent_before: list[str] | None) -> list[str]:
+        """Tell the other hosts about this run, unless they know all its alerts. Returns these alerts."""
+        sent = sent_alerts(self._access.state_directory, self._cluster.name)
+        # Nobody may expect the next run of a person, or of a pod, which can start on any node.
+        is_pod = "KUBERNETES_SERVICE_HOST" in self._access.environment
+        is_regular = not (self._options.is_test or self._options.is_requested or is_pod)
+        if sent != sent_before and not report.turn_of:
+            turns.put_heartbeats(report.memory, sent, self._call.now(), may_join=is_regular)
+        return sent
+
+    def _maintain_own(self, wiring: Wiring, report: AgentReport, memory: RunMemory) -> tuple[AgentReport, RunMemory]:
         if not self._promise.maintains or not any(map(is_due, report.outcomes)):
             return report, memory
         # From here on, a killed run has made its backups, and is a trouble of the checks.
@@ -237,7 +262,9 @@ class SingleRun:
         before = self._journal.load()
         self._journal.begin_attempt(MAINTAINER, self._call.now())
         report = maintain(self._promise, self._copies_with_drill(wiring), before, clock=wiring.tools.clock)
-        return report, self._save_memory(report.memory, before)
+        memory = self._save_memory(report.memory, before)
+        self._alerts.tell_results(report, self._promise)
+        return report, memory
 
     def _keep_archives(self, wiring: Wiring, archives: Archives | None) -> None:
         state = self._access.state_directory

@@ -1,0 +1,120 @@
+"""The notes with which the hosts of one cluster take turns. They only save work: no backup depends on them.
+
+turns/<cluster>/hosts/<key>-20261125020003          a heartbeat of one host
+turns/<cluster>/claims/20261124020001-<lineage>-0   the first claim of the backup that follows the one of this time
+"""
+
+from __future__ import annotations
+
+import contextlib
+import hashlib
+import re
+from collections.abc import Iterable, Mapping
+from datetime import UTC, datetime
+
+from backstay import errors
+from backstay.crypto.signatures import SigningKey, sign_document
+from backstay.repository.document_fields import Fields, head_of, time_text
+from backstay.repository.notes.note import read_notes
+from backstay.repository.repository import Repository
+from backstay.runtime.quick_dataclass import dataclass
+
+PREFIX = "turns/"
+_KEPT_CLAIMS = 8
+
+
+@dataclass(frozen=True, slots=True)
+class Heartbeat:
+    """A host has run at `time`. `saved` is the time of its own last backup. `alerts` has those that it has sent, and not ended."""
+
+    time: datetime
+    saved: datetime | None
+    alerts: tuple[str, ...]
+    host: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Claim:
+    """A host has begun a backup at `time`."""
+
+    time: datetime
+    host: str
+
+
+class TurnNotes:
+    """The notes about one cluster. The methods raise the errors of the storage."""
+
+    def __init__(self, repository: Repository, cluster: str) -> None:
+        self._repository = repository
+        self._hosts = f"{PREFIX}{_short_hash(cluster)}/hosts/"
+        self._claims = f"{PREFIX}{_short_hash(cluster)}/claims/"
+
+    def read_heartbeats(self) -> Mapping[str, Heartbeat]:
+        """The newest heartbeat of each trusted host, by its label."""
+        newest = _newest_of_each_key(self._names(self._hosts))
+        if not newest:
+            return {}
+        notes = read_notes(self._repository, self._hosts, _one_of(newest), "heartbeat", _decode_heartbeat)
+        return {heartbeat.host: heartbeat for _, heartbeat in notes}
+
+    def put_heartbeat(self, heartbeat: Heartbeat, key: SigningKey) -> None:
+        """Store a heartbeat, and delete the others of this key: a wrong clock may have given one of them a later time."""
+        own = f"{self._hosts}{_short_hash(key.public)}-"
+        name = own + _stamp(heartbeat.time)
+        fields: dict[str, object] = {"time": time_text(heartbeat.time), "alerts": list(heartbeat.alerts)}
+        if heartbeat.saved is not None:
+            fields["saved"] = time_text(heartbeat.saved)
+        self._repository.store.put(name, self._signed("heartbeat", fields, key), create_only=False)
+        self._delete(other for other in self._names(own) if other != name)
+
+    def claim(self, lineage: str, after: datetime, number: int, now: datetime, key: SigningKey) -> Claim | None:
+        """Claim the backup that follows the one of the time `after`. Returns the valid claim of a host that was faster, if any."""
+        name = f"{self._claims}{_stamp(after)}-{lineage}-{number}"
+        try:
+            self._repository.store.put(name, self._signed("claim", {"time": time_text(now)}, key))
+        except errors.BlobExists:
+            notes = read_notes(self._repository, name, _one_of([name]), "claim", _decode_claim)
+            return notes[0][1] if notes else None
+        return None
+
+    def prune(self) -> None:
+        """Delete the notes that no host reads any more."""
+        heartbeats = self._names(self._hosts)
+        self._delete(sorted({*heartbeats} - {*_newest_of_each_key(heartbeats)}))
+        self._delete(self._names(self._claims)[:-_KEPT_CLAIMS])
+
+    def _signed(self, kind: str, fields: dict[str, object], key: SigningKey) -> bytes:
+        return sign_document(head_of(kind, self._repository.id) | fields, key)
+
+    def _names(self, prefix: str) -> list[str]:
+        return [blob.name for blob in self._repository.store.list(prefix)]
+
+    def _delete(self, names: Iterable[str]) -> None:
+        with contextlib.suppress(errors.StorageDenied, errors.BlobLocked):
+            for name in names:
+                self._repository.store.delete(name)
+
+
+def _newest_of_each_key(sorted_names: Iterable[str]) -> list[str]:
+    return list({name.rpartition("-")[0]: name for name in sorted_names}.values())
+
+
+def _one_of(names: Iterable[str]) -> re.Pattern[str]:
+    return re.compile("|".join(map(re.escape, names)))
+
+
+def _short_hash(text: str) -> str:
+    return hashlib.sha256(text.encode()).hexdigest()[:16]
+
+
+def _stamp(time: datetime) -> str:
+    return f"{time.astimezone(UTC):%Y%m%d%H%M%S}"
+
+
+def _decode_heartbeat(fields: Fields, host: str) -> Heartbeat:
+    saved = fields.time("saved") if fields.has("saved") else None
+    return Heartbeat(time=fields.time("time"), saved=saved, alerts=fields.texts("alerts"), host=host)
+
+
+def _decode_claim(fields: Fields, host: str) -> Claim:
+    return Claim(time=fields.time("time"), host=host)
