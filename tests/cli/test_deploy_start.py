@@ -64,6 +64,14 @@ def test_it_makes_the_first_backup_and_starts_the_timer_and_a_changed_unit_is_no
     again = host.run("deploy", "systemd", "--start")  # although no backup is due
     assert again["output"][0].startswith("etcd: saved to 2 of 2 places")
 
+    host.run("deploy", "systemd", "--start", "--metrics-dir", str(host.root))
+    assert (host.root / "backstay-etcd.prom").exists(), "a unit that nobody has edited is updated"
+    assert not host.run("config", "init", "--to", "near", "--to", "far", BACKSTAY_STATE_DIR=str(host.root / "state"))[
+        "written"
+    ]
+    host.run("config", "init", "--to", "near", status=9)
+    assert not host.run("admit", "near", "--root-key", "recovery-near.txt")["changed"]
+
     (host.units / "backstay-etcd.timer").write_text("mine")
     refused = host.run("deploy", "systemd", "--start", status=9)
     assert refused["where"] == str(host.units / "backstay-etcd.timer")

@@ -35,18 +35,23 @@ class KeyPlan(NamedTuple):
     replaced: TrustedWriter | None = None
 
 
-def plan_admission(
-    repository: Repository, state: WriterState, label: str, *, may_number: bool, is_maintainer: bool, entropy: Entropy
-) -> KeyPlan:
-    """Plan a key with the name `label`; with `may_number`, a name that is taken gets a number. Raises `TARGET_EXISTS`, `USAGE`."""
+def admitted_writer(repository: Repository, state: WriterState) -> TrustedWriter | None:
+    """The entry of this host's key; None if it has no key that the repository still trusts."""
     state.settle(repository)
     known = repository.trust.writer(state.signing_key().public) if state.has_signing_key() else None
-    if known is not None and known.revoked is None:
-        raise errors.TARGET_EXISTS.error(
-            "the repository already trusts the key of this host",
-            where=repository.store.location,
-            next_step="nothing to do: this host can already sign with this key",
-        )
+    return known if known is not None and known.revoked is None else None
+
+
+def plan_admission(
+    repository: Repository, label: str, *, may_number: bool, is_maintainer: bool, entropy: Entropy
+) -> KeyPlan:
+    """Plan a new key; see `new_writer`."""
+    key = SigningKey(entropy(SEED_SIZE))
+    return KeyPlan(key, new_writer(repository, key.public, label, may_number=may_number, is_maintainer=is_maintainer))
+
+
+def new_writer(repository: Repository, key: str, label: str, *, may_number: bool, is_maintainer: bool) -> TrustedWriter:
+    """The entry for a public key with the name `label`. With `may_number`, a name that is taken gets a number. Raises `USAGE`."""
     labels = {writer.label for writer in repository.trust.writers}
     if label in labels and not may_number:
         raise errors.USAGE.error(
@@ -55,9 +60,8 @@ def plan_admission(
         )
     numbered = itertools.chain([label], (f"{label}-{number}" for number in itertools.count(2)))
     free = require_label(next(name for name in numbered if name not in labels))
-    key = SigningKey(entropy(SEED_SIZE))
     only_backs_up: dict[str, int] | None = {} if repository.trust.has_roles and not is_maintainer else None
-    return KeyPlan(key, TrustedWriter(key.public, free, None, only_backs_up))
+    return TrustedWriter(key, free, None, only_backs_up)
 
 
 def plan_rotation(repository: Repository, state: WriterState, entropy: Entropy) -> KeyPlan:

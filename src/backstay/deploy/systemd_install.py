@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from backstay import errors
-from backstay.durable import Disk, write_durable
+from backstay.durable import Disk, rewrite
 from backstay.errors import ExitStatus
 from backstay.errors.suggest import fragment
 from backstay.host.systemd import Systemd
@@ -20,6 +20,8 @@ from backstay.telemetry import Reporter
 
 UNITS = "etc/systemd/system"
 """The directory for the units of an administrator, below the root of the host."""
+_COPIES = "units"
+"""This directory below the state directory has the units as they were installed, to tell whether somebody has edited them."""
 _MODE = 0o644
 _SHOWN = 12
 """The error shows so many lines of the failed backup."""
@@ -32,9 +34,12 @@ class FirstRun(NamedTuple):
     has_warnings: bool
 
 
-def install(units: Mapping[str, str], directory: Path, disk: Disk) -> None:
-    """Write the unit files. Raises `TARGET_EXISTS` before it writes the first one if an existing file has another text."""
-    others = [directory / name for name, text in units.items() if _differs(directory / name, text)]
+def changed_units(units: Mapping[str, str], directory: Path, state: Path) -> list[str]:
+    """The units that are missing or outdated. Raises `TARGET_EXISTS` if one of them is not as `install` has left it."""
+    changed = [name for name, text in units.items() if _read(directory / name) != text]
+    others = [
+        directory / name for name in changed if _read(directory / name) not in (None, _read(state / _COPIES / name))
+    ]
     if others:
         raise errors.TARGET_EXISTS.error(
             f"the directory already contains systemd units, and {len(others)} of them would have to change",
@@ -42,14 +47,24 @@ def install(units: Mapping[str, str], directory: Path, disk: Disk) -> None:
             next_step="move these units to another directory, and run this command again; if somebody has "
             "edited the old units, repeat those edits in the new ones",
         )
+    return changed
+
+
+def install(units: Mapping[str, str], directory: Path, state: Path, disk: Disk) -> list[str]:
+    """Write the `changed_units`. Returns those that have replaced an older version."""
+    changed = changed_units(units, directory, state)
+    replaced = [name for name in changed if (directory / name).exists()]
     directory.mkdir(parents=True, exist_ok=True)
+    state.mkdir(mode=0o700, parents=True, exist_ok=True)
     for name, text in units.items():
-        if not (directory / name).exists():
-            write_durable(disk, directory / name, text.encode(), mode=_MODE)
+        if name in changed:
+            rewrite(disk, directory / name, text.encode(), mode=_MODE)
+        rewrite(disk, state / _COPIES / name, text.encode(), mode=_MODE)
+    return replaced
 
 
-def _differs(path: Path, text: str) -> bool:
-    return path.exists() and path.read_text(encoding="utf-8", errors="replace") != text
+def _read(path: Path) -> str | None:
+    return path.read_text(encoding="utf-8", errors="replace") if path.exists() else None
 
 
 def link_configuration(file: Path, link: Path, reporter: Reporter) -> None:
@@ -71,8 +86,13 @@ def link_configuration(file: Path, link: Path, reporter: Reporter) -> None:
         reporter.note(f"{link} is now a link to {file}, so backstay finds this configuration from any directory")
 
 
-def start(service: str, enabled: Sequence[str], systemd: Systemd) -> FirstRun:
-    """Run `service` once, and enable the units in `enabled`.
+def enabled_units(units: Mapping[str, str]) -> list[str]:
+    """The units that start with the host."""
+    return [name for name, text in units.items() if "[Install]" in text]
+
+
+def start(service: str, enabled: Sequence[str], systemd: Systemd, replaced: Sequence[str] = ()) -> FirstRun:
+    """Run `service` once, enable the units in `enabled`, and restart those of them that were `replaced`.
 
     Raises `HOST_REFUSED`, and `FIRST_BACKUP_FAILED` after the units were enabled: their timer tries again.
     """
@@ -85,6 +105,9 @@ def start(service: str, enabled: Sequence[str], systemd: Systemd) -> FirstRun:
     printed = systemd.output(service)
     has_warnings = failure is not None and systemd.exit_status(service) == ExitStatus.WARNINGS
     systemd.enable(enabled)
+    for unit in enabled:
+        if unit in replaced:
+            systemd.restart(unit)
     if failure is not None and not has_warnings:
         raise errors.FIRST_BACKUP_FAILED.error(
             "the units are installed, but the first backup failed",

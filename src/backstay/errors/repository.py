@@ -25,7 +25,8 @@ class RepositoryExists(BackstayError):
         side=Side.YOU,
         meaning="The location already has a repository, or files with the names that a repository uses. This command does not "
         "overwrite them.",
-        next_step="use the existing repository, or choose an empty location for the new one",
+        next_step="choose an empty location for a new repository. To back up this host into the existing one, copy backstay.toml "
+        "from the host that created it, and run `backstay admit REPO --root-key KIT`",
     )
 
 

@@ -5,16 +5,18 @@ from __future__ import annotations
 import os
 import random
 import socket
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+from backstay import errors
 from backstay.backup import init
-from backstay.backup.init import Founded, InitOptions
+from backstay.backup.init import Founded, InitOptions, new_recipient
 from backstay.blobs.location import create_sftp_directory, parse_location
 from backstay.crypto.key_slots import AgeIdentity, identity_of
 from backstay.durable import LocalDisk, write_durable
 from backstay.errors.findings import Severity
+from backstay.repository.repository import open_repository
 from backstay.resolve.hints import require_mounted
 from backstay.resolve.repositories import Access, opened_store, state_of
 from backstay.runtime.clock import SystemClock
@@ -56,6 +58,20 @@ def make_repositories(
             write_durable(disk, path, kit.encode())
 
         make_repository(location, options, access, reporter, keep)
+
+
+def has_repositories(locations: Iterable[str], recipients: Iterable[str], access: Access) -> bool:
+    """Whether each location has a repository with these public keys among its recipients. Raises the errors of the storages."""
+    wanted = {new_recipient("wanted", public).id for public in recipients}
+    for location in locations:
+        try:
+            with opened_store(location, access) as store:
+                present = {recipient.id for recipient in open_repository(store, ()).trust.recipients}
+        except (errors.RepositoryMissing, errors.StorageAbsent):
+            return False
+        if not wanted <= present:
+            return False
+    return True
 
 
 def make_repository(

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 from pathlib import Path
 
 import pytest
@@ -119,3 +120,8 @@ def test_a_key_of_the_authority_that_is_kept_elsewhere_is_only_a_note(tmp_path: 
     (HOSTS["kubespray-host"]().write(tmp_path) / "etc/ssl/etcd/ssl/ca-key.pem").unlink()
     (found,) = gaps(tmp_path, endpoints(tmp_path), None, ("kubespray",))
     assert (found.code, found.severity) == ("authority-key-elsewhere", Severity.NOTE)
+
+
+def test_a_host_on_which_kubespray_has_installed_only_etcd_lacks_nothing(tmp_path: Path) -> None:
+    shutil.rmtree(HOSTS["kubespray-host"]().write(tmp_path) / "etc/kubernetes")
+    assert gaps(tmp_path, endpoints(tmp_path), None, ("kubespray",)) == ()

@@ -16,7 +16,7 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.backup.companions.paths import ENCRYPTION, LAYOUTS, OTHER
-from backstay.backup.companions.places import Place, places_of
+from backstay.backup.companions.places import Place, needed_kinds, places_of
 from backstay.errors.findings import Finding, Severity, declare
 from backstay.host.discovery import EtcdHost, HostFiles, discover
 from backstay.repository.points.companions import LARGEST_FILE, Companion, CompanionFile, CompanionSet
@@ -117,8 +117,9 @@ class _Finder:
             if place.named_by and not self.files.is_file(self._with_targets(place.pattern)[-1]):
                 missing.setdefault(place.pattern, place)
         examples = {place.kind: place.pattern for place in reversed(places)}
-        lacking = [kind for kind in LAYOUTS[name].needed if kind not in found.values()]
-        if len(lacking) == len(LAYOUTS[name].needed):
+        needed = needed_kinds(name, self.files)
+        lacking = [kind for kind in needed if kind not in found.values()]
+        if len(lacking) == len(needed):
             raise errors.COMPANION_UNREADABLE.error(
                 f"this host has no files of a control plane that was installed with {name}",
                 where=str(self.files.root),

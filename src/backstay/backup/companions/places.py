@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
-from backstay.backup.companions.paths import CONFIGURATION, ENCRYPTION, KUBECONFIG, MANIFEST, PKI, TOKEN
+from backstay.backup.companions.paths import CONFIGURATION, ENCRYPTION, KUBECONFIG, LAYOUTS, MANIFEST, PKI, TOKEN
 from backstay.host.discovery import (
     EtcdHost,
     HostFiles,
@@ -71,6 +71,12 @@ def layout_of(files: HostFiles, found: EtcdHost) -> str | None:
     if files.is_present(_ETCD_ENVIRONMENT) and files.is_present(_ETCD_CERTIFICATES):
         return "kubespray"
     return "kubeadm" if found.static_pods or found.chosen.kind is InstallationKind.KUBEADM_FILES else "etcd"
+
+
+def needed_kinds(layout: str, files: HostFiles) -> tuple[str, ...]:
+    """The kinds of files that a restore of this host needs. kubespray also installs etcd on hosts without a control plane."""
+    has_only_etcd = layout == "kubespray" and not files.may_exist("/etc/kubernetes/ssl/apiserver.crt")
+    return (PKI,) if has_only_etcd else LAYOUTS[layout].needed
 
 
 def keys_of(certificate: str) -> tuple[str, ...]:

@@ -8,7 +8,8 @@ from pathlib import Path
 
 import click
 
-from backstay.backup.signing_keys import plan_admission, put_key
+from backstay import errors
+from backstay.backup.signing_keys import admitted_writer, plan_admission, put_key
 from backstay.cli.options.repository import RepositoryCall, repository_command, root_key_option
 from backstay.cli.options.shared import switch_option
 from backstay.errors.suggest import OWN, suggest
@@ -48,7 +49,17 @@ def admit(call: RepositoryCall, *, root_key: Path, writer: str, maintainer: bool
     with call.opened() as opened:
         state = call.state(opened)
         state = state.maintainer if maintainer else state
-        plan = plan_admission(opened, state, label, may_number=not writer, is_maintainer=maintainer, entropy=os.urandom)
+        if (known := admitted_writer(opened, state)) is not None:
+            if writer not in ("", known.label):
+                raise errors.TARGET_EXISTS.error(
+                    f"the repository already trusts the key of this host, with the name `{known.label}`",
+                    where=opened.store.location,
+                    next_step="nothing to do: this host can already sign with this key",
+                )
+            text = f"This host is already admitted as {known.label}; nothing was changed"
+            call.show({"label": known.label, "key": known.key, "changed": False}, lambda: text)
+            return
+        plan = plan_admission(opened, label, may_number=not writer, is_maintainer=maintainer, entropy=os.urandom)
         if plan.writer.label != label:
             call.reporting.note(
                 f"the repository already has another key with the name `{label}`; if that key is lost and not yet revoked, run "

@@ -38,7 +38,7 @@ from backstay.host import systemd
 from backstay.policy.tiers import BUILT_IN, Tier
 from backstay.resolve.clusters import Reached, host_root, reach
 from backstay.resolve.connection_options import ConnectionSettings
-from backstay.resolve.new_repository import Keys, make_repositories
+from backstay.resolve.new_repository import Keys, has_repositories, make_repositories
 from backstay.resolve.repositories import Access
 from backstay.text.time_zones import local_zone_name
 
@@ -148,7 +148,7 @@ def command(
 
     The command also writes operator.key, and a recovery kit for each repository. These files decrypt the backups, so move them off
     this host; the daily test works without them. The command overwrites no file. Without --to, it asks questions on the terminal.
-    With --alert, it sends a test message.
+    With --alert, it sends a test message. A repetition with the same options changes nothing.
 
     To create only a repository, or to choose its keys yourself, use `backstay init`.
     """
@@ -157,12 +157,8 @@ def command(
             f"`{file}` looks like a place for backups, but the command expects the path of a configuration file here",
             next_step=f"specify where backups go with `{fragment('--to {}', file)}`",
         )
-    if file.exists():
-        raise errors.TARGET_EXISTS.error(
-            f"the file `{file}` already exists, and this command does not change existing files",
-            where=str(file),
-            next_step="specify another file name, or edit the existing file and check it with `backstay config check FILE`",
-        )
+    if file.exists() and not (places and file.is_file()):
+        raise _exists_error(file)
     recipients = labelled_recipients(recipient)
     for label, public in recipients:
         new_recipient(label, public)  # refuse a mistake before anything is created
@@ -181,6 +177,15 @@ def command(
     access = Access.from_arguments((), environment)
     text = text_of(replace(settings, alert=alert.strip(), state_directory=access.personal_state, changes=changes))
     chosen = read(text.encode()).require(str(file)).clusters[settings.cluster].tier
+    if file.exists():
+        publics = (public for _, public in recipients)
+        if file.read_bytes() != text.encode() or not has_repositories(repositories.values(), publics, access):
+            raise _exists_error(file)
+        call.show(
+            {**as_data(file, text, repositories, kept, dry_run=True), "findings": findings_plain(lacking)},
+            lambda: f"{file} and its repositories already exist with these settings; nothing was changed",
+        )
+        return
     for path in (kept.operator, *kept.recovery.values()):
         if path.exists():
             raise errors.TARGET_EXISTS.error(
@@ -211,6 +216,14 @@ def command(
         lambda: as_text(
             file, text, chosen, repositories, kept, next_commands(file, cluster or _CLUSTER), dry_run=call.dry_run
         ),
+    )
+
+
+def _exists_error(file: Path) -> errors.BackstayError:
+    return errors.TARGET_EXISTS.error(
+        f"the file `{file}` already exists, and this command does not change existing files",
+        where=str(file),
+        next_step="specify another file name, or edit the existing file and check it with `backstay config check FILE`",
     )
 
 

@@ -12,7 +12,7 @@ from backstay.cli.context import Call
 from backstay.config.search_path import SYSTEM
 from backstay.deploy.deployment import Deployment
 from backstay.deploy.environment import save_variables
-from backstay.deploy.systemd_install import UNITS, install, link_configuration, start
+from backstay.deploy.systemd_install import UNITS, enabled_units, install, link_configuration, start
 from backstay.durable import LocalDisk
 from backstay.errors import ExitStatus
 from backstay.host import systemd
@@ -40,13 +40,13 @@ def start_units(
         )
     root = host_root(call.environment)
     unit_dir = directory or root / UNITS
-    install(units, unit_dir, LocalDisk())
+    replaced = install(units, unit_dir, Path(deployment.state), LocalDisk())
     save_variables(deployment, call.environment, root / f"etc/backstay/{deployment.name}.env", call.reporting)
     link_configuration(config, root / SYSTEM.relative_to("/"), call.reporting)
     with call.reporting.waiting("waiting for the end of an active backup"):
         RunJournal(Path(deployment.state), deployment.cluster, LocalDisk()).request()
-    enabled = [name for name, text in units.items() if "[Install]" in text]
-    printed, has_warnings = start(f"{deployment.name}.service", enabled, manager)
+    enabled = enabled_units(units)
+    printed, has_warnings = start(f"{deployment.name}.service", enabled, manager, replaced)
     call.show(
         {"directory": str(unit_dir), "units": list(units), "enabled": enabled, "output": list(printed)},
         lambda: "\n".join((*printed, "", f"From now on, systemd makes the backups: {', '.join(enabled)}")),
