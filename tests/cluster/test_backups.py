@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 import backstay
-from tests.support.real_cluster import ETCD_MANIFEST, Host, Scenario
+from tests.support.real_cluster import ETCD_MANIFEST, Boot, Host, Scenario
 from tools.cluster.images import REGISTRY
 from tools.cluster.root import INSTALLED
 from tools.image.facts import image_name
@@ -127,17 +127,24 @@ def mail_alerts(host: Host) -> None:
     host.check("""chmod +x /usr/sbin/sendmail; sed -i '1i alert = "root@example.org"' backstay.toml""")
 
 
-def next_night(host: Host) -> list[str]:
+def start_unit(host: Host, later: str = "1 day") -> list[str]:
     """Run the unit when a backup is due. Returns the subjects of its alerts."""
-    host.check("date -s '+1 day'; : >/var/lib/backstay/mails")
+    host.check(f"date -s '+{later}'; : >/var/lib/backstay/mails")
     host.run("systemctl start backstay-etcd")
     return host.check("sed -n 's/^Subject: //p' /var/lib/backstay/mails").splitlines()
 
 
-def test_a_dead_share_a_killed_run_and_a_unit_that_cannot_start_alert(host: Host) -> None:
+def test_a_dead_share_a_killed_run_and_a_unit_that_cannot_start_alert(boot: Boot) -> None:
+    (host,) = boot("node")
+    host.check("systemctl stop kubelet; systemd-run backstay serve --data-dir /var/lib/store")
+    host.until("curl -fs http://127.0.0.1:2379/health")
     host.check("mkdir -p /export /mnt/nas; echo '/export /mnt/nas none bind,nofail' >>/etc/fstab")
     host.check("systemctl daemon-reload; systemctl start mnt-nas.mount")
-    host.type(README, "sudo backstay config init --to /mnt/backups --to /mnt/nas", "--schedule 02:00")
+    host.type(
+        README,
+        "sudo backstay config init --to /mnt/backups --to /mnt/nas",
+        "--schedule 02:00 --endpoints http://127.0.0.1:2379",
+    )
     host.check("sed -i '/^maintain/d' backstay.toml")
     mail_alerts(host)
     host.type(README, "sudo backstay deploy systemd --start")
@@ -145,23 +152,23 @@ def test_a_dead_share_a_killed_run_and_a_unit_that_cannot_start_alert(host: Host
 
     host.check("systemctl stop mnt-nas.mount; sed -i.good 's#^/export .*#nas /mnt/nas nosuchfs nofail#' /etc/fstab")
     host.check("systemctl daemon-reload")
-    assert next_night(host) == [FAILING]
+    assert start_unit(host) == [FAILING]
     host.check("systemctl is-failed mnt-nas.mount")
     assert len(backups(host)) == 2
     assert host.check("ls -A /mnt/nas") == ""
     host.check("mv /etc/fstab.good /etc/fstab; systemctl daemon-reload")
-    assert next_night(host) == [WORKING], "the unit mounts the share"
+    assert start_unit(host) == [WORKING], "the unit mounts the share"
 
     override = "/etc/systemd/system/backstay-etcd.service.d"
     wait = "until test -e /var/lib/backstay/clusters/etcd/attempt-agent; do sleep 0.1; done"
     host.check(f"systemd-run sh -c '{wait}; systemctl kill -s KILL --kill-whom main backstay-etcd'")
-    assert next_night(host) == [FAILING]
+    assert start_unit(host) == [FAILING]
     assert "was killed" in host.check("cat /var/lib/backstay/mails")
-    assert next_night(host) == [WORKING]
+    assert start_unit(host, "5 minutes") == [WORKING]
 
     host.check(f"mkdir {override}; printf '[Service]\\nReadWritePaths=/gone\\n' >{override}/gone.conf")
     host.check("systemctl daemon-reload")
-    assert next_night(host) == [FAILING]
+    assert start_unit(host) == [FAILING]
     assert "status 226" in host.check("cat /var/lib/backstay/mails")
     host.check(f"rm -r {override}; systemctl daemon-reload")
-    assert next_night(host) == [WORKING]
+    assert start_unit(host) == [WORKING]
