@@ -97,7 +97,7 @@ class Backups:
             for host in self._cluster.chance.sample(group.hosts, len(group.hosts)):
                 results.append(self._shell.type(host, "run", "--once", killed_at_sync=killed_at_sync))
                 self._shell.jump(timedelta(minutes=5))
-                if "it is the turn of" in str(results[-1]):  # then the timer fires again
+                if "turn_of" in results[-1].json:  # then the timer fires again
                     results[-1] = self._shell.type(host, "run", "--once", killed_at_sync=killed_at_sync)
         if self._case.near == "behind":
             self._mount_near()
