@@ -89,6 +89,11 @@ def _run(root: command_groups.LazyGroup, arguments: Sequence[str], invocation: I
     try:
         if COMPLETION_VARIABLE in environment:
             return _complete(root, environment[COMPLETION_VARIABLE], invocation)
+        if list(arguments) == ["--remote-session"]:
+            from backstay.cli.remote_session import serve_session
+
+            serve_session(invocation)
+            return 0
         status = _invoke(root, list(arguments), invocation)
         # Flush here, because an error in the flush at the interpreter's exit could not change the exit status.
         sys.stdout.flush()

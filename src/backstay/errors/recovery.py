@@ -319,3 +319,31 @@ class RepairRefused(BackstayError):
 
 
 REPAIR_REFUSED = RepairRefused.kind
+
+
+class HostUnreachable(BackstayError):
+    kind = ErrorKind(
+        code="host-unreachable",
+        exit_status=ExitStatus.SOURCE_UNREACHABLE,
+        side=Side.YOU,
+        meaning="backstay cannot run on a host of --hosts through ssh and sudo, or the connection has ended. The host may still "
+        "run etcd, and have the newest data.",
+        next_step="check that you can log in to the host with ssh, and run backstay there with sudo",
+    )
+
+
+HOST_UNREACHABLE = HostUnreachable.kind
+
+
+class HostsDiffer(BackstayError):
+    kind = ErrorKind(
+        code="hosts-differ",
+        exit_status=ExitStatus.REFUSED,
+        side=Side.YOU,
+        meaning="The hosts of --hosts cannot work together, because their releases of backstay, their clocks or their clusters "
+        "differ.",
+        next_step="correct the difference that the message names, then run the same command again",
+    )
+
+
+HOSTS_DIFFER = HostsDiffer.kind

@@ -34,7 +34,7 @@ def to_json(value: object) -> Any:
 
 def from_json(kind: type[T], value: object) -> T:
     """The reverse of `to_json`. Raises `ValueError`, with the name of the field, if `value` does not fit `kind`."""
-    result: T = _decode(kind, value, kind.__name__)
+    result: T = _decode(kind, value, getattr(kind, "__name__", "the value"))
     return result
 
 

@@ -15,6 +15,7 @@ import click
 from backstay import errors
 from backstay.cli import invocation
 from backstay.cli.context import Call, own_command
+from backstay.cli.options.hosts import hosts_option
 from backstay.cli.options.packed_snapshots import downloading, unpacking_options
 from backstay.cli.options.shared import ask_password, connection_options, given_flags
 from backstay.cli.output import diagnosis as output
@@ -51,6 +52,7 @@ NAMES = {check.name: check for check in ALL}
     sudo backstay doctor
     sudo backstay doctor --fix
     sudo backstay doctor --undo
+    backstay doctor --hosts cp1,cp2,cp3
     sudo backstay doctor -o json | jq -r .cause
     backstay doctor --verbose --only space,certificates
     backstay doctor --data-dir /var/lib/etcd
@@ -61,6 +63,7 @@ NAMES = {check.name: check for check in ALL}
     asks=True,
 )
 @connection_options
+@hosts_option
 @click.option(
     "--only", default="", metavar="CHECKS", help=f"Run only these checks, comma-separated: {', '.join(NAMES)}."
 )
@@ -92,6 +95,7 @@ NAMES = {check.name: check for check in ALL}
 def command(
     call: Call,
     *,
+    host_names: str | None,
     only: str,
     skip: str,
     data_dir: Path | None,
@@ -121,6 +125,10 @@ def command(
     """
     _refuse_wrong_usage(before_upgrade, fix=fix, cause=cause, undo=undo)
     checks = (releases.upgrade,) if before_upgrade else selected(only, skip)
+    if host_names is not None:
+        from backstay.cli.commands.doctor_hosts import examine_hosts
+
+        return examine_hosts(call, host_names, checks, connection, verbose=verbose)
     environment, survivors = call.environment, tuple(map(parse_survivor, seen))
     host = LocalHost(host_root(environment))
     if (fix or undo) and not call.dry_run:

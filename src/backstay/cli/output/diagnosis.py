@@ -28,14 +28,14 @@ def as_text(facts: Facts, diagnosis: Diagnosis, outcome: Outcome | None, *, verb
     command, note = split_note(diagnosis.next_command)
     task = "; ".join(filter(None, (diagnosis.decision, note.removeprefix("   # "))))
     answer = [
-        *_labelled("DONE", f"{outcome.state}: {outcome.proof}" if outcome is not None else "", 2),
-        *_labelled("CAUSE", diagnosis.summary, 4 if outcome is None else 3),
-        *_labelled(
+        *labelled("DONE", f"{outcome.state}: {outcome.proof}" if outcome is not None else "", 2),
+        *labelled("CAUSE", diagnosis.summary, 4 if outcome is None else 3),
+        *labelled(
             "PROOF", diagnosis.proof.sentence if diagnosis.proof is not None else "", 4 if outcome is None else 3
         ),
-        *_labelled("ALSO", "" if verbose else _other_findings(diagnosis), 2),
-        *_labelled("FIX", diagnosis.repair.title if diagnosis.repair is not None else "", 2),
-        *_labelled("TO DO" if diagnosis.decision else "NOTE", task, 4),
+        *labelled("ALSO", "" if verbose else _other_findings(diagnosis), 2),
+        *labelled("FIX", diagnosis.repair.title if diagnosis.repair is not None else "", 2),
+        *labelled("TO DO" if diagnosis.decision else "NOTE", task, 4),
         *([f"NEXT:  {command}"] if command else []),
     ]
     places = "\n".join(paragraph(f"Looked at: {place}") for place in facts.looked_at)
@@ -45,7 +45,7 @@ def as_text(facts: Facts, diagnosis: Diagnosis, outcome: Outcome | None, *, verb
 
 def plan_text(repair: Repair, diagnosis: Diagnosis, *, is_undo: bool) -> str:
     """The steps of a repair and their diff, so that a person can check them, or make the changes by hand."""
-    lines = [] if is_undo or diagnosis.repair is None else list(_labelled("CAUSE", diagnosis.sentence, 4))
+    lines = [] if is_undo or diagnosis.repair is None else list(labelled("CAUSE", diagnosis.sentence, 4))
     lines.append(f"Plan: take back these steps of `{repair.title}`" if is_undo else f"Plan: {repair.title}")
     for number, step in enumerate(repair.steps[:LISTED_STEPS], start=1):
         lines.append(f"  {number}. {step}{'' if step.can_be_undone else ' (cannot be undone)'}")
@@ -82,7 +82,8 @@ def _steps(repair: Repair) -> list[Plain]:
     return [str(step) for step in repair.steps]
 
 
-def _labelled(label: str, text: str, most_lines: int) -> Iterator[str]:
+def labelled(label: str, text: str, most_lines: int) -> Iterator[str]:
+    """The lines of one part of the answer; none for an empty `text`."""
     room = min(width() or COLUMNS, COLUMNS) - len(_INDENT)
     lines = wrapped(printable(from_here(text)), room) if text else []
     if len(lines) > most_lines and room + len(_INDENT) == COLUMNS:

@@ -11,6 +11,7 @@ from pathlib import Path
 from backstay import errors
 from backstay.errors import BackstayError
 from backstay.errors.suggest import fragment
+from backstay.etcd.connection_options import Endpoint
 from backstay.host import Host
 from backstay.host.discovery import EtcdHost, Installation, InstallationKind, microk8s
 from backstay.host.silent_mounts import is_below
@@ -58,6 +59,18 @@ def choose_etcd(discovery: EtcdHost, named: Path | None) -> Installation:
             + " or ".join(fragment("--data-dir {}", str(installation.data_dir)) for installation in with_data),
         )
     return (with_data or own)[0]
+
+
+def external_etcd(discovery: EtcdHost) -> Installation | None:
+    """The etcd on other hosts that the API server of this host uses; None if this host has an etcd, or has lost its manifest."""
+    kinds = {installation.kind for installation in discovery.found}
+    if not kinds <= {InstallationKind.EXTERNAL, InstallationKind.KUBEADM_FILES}:
+        return None
+    for etcd in discovery.found:
+        is_local = any(Endpoint.parse(url).host in ("127.0.0.1", "localhost", "::1") for url in etcd.client_urls)
+        if etcd.kind is InstallationKind.EXTERNAL and not (is_local and InstallationKind.KUBEADM_FILES in kinds):
+            return etcd
+    return None
 
 
 def refuse_silent_mount(discovery: EtcdHost, host: Host, named: Path | None) -> None:
@@ -158,16 +171,14 @@ def _refuse_foreign(discovery: EtcdHost) -> None:
 
 def _nothing_recoverable(discovery: EtcdHost) -> BackstayError:
     kinds = {installation.kind for installation in discovery.found}
-    if InstallationKind.EXTERNAL in kinds and InstallationKind.KUBEADM_FILES not in kinds:
-        external = next(
-            installation for installation in discovery.found if installation.kind is InstallationKind.EXTERNAL
-        )
+    if (external := external_etcd(discovery)) is not None:
         return errors.NO_ETCD_FOUND.error(
             "etcd does not run on this host",
             where=str(external.found_in),
             why=f"the API server of this host uses the etcd at {', '.join(external.client_urls)}",
-            next_step=f"stop the API server of this host (move its manifest out of {discovery.manifests}), then run the command on "
-            "the host where etcd runs",
+            next_step="run `backstay recover --hosts LIST` with the hosts of etcd and of the API servers. Without ssh, "
+            f"stop the API server of this host (move its manifest out of {discovery.manifests}), then run the command on the "
+            "host where etcd runs",
         )
     if discovery.has_dqlite:
         return errors.NO_ETCD_FOUND.error(

@@ -1,0 +1,82 @@
+"""The option --hosts, and the connections that it asks for."""
+
+from __future__ import annotations
+
+import sys
+import threading
+from collections.abc import Collection, Iterator
+from contextlib import contextmanager
+from typing import TYPE_CHECKING
+
+import click
+from click.core import ParameterSource
+
+from backstay import errors
+from backstay.cli.context import Call
+from backstay.telemetry import Progress
+
+if TYPE_CHECKING:
+    from backstay.remote.hosts import Hosts
+
+_ALWAYS = (
+    "--hosts",
+    "--output",
+    "--quiet",
+    "-v",
+    "--log-format",
+    "--progress",
+    "--debug",
+    "--dry-run",
+    "--yes",
+    "--write-out",
+)
+
+hosts_option = click.option(
+    "--hosts",
+    "host_names",
+    metavar="LIST",
+    help="Work on all these hosts through ssh and sudo, instead of on this machine: cp1,cp2,admin@cp3.",
+)
+
+
+def refuse_other_options(allowed: Collection[str]) -> None:
+    """Raise `USAGE` if the user has typed an option that has no effect together with --hosts."""
+    context = click.get_current_context()
+    for parameter in context.command.params:
+        is_typed = context.get_parameter_source(parameter.name or "") is ParameterSource.COMMANDLINE
+        if is_typed and {*allowed, *_ALWAYS}.isdisjoint(parameter.opts):
+            raise errors.USAGE.error(
+                f"{parameter.opts[-1]} cannot be used with --hosts",
+                next_step="leave that option out, or run the command on one host, without --hosts",
+            )
+
+
+@contextmanager
+def connected_hosts(call: Call, host_names: str, progress: Progress) -> Iterator[Hosts]:
+    """Connect to the hosts. A password for sudo is asked for once, and again only where it does not fit."""
+    from backstay.remote.hosts import connect, parse_names
+    from backstay.remote.ssh import Caller
+
+    passwords: list[str] = []
+    showing = threading.Lock()
+
+    def password(host: str, failures: int) -> str | None:
+        if not sys.stdin.isatty():
+            return None
+        if failures or not passwords:
+            passwords.append(click.prompt(f"Password for sudo on {host}", hide_input=True, err=True))
+        return passwords[-1]
+
+    def show_phase(phase: str) -> None:
+        with showing:
+            progress.begin(phase, None)
+
+    caller = Caller(
+        environment=call.environment,
+        clock=call.clock,
+        password=password,
+        show_phase=show_phase,
+        warn=call.reporting.warn,
+    )
+    with connect(parse_names(host_names), caller) as hosts:
+        yield hosts

@@ -1,0 +1,30 @@
+"""`backstay --remote-session`, which --hosts starts on each host. People do not type it."""
+
+from __future__ import annotations
+
+import os
+import signal
+from functools import partial
+
+from backstay.cli.invocation import Invocation
+from backstay.remote import diagnosis
+from backstay.remote.session import Session, serve
+from backstay.resolve.clusters import host_root
+from backstay.resolve.repositories import SYSTEM_STATE
+
+FUNCTIONS = (diagnosis.examine_host,)
+"""Everything that can be called on a host."""
+
+
+def serve_session(invocation: Invocation) -> None:
+    """Answer calls on stdin and stdout. Nothing else in this process, and no program that it starts, can use those two."""
+    signal.signal(signal.SIGHUP, signal.SIG_IGN)
+    calls, answers = os.dup(0), os.dup(1)
+    nowhere = os.open(os.devnull, os.O_RDWR)
+    os.dup2(nowhere, 0)
+    os.dup2(nowhere, 1)
+    os.chdir("/")  # a backstay.toml in the home of the user is not that of the host
+    environment = invocation.environment
+    invocation.log.start("a session for --hosts", environment, verbosity=0, as_json=False)
+    keep_log = partial(invocation.log.keep, host_root(environment) / SYSTEM_STATE.lstrip("/"))
+    serve(Session(environment, answers, keep_log), FUNCTIONS, calls)

@@ -1,0 +1,8 @@
+"""--hosts: one command for all hosts of a cluster (docs/decisions/0094).
+
+ssh         the administrator's side of a connection to a host
+session     the host's side: it runs the functions that the other side calls
+hosts       connects to all hosts, and checks them first
+diagnosis   `doctor --hosts`
+recovery/   `recover --hosts`
+"""

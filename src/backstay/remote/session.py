@@ -1,0 +1,129 @@
+"""The host's side of --hosts: `backstay --remote-session` reads calls from stdin, and answers on stdout.
+
+    host:    {"backstay": VERSION, "time": SECONDS}
+    caller:  {"call": NAME, "arguments": [...]}             and an empty line every few seconds
+    host:    {"phase": TEXT} and {"warning": TEXT}, then {"result": ...} or {"error": {...}}
+
+Both sides have the same version, so these lines are not a stable format. Names and secrets travel only in them, and never on a
+command line. If the caller disappears, the running call is finished, and no other one begins.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import inspect
+import json
+import logging
+import os
+import queue
+import select
+import threading
+import typing
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import ExitStack
+from functools import partial
+from typing import Any
+
+import backstay
+from backstay.durable import LocalDisk
+from backstay.errors import BackstayError
+from backstay.host import LocalHost
+from backstay.resolve.clusters import host_root
+from backstay.runtime.clock import SystemClock
+from backstay.runtime.workers import outcome
+from backstay.telemetry import Progress, SilentProgress
+from backstay.text.typed_json import from_json, to_json
+
+_log = logging.getLogger(__name__)
+
+HEARTBEAT_SECONDS = 5.0
+SILENCE_SECONDS = 60.0
+"""After this time without a line, the caller counts as disconnected. sshd may not notice a lost laptop for hours."""
+
+
+class Session:
+    """The first argument of each function that can be called on a host. It is also the `Reporter` of the call.
+
+    `keep_log` starts the diagnostic log with this name. `while_connected` is closed as soon as the caller is gone, and `until_exit`
+    after the last call has ended.
+    """
+
+    def __init__(self, environment: Mapping[str, str], output: int, keep_log: Callable[[str], None]) -> None:
+        self.environment = environment
+        self.host = LocalHost(host_root(environment))
+        self.disk = LocalDisk()
+        self.clock = SystemClock()
+        self.keep_log = keep_log
+        self.while_connected = ExitStack()
+        self.until_exit = ExitStack()
+        self._output = output
+        self._sending = threading.Lock()
+
+    def note(self, message: str, **fields: object) -> None:
+        _log.info("%s", message)
+
+    def warn(self, message: str, **fields: object) -> None:
+        self.send(warning=message)
+
+    def watch(self) -> Progress:
+        return _SentProgress(self)
+
+    def send(self, **message: object) -> None:
+        """Write one line. A lost connection must not interrupt the work."""
+        with self._sending, contextlib.suppress(OSError), open(self._output, "wb", closefd=False) as stream:
+            stream.write(b"\n" + json.dumps(message).encode() + b"\n")
+
+
+class _SentProgress(SilentProgress):
+    def __init__(self, session: Session) -> None:
+        self._session = session
+
+    def begin(self, phase: str, total_bytes: int | None) -> None:
+        _log.info("%s", phase)
+        self._session.send(phase=phase)
+
+
+def name_of(function: Callable[..., object]) -> str:
+    """The name of a function in a call."""
+    return f"{function.__module__}.{function.__name__}"
+
+
+def serve(session: Session, functions: Iterable[Callable[..., object]], calls: int) -> None:
+    """Answer the calls that arrive on the descriptor `calls`, until the caller is gone."""
+    by_name = {name_of(function): function for function in functions}
+    requests: queue.SimpleQueue[bytes | None] = queue.SimpleQueue()
+
+    def receive() -> None:
+        with session.while_connected, contextlib.suppress(OSError):
+            for line in filter(None, _lines(calls)):
+                requests.put(line)
+        requests.put(None)
+
+    threading.Thread(target=receive, name="backstay-session", daemon=True).start()
+    session.send(backstay=backstay.__version__, time=session.clock.now().timestamp())
+    with session.until_exit:
+        while (line := requests.get()) is not None:
+            result = outcome(partial(_run, session, by_name, line))
+            if isinstance(result, BackstayError):
+                _log.info("the call failed: %s", result.kind.code)
+                fields = {"what": result.what, "where": result.where, "why": result.why, "next_step": result.next_step}
+                session.send(error={"code": result.kind.code, **fields})
+            else:
+                session.send(result=result)
+
+
+def _lines(descriptor: int) -> Iterator[bytes]:
+    pending = b""
+    while select.select([descriptor], [], [], SILENCE_SECONDS)[0] and (piece := os.read(descriptor, 1 << 20)):
+        *lines, pending = (pending + piece).split(b"\n")
+        yield from lines
+
+
+def _run(session: Session, functions: Mapping[str, Callable[..., object]], line: bytes) -> Any:
+    request = json.loads(line)
+    function = functions[request["call"]]
+    _log.info("call %s", function.__name__)
+    kinds = typing.get_type_hints(function)
+    _, *names = inspect.signature(function).parameters
+    arguments = [from_json(kinds[name], value) for name, value in zip(names, request["arguments"], strict=True)]
+    return to_json(function(session, *arguments))

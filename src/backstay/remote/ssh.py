@@ -1,0 +1,208 @@
+"""Calls functions on a host through the system's `ssh` and `sudo`. `session` is the other side.
+
+ssh uses the configuration, the agent and the known hosts of the user. The remote command is always the same text, so no name
+reaches a shell.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import os
+import queue
+import shlex
+import subprocess
+import threading
+import typing
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any, TypeVar, TypeVarTuple
+
+import backstay
+from backstay import errors
+from backstay.errors.suggest import READ_ONLY, on_host, suggest
+from backstay.remote.session import HEARTBEAT_SECONDS, Session, name_of
+from backstay.runtime.clock import Clock
+from backstay.runtime.closeable import Closing
+from backstay.text.typed_json import from_json, to_json
+
+Arguments = TypeVarTuple("Arguments")
+Result = TypeVar("Result")
+
+_PROMPT = "backstay-needs-password"
+_OPTION = "--remote-session"
+_SCRIPT = (
+    "PATH=$PATH:/usr/local/bin; program=$(command -v backstay) || program=backstay; "
+    f'if [ "$(id -u)" = 0 ]; then exec "$program" {_OPTION}; fi; exec sudo -S -p {_PROMPT} "$program" {_OPTION}'
+)
+LOCAL_COMMAND = ("/bin/sh", "-c", _SCRIPT)
+_IGNORING_HANGUP = ("/bin/sh", "-c", 'trap "" HUP; exec "$@"', "sh")
+"""The connection must outlive the terminal. It ends when its input is closed."""
+_SSH_OPTIONS = (
+    "-T",
+    "-oConnectTimeout=20",
+    "-oServerAliveInterval=15",
+    "-oClearAllForwardings=yes",
+    "-oRemoteCommand=none",
+)
+_LOGIN_SECONDS = 300.0
+_EXIT_SECONDS = 5.0
+_KEPT_BYTES = 2000
+
+
+def ssh_command(name: str) -> tuple[str, ...]:
+    """The command that starts a session on the host `name`."""
+    return ("ssh", *_SSH_OPTIONS, "--", name, shlex.join(LOCAL_COMMAND))
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Caller:
+    """The administrator's side. `password` gets a host and the number of failed attempts there, and returns None to give up."""
+
+    environment: Mapping[str, str]
+    clock: Clock
+    password: Callable[[str, int], str | None]
+    show_phase: Callable[[str], None]
+    warn: Callable[[str], None]
+
+
+class RemoteHost(Closing):
+    """A session on one host. `clock_offset` is the seconds by which its clock is ahead of this machine's.
+
+    Raises `HOST_UNREACHABLE` and `HOSTS_DIFFER`.
+    """
+
+    def __init__(self, name: str, command: Sequence[str], caller: Caller) -> None:
+        self.name = name
+        self._caller = caller
+        self._messages: queue.SimpleQueue[dict[str, Any] | None] = queue.SimpleQueue()
+        self._stderr = b""
+        self._writing = threading.Lock()
+        self._closed = threading.Event()
+        self._process = subprocess.Popen(
+            [*_IGNORING_HANGUP, *command],
+            env=dict(caller.environment),
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.PIPE,
+        )
+        self._stderr_reader = self._start(self._read_stderr)
+        self._start(self._read_stdout)
+        try:
+            self.clock_offset: float = self._log_in()["time"] - caller.clock.now().timestamp()
+        except BaseException:
+            self.close()
+            raise
+        self._start(self._send_heartbeats)
+
+    def call(self, function: Callable[[Session, *Arguments], Result], *arguments: *Arguments) -> Result:
+        """Run `function` on the host. Raises its error with the name of the host, and `HOST_UNREACHABLE`."""
+        self._write(json.dumps({"call": name_of(function), "arguments": to_json(arguments)}))
+        while (message := self._messages.get()) is not None:
+            match message:
+                case {"result": value}:
+                    result: Result = from_json(typing.get_type_hints(function)["return"], value)
+                    return result
+                case {"error": fields}:
+                    raise self._error_of(fields)
+                case {"phase": phase}:
+                    self._caller.show_phase(f"{self.name}: {phase}")
+                case {"warning": warning}:
+                    self._caller.warn(f"{self.name}: {warning}")
+        self._messages.put(None)
+        raise self._unreachable(f"the connection to {self.name} has ended")
+
+    def close(self) -> None:
+        """End the session. The host finishes a call that still runs."""
+        self._closed.set()
+        assert self._process.stdin is not None
+        with self._writing, contextlib.suppress(OSError):
+            self._process.stdin.close()
+        try:
+            self._process.wait(_EXIT_SECONDS)
+        except subprocess.TimeoutExpired:
+            with contextlib.suppress(PermissionError):  # of a local sudo
+                self._process.terminate()
+
+    def _log_in(self) -> dict[str, Any]:
+        failures = 0
+        with contextlib.suppress(queue.Empty):
+            while (message := self._messages.get(timeout=_LOGIN_SECONDS)) is not None:
+                if message.get("backstay") == backstay.__version__:
+                    return message
+                if "backstay" in message:
+                    raise self._other_version(f"backstay {message['backstay']}")
+                if _PROMPT in message:
+                    self._answer_sudo(failures)
+                    failures += 1
+        problem = self._unreachable(f"cannot run backstay on {self.name}")
+        if "No such option" in problem.why:
+            raise self._other_version("an earlier release of backstay")
+        raise problem
+
+    def _answer_sudo(self, failures: int) -> None:
+        password = self._caller.password(self.name, failures)
+        if password is None:
+            raise errors.HOST_REFUSED.error(
+                f"sudo on {self.name} asks for a password",
+                next_step="run the command in a terminal, or log in as a user who needs no password: --hosts USER@HOST",
+            )
+        self._write(password)
+
+    def _write(self, line: str) -> None:
+        """A failure shows as the end of the output."""
+        assert self._process.stdin is not None
+        with self._writing, contextlib.suppress(OSError, ValueError):
+            self._process.stdin.write(line.encode() + b"\n")
+            self._process.stdin.flush()
+
+    def _start(self, work: Callable[[], None]) -> threading.Thread:
+        thread = threading.Thread(target=work, name="backstay-ssh", daemon=True)
+        thread.start()
+        return thread
+
+    def _read_stdout(self) -> None:
+        assert self._process.stdout is not None
+        with self._process.stdout as lines:
+            for line in lines:
+                with contextlib.suppress(ValueError):  # a login script may print anything
+                    if isinstance(message := json.loads(line), dict):
+                        self._messages.put(message)
+        self._messages.put(None)
+
+    def _read_stderr(self) -> None:
+        assert self._process.stderr is not None
+        with self._process.stderr as stream:
+            while piece := os.read(stream.fileno(), _KEPT_BYTES):
+                _, prompt, self._stderr = (self._stderr[-_KEPT_BYTES:] + piece).rpartition(_PROMPT.encode())
+                if prompt:
+                    self._messages.put({_PROMPT: True})
+
+    def _send_heartbeats(self) -> None:
+        while not self._closed.wait(HEARTBEAT_SECONDS):
+            self._write("")
+
+    def _error_of(self, fields: Mapping[str, str]) -> errors.BackstayError:
+        step = fields["next_step"]
+        return errors.catalogue()[fields["code"]].error(
+            f"{self.name}: {fields['what']}",
+            where=fields["where"],
+            why=fields["why"],
+            next_step=f"on {self.name}, {step}" if "`" in step and "--hosts" not in step else step,
+        )
+
+    def _unreachable(self, what: str) -> errors.BackstayError:
+        self._stderr_reader.join(_EXIT_SECONDS)
+        check = on_host(self.name, suggest(READ_ONLY, "sudo backstay version"))
+        return errors.HOST_UNREACHABLE.error(
+            what,
+            where=self.name,
+            why=" ".join(self._stderr.decode(errors="replace").split()),
+            next_step=f"check that `{check}` works",
+        )
+
+    def _other_version(self, found: str) -> errors.BackstayError:
+        return errors.HOSTS_DIFFER.error(
+            f"{self.name} has {found}, but this machine has backstay {backstay.__version__}",
+            next_step="install the same release on all machines, or run the command on one of the hosts",
+        )
