@@ -518,3 +518,11 @@ def test_plain_copies_in_a_bucket_are_read_with_the_credentials_of_the_units(hos
 def test_an_empty_variable_does_not_start_a_recovery(host: Host, option: str) -> None:
     assert host.run("recover", option, "", "--yes") == ExitStatus.USAGE
     assert f"{option} is empty" in host.err
+
+
+def test_a_named_backup_claims_no_loss_that_a_newer_file_contradicts(host: Host) -> None:
+    host.has_directory("born")
+    host.has_file("last.db", 1)
+    plan = host.plan("--from", host.has_file("born.db", 2))
+    assert plan["sources"][0]["lost_revisions"] is None
+    assert any("last.db has newer data" in notice for notice in plan["notices"])

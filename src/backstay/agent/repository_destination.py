@@ -57,7 +57,7 @@ from backstay.repository.points.damage import damaged_points
 from backstay.repository.points.name_conflicts import NAME_SHARED, conflicting_clusters
 from backstay.repository.points.store_keys import newest_store_keys
 from backstay.repository.repository import Documents, Entropy, Repository
-from backstay.repository.retention.break_holds import break_findings
+from backstay.repository.retention.break_holds import HISTORY_BREAK, break_findings
 from backstay.restore.verify import Drill, RepositoryVerification, fact_of, verify
 from backstay.retention.object_lock import extend, lock, lock_earlier
 from backstay.retention.other_copies import Opened, held_elsewhere
@@ -147,7 +147,14 @@ class OpenRepositoryCopy:
 
     def breaks(self) -> tuple[Finding, ...]:
         """The breaks about which nobody has decided."""
-        return tuple(break_findings(self._repository, self._copy.name, self._copy.cluster))
+        findings = break_findings(self._repository, self._copy.name, self._copy.cluster)
+        if unheld := self._unheld_break():
+            evidence = f"{unheld}; this host deletes no backup until it has stored a hold"
+            findings.append(HISTORY_BREAK.at(self._copy.name, evidence))
+        return tuple(findings)
+
+    def _unheld_break(self) -> str:
+        return self._state.last_backups(self._copy.cluster).unheld_break()
 
     def store(self, source: ReadCluster, taken: datetime) -> Stored:
         tools = self._copy.tools
@@ -444,7 +451,7 @@ class OpenRepositoryCopy:
     def _mark_expired(
         self, catalogue: Catalogue, facts: Sequence[Fact], key: SigningKey, now: datetime
     ) -> RetentionResult:
-        if not self._may_maintain(key):
+        if not self._may_maintain(key) or self._unheld_break():
             return RetentionResult()
         return mark(
             self._repository,

@@ -11,6 +11,7 @@ import logging
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime
+from functools import partial
 
 from backstay import errors
 from backstay.backup.host_state import WriterState
@@ -26,7 +27,13 @@ from backstay.repository.points.draft import CommittedPoint
 from backstay.repository.points.incremental import newest_lineage
 from backstay.repository.points.writer_state import WriterMemory
 from backstay.repository.repository import Entropy, Repository
-from backstay.repository.retention.break_holds import open_breaks, put_break_hold
+from backstay.repository.retention.break_holds import (
+    RECOVERED,
+    open_breaks,
+    put_break_hold,
+    read_break_holds,
+    recovery_that_released,
+)
 from backstay.repository.retention.holds import release_hold
 
 _log = logging.getLogger(__name__)
@@ -46,6 +53,8 @@ class Continuity:
     """The remembered backup whose place the new one takes."""
     is_overtaken: bool = False
     """Whether another process of this host has saved a newer state while this one was being read."""
+    undone: tuple[str, ...] = ()
+    """The recoveries that the previous backup had gone through, and the new one has not."""
 
 
 def find_continuity(
@@ -75,6 +84,8 @@ def find_continuity(
         return Continuity(previous=previous, is_overtaken=True)
     broken = find_break(state, before, previous, max_key_loss)
     _log.info("revision %d after the backup %s: %s", state.revision, previous, broken or "no break")
+    undone = tuple(recovery.member for recovery in before.recoveries_since(state))
+    after = partial(Continuity, previous=previous, broken=broken, undone=undone)
     is_recovered = bool(state.recoveries_since(before))
     has_left = broken.kind is not BreakKind.KEYS_LOST if broken else before.is_empty and not may_continue(state, before)
     if has_left or (before.is_empty and not state.is_empty):
@@ -82,15 +93,13 @@ def find_continuity(
         for older in reversed(remembered[:-1]):
             if _lineage_of(older.id) != _lineage_of(previous) and _is_back(state, older.fingerprint(), max_key_loss):
                 differs = f"etcd continues the earlier backup {older.id}"
-                return Continuity(
-                    previous=previous, broken=broken, differs=differs, lineage=_lineage_of(older.id), continued=older
-                )
+                return after(differs=differs, lineage=_lineage_of(older.id), continued=older)
     if is_recovered and not any(state.recoveries[-1] in older.state.recoveries for older in remembered):
         lineage = _lineage_after_recovery(state, scope, cluster_id)
-        return Continuity(previous=previous, broken=broken, differs="the cluster was recovered", lineage=lineage)
+        return after(differs="the cluster was recovered", lineage=lineage)
     if has_left or is_recovered:
-        return Continuity(previous=previous, broken=broken, differs=_why_left(state, before))
-    return Continuity(previous=previous, broken=broken, continued=None if broken else last)
+        return after(differs=_why_left(state, before))
+    return after(continued=None if broken else last)
 
 
 def first_lineage(repository: Repository, state: Fingerprint, cluster: str, cluster_id: str, entropy: Entropy) -> str:
@@ -121,8 +130,11 @@ def hold_before_break(
     points: list[Manifest] = [*own, *later] or earlier[-1:]
     with contextlib.suppress(*DAMAGE):
         held = {point for hold in open_breaks(repository) for point in hold.points}
-        if all(point.id in held for point in points):
-            return  # another host, or an interrupted run, has found this break
+        if any(point.id in held for point in points):
+            points = []  # another host, or an interrupted run, has found this break
+        revoked = (hold for hold in read_break_holds(repository) if recovery_that_released(hold) in continuity.undone)
+        again = {point for hold in revoked for point in hold.points} - held
+        points = [*(point for point in (*catalogue.points, *catalogue.expired) if point.id in again), *points]
     if points and new.is_complete:
         points.append(new.manifest)  # it has taken over the archive
     if points:
@@ -152,7 +164,7 @@ def release_settled_breaks(
             if hold.points == (returned_to,):
                 reason = "etcd has the data of this backup again"
             elif all(is_accepted(state, point, max_key_loss) for point in hold.points):
-                reason = "the cluster was recovered"
+                reason = RECOVERED + state.recoveries[-1].member
             else:
                 continue
             release_hold(repository, hold, reason, host.maintaining_key(), now=now, entropy=entropy)

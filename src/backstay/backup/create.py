@@ -207,6 +207,8 @@ def run(
         max_key_loss=options.max_key_loss,
         reading=(options.began or now, clock.now()),
     )
+    if continuity.broken is not None:
+        state.last_backups(options.cluster).note_break(f"after the backup {continuity.previous}, {continuity.broken}")
     lineage = ""
     if memory is None:
         lineage = continuity.lineage or first_lineage(repository, fingerprint, options.cluster, cluster_id, entropy)

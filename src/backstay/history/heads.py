@@ -5,6 +5,7 @@ If one is left, it is the right one. If several are left, each has data that the
 
 from __future__ import annotations
 
+import math
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
@@ -21,7 +22,9 @@ class KnownState:
     base: Fingerprint | None = None
     """The backup from which a log or an archive leads to this state. That proves their relation even without a witness."""
     is_backup: bool = False
-    """Whether it was compared with the backup before it. A loss of keys up to this state has then caused a hold."""
+    """A loss of keys between two backups has caused a hold."""
+    compared_since: int | None = None
+    """For a backup of this host: the revision from which on the host has compared each backup with the next."""
     is_before_loss: bool = False
     """Whether a break or a mass deletion follows, about which nobody has decided."""
     is_partial: bool = False
@@ -45,7 +48,8 @@ class KnownState:
             return False
         if self.is_partial:
             return missing_keys(self.fingerprint, other.fingerprint) == 0
-        is_settled = self.is_backup and not other.is_before_loss
+        was_compared = other.is_backup or (self.compared_since or math.inf) <= other.fingerprint.revision
+        is_settled = self.is_backup and was_compared and not other.is_before_loss
         return is_settled or not has_lost_keys(self.fingerprint, other.fingerprint, max_key_loss)
 
 

@@ -22,7 +22,7 @@ from pathlib import Path
 from typing import Any, BinaryIO
 
 from backstay import errors
-from backstay.durable import Disk, durable_file, make_directories, translated
+from backstay.durable import Disk, durable_file, make_directories, translated, write_durable
 from backstay.formats.membership import Member
 from backstay.formats.recovery_record import record_from_json
 from backstay.history.fingerprint import Fingerprint, KeyTable
@@ -31,6 +31,7 @@ from backstay.text.values import MemberId
 
 _FORMAT = 1
 _MOST_KEPT = 8
+_UNHELD = "unheld-break"
 _LONGEST_HEADER = 16 << 20
 _UNREADABLE = (OSError, EOFError, ValueError, KeyError, TypeError, AttributeError, OverflowError, MemoryError)
 _log = logging.getLogger(__name__)
@@ -50,6 +51,8 @@ class LastBackup:
     state: Fingerprint
     """If this was read from the file `path`, it has only the revisions: see `fingerprint`."""
     path: Path | None = None
+    compared_since: int | None = None
+    """The revision of this host's first backup in this destination. No hold reports a loss of keys before it."""
 
     def fingerprint(self) -> Fingerprint:
         """`state` with its records and keys. They stay unknown if the file is damaged."""
@@ -77,6 +80,8 @@ class LastBackups:
 
     def add(self, backup: LastBackup, continued: LastBackup | None) -> None:
         """Remember `backup`, and forget the backup that it has `continued`. Raises the errors of writing."""
+        earlier = [last.compared_since for last in self.read()[-1:] if last.compared_since]
+        backup = replace(backup, compared_since=min([*earlier, backup.state.revision]))
         with translated(self._directory):
             make_directories(self._disk, self._directory, 0o700)
             older = _numbered(self._directory)
@@ -92,6 +97,19 @@ class LastBackups:
             for path in older:
                 if path not in keep:
                     path.unlink(missing_ok=True)
+            (self._directory / _UNHELD).unlink(missing_ok=True)
+
+    def note_break(self, evidence: str) -> None:
+        """Record a break before its hold is stored. `add` removes the record. A failure must not prevent the backup."""
+        with contextlib.suppress(errors.BackstayError, OSError):
+            make_directories(self._disk, self._directory, 0o700)
+            write_durable(self._disk, self._directory / _UNHELD, evidence.encode())
+
+    def unheld_break(self) -> str:
+        """The break whose hold could not be stored; empty if there is none. Until then, this host deletes no backup."""
+        with contextlib.suppress(OSError):
+            return (self._directory / _UNHELD).read_text(encoding="utf-8", errors="replace")
+        return ""
 
 
 def all_last_backups(state_directory: Path) -> list[list[LastBackup]]:
@@ -147,6 +165,7 @@ def _encode(backup: LastBackup) -> Iterator[bytes]:
         "location": backup.location,
         "time": backup.time.isoformat(),
         "members": [asdict(member) for member in backup.members],
+        "compared_since": backup.compared_since,
         "revision": state.revision,
         "compact_revision": state.compact_revision,
         "raft_index": state.raft_index,
@@ -184,6 +203,7 @@ def _backup_of(header: dict[str, Any], path: Path) -> LastBackup:
         members=tuple(map(_member_of, header["members"])),
         state=state,
         path=path,
+        compared_since=header.get("compared_since"),
     )
 
 

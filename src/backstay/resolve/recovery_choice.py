@@ -31,6 +31,7 @@ from backstay.recover.sources.directories import find_directories
 from backstay.recover.sources.member import LocalMember, local_member
 from backstay.recover.sources.reader import Reader, Reading
 from backstay.repository.points.companions import CompanionFile
+from backstay.repository.points.selection import LATEST
 from backstay.resolve.own_backups import remembered_members
 from backstay.resolve.recovery_sources import Found, RecoverySources
 from backstay.resolve.sources import Sources
@@ -142,7 +143,7 @@ class SourceChooser(Closing):
         wanted = (*named.candidates, *named.others) if named is not None else ()
         candidates = _once_each([*wanted, *directories, *search.known(found, urls, member.files)], named)
         search.attach_fingerprints(candidates)
-        reader = self._reader(candidates, beside)
+        reader = self._reader([*candidates, *search.vanished(candidates)], beside)
         comparison = Comparison(reader, member, earlier_recoveries(self._host), search.max_key_loss)
         if named is None:
             reading = reader.read(find_best(comparison, reader.candidates, self._request.ask))
@@ -166,7 +167,7 @@ class SourceChooser(Closing):
             comparison.add(other for other in reader.candidates if not other.is_last_resort)
             comparison.repair_values()
         elif request.rolls_forward:
-            if request.sources.at and candidate.backup is not None and candidate.kind is not Kind.ARCHIVE:
+            if request.sources.at not in ("", LATEST) and candidate.backup is not None:
                 raise errors.USAGE.error(
                     "--at and --roll-forward contradict each other: --at chooses an earlier moment, but --roll-forward adds "
                     "all later writes",

@@ -25,6 +25,7 @@ from backstay.host import Host, silent_mounts
 from backstay.host.discovery import EtcdHost, Installation
 from backstay.kube.objects import Settings, open_objects
 from backstay.policy.key_loss import MAX_KEY_LOSS
+from backstay.recover.earlier_recoveries import earlier_recoveries
 from backstay.recover.sources import files as snapshot_files
 from backstay.recover.sources.candidate import (
     Candidate,
@@ -169,6 +170,17 @@ class RecoverySources(Closing):
                 candidate.remembered = next(
                     (one for one in same if candidate.revision in (None, one.state.revision)), None
                 )
+
+    def vanished(self, candidates: Sequence[Candidate]) -> list[Candidate]:
+        """Stands for the newest backup of this host, if no candidate is that backup. Its fingerprint still shows what is lost."""
+        newest = max((backups[-1] for backups in self.own_backups), key=lambda backup: backup.time, default=None)
+        if newest is None or any(candidate.remembered is newest for candidate in candidates):
+            return []
+        problem = errors.SOURCE_NOT_FOUND.error(
+            f"this host has saved it to {newest.location}, but does not find it there"
+        )
+        stand_in = unreachable(newest.name, problem)
+        return [replace(stand_in, id=newest.id, options="--from FILE", remembered=newest, time=newest.time)]
 
     def _why_silent(self, folder: Path | None) -> BackstayError | None:
         if folder is not None and silent_mounts.is_below(folder, self.silent):
@@ -348,6 +360,9 @@ class RecoverySources(Closing):
             clock=self._clock,
             progress=self._progress,
             remembered={backup.id for backups in self.own_backups for backup in backups},
+            rolled_back={
+                one.record.member for one in earlier_recoveries(self._host) if one.is_rolled_back and one.is_recorded
+            },
         )
 
     def _state(self, backups: Backups, at: str) -> State:

@@ -44,7 +44,8 @@ def hold_before_break(destination: Destination, parcel: Parcel, saved: SavedStat
     state, cluster = saved.fingerprint, parcel.cluster.name or parcel.cluster.cluster
     location = destination.store.location
     host = LastBackups(saved.state_directory, cluster, location, disk) if saved.state_directory and cluster else None
-    last = next(reversed(host.read()), None) if host is not None else None
+    remembered = host.read() if host is not None else []
+    last = next(reversed(remembered), None)
     broken = find_break(state, last.fingerprint(), last.id, saved.max_key_loss) if last is not None else None
     if last is None or broken is not None or state.recoveries:
         earlier = _earlier_records(destination, parcel)
@@ -54,7 +55,8 @@ def hold_before_break(destination: Destination, parcel: Parcel, saved: SavedStat
                 broken = find_break(state, revision_only, digest_of(earlier[-1]), saved.max_key_loss)
         _release_accepted(destination, earlier, saved)
         if broken is not None:
-            own = [record for record in earlier if last is not None and record.file == last.name]
+            names = _names_before_break(remembered, state)
+            own = [record for record in earlier if record.file in names]
             for record in {*own, *earlier[-1:]}:
                 with contextlib.suppress(errors.BlobExists):
                     destination.store.put(record.file + HOLD_SUFFIX, f"after this backup, {broken}\n".encode())
@@ -93,6 +95,15 @@ def break_findings(destination: Destination, name: str, cluster: Origin) -> list
 def digest_of(record: BackupRecord) -> str:
     """The digest by which a recovery names this backup."""
     return file_digest(record.file, record.size, record.revision)
+
+
+def _names_before_break(remembered: list[LastBackup], state: Fingerprint) -> set[str]:
+    """The last backup, and those from before earlier breaks whose recovery was rolled back."""
+    if not remembered:
+        return set()
+    *earlier, last = remembered
+    undone = last.state.recoveries_since(state)
+    return {last.name, *(backup.name for backup in earlier if any(recovery.covers(backup.id) for recovery in undone))}
 
 
 def _by_name(cluster: Origin) -> Origin:

@@ -15,7 +15,7 @@ from backstay.errors import BackstayError
 from backstay.errors.suggest import OWN, fragment, options, suggest
 from backstay.recover.bootstrap.facts import RecoverFacts, refuse_healthy
 from backstay.recover.bootstrap.old_cluster import FIRST_REVISION, RunningMember, client_url_of, name_of
-from backstay.recover.bootstrap.survivors import DAMAGED, WHOLE, Survivor, best
+from backstay.recover.bootstrap.survivors import DAMAGED, IN_USE, WHOLE, Survivor, best
 from backstay.recover.first_member import VALID_SECONDS, Vote, missing_votes
 from backstay.recover.votes import refuse_bound
 
@@ -193,15 +193,28 @@ def _better(facts: RecoverFacts) -> BackstayError | None:
     else:
         is_better = other.revision > facts.source.revision
         why = f"{other.name} has revision {other.revision}, and the snapshot only revision {facts.source.revision}"
-    if not is_better:
+    # If this host has that data too, the other host would make the same choice, and send the user back.
+    is_here_too = not facts.adopts_log and _has_log_of(facts, other)
+    if not is_better or (is_here_too and not facts.choice.is_named):
         return None
+    instead = f"create the new cluster on {other.name} instead. To do that, {_vote_for(other)}"
+    if is_here_too:
+        instead = "this host has that data too: to recover it, leave out --from and --at"
     return errors.DIRECTORY_OUTDONE.error(
         f"the data on {other.name} is newer than the data that you want to recover",
         where=other.name,
         why=why,
-        next_step=f"create the new cluster on {other.name} instead. To do that, {_vote_for(other)}. If you really want the "
+        next_step=f"{instead}. If you really want the "
         f"older data, confirm that with {fragment('--cluster-name {}', facts.cluster_name)}",
     )
+
+
+def _has_log_of(facts: RecoverFacts, other: Survivor) -> bool:
+    """Whether this host has whole data with every entry of `other`."""
+    own = facts.own_data
+    if own is None or own.data not in (WHOLE, IN_USE) or facts.old.was_emptied:
+        return False
+    return own.log.owner.cluster_id == other.log.owner.cluster_id and own.log.last >= other.log.last
 
 
 def _is_outdated(facts: RecoverFacts, other: Survivor) -> bool:

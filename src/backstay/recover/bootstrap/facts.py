@@ -35,7 +35,7 @@ from backstay.recover.bootstrap.old_cluster import (
     with_remembered,
     with_short_deadline,
 )
-from backstay.recover.bootstrap.survivors import Survivor, disagrees
+from backstay.recover.bootstrap.survivors import Survivor, disagrees, look
 from backstay.recover.earlier_recoveries import highest_revision
 from backstay.recover.first_member import Vote, Voter
 from backstay.recover.host.facts import HostFacts, gather_host
@@ -114,6 +114,8 @@ class RecoverFacts(HostFacts):
     now: int
     disagreeing: tuple[str, ...] = ()
     """Hosts whose committed data differs from the source at the same revision."""
+    own_data: Survivor | None = None
+    """The line of this host, if the user has given those of others, and the source is a backup."""
     served_revision: int = 0
     """The highest revision of which this host knows that clients may have seen it."""
 
@@ -200,6 +202,7 @@ def gather_facts(
         votes=votes_of(options.seen, known_ids(found.data_directory)),
         now=int(clock.now().timestamp()),
         disagreeing=disagreeing,
+        own_data=look(found, stands_by=False, progress=progress) if options.seen and local.files is None else None,
         served_revision=max(stored(found.data_directory).revision, highest_revision(host), choice.highest_revision),
     )
 

@@ -110,13 +110,15 @@ def choose(comparison: Comparison, reading: Reading, *, is_named: bool) -> Choic
     facts = reader.verify(reading).facts
     state, files = reading.state.fingerprint, reading.local.files
     assert facts is not None and state.keys is not None
-    # Only a member's log can lose nothing, and only that claim is worth reading all other sources.
-    comparison.add(one for one in reader.candidates if (files or one.remembered) and not one.is_last_resort)
+    # Only a member's log can show what is lost, and only that claim is worth reading all other sources.
+    has_log = own is not None and last_write(own) is not None
+    usual = [one for one in reader.candidates if not one.is_last_resort]
+    comparison.add(one for one in usual if files or one.remembered or (has_log and not comparison.is_own(one)))
     others = [other for other in comparison.not_contained_in(reading.state) if other is not reading.candidate]
     lacks = [_describe_lack(comparison, other, reading.state) for other in others]
     row, *runners_up = _rows(comparison, reading)
     notices = [*lacks[:RUNNERS_UP], *reading.notes, *_doubts(comparison, reading)]
-    if is_named and files is None and own is not None and last_write(own) is not None:
+    if is_named and files is None and own is not None and has_log:
         row, notice = _preview(comparison, own, reading, row)
         notices.insert(0, notice)
     backups = [one for one in reader.candidates if one in comparison.states and one.files is None]
@@ -262,7 +264,17 @@ def _preview(comparison: Comparison, own: MemberFiles, reading: Reading, row: So
     if isinstance(rolled, BackstayError):
         return row, f"the log of {own.directory} cannot add later writes: {rolled.why or rolled.what}"
     added = max(0, rolled.revision - reading.store.revision)
-    is_newest = all(state.fingerprint.revision <= rolled.revision for state in comparison.states.values())
+    others = (
+        comparison.states.get(other)
+        for other in comparison.not_contained_in(reading.state)
+        if not comparison.is_own(other)
+    )
+    is_newest = all(
+        state is not None
+        and state.fingerprint.revision <= rolled.revision
+        and state.relation_to(reading.state).contains
+        for state in others
+    )
     if is_newest and rolled.is_complete and not why_not_the_end(rolled.last_index, rolled.revision, own):
         row = replace(row, lost_revisions=added, lost_seconds=_seconds(row, last_write(own)) if added else 0)
     if not added:

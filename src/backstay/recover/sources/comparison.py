@@ -9,9 +9,11 @@ from __future__ import annotations
 import logging
 from collections.abc import Iterable, Sequence
 from functools import partial
+from itertools import chain
 
 from backstay.errors import BackstayError
 from backstay.history.breaks import has_data_of, has_lost_keys
+from backstay.history.fingerprint import LASTING
 from backstay.history.heads import KnownState, contained_in, find_heads
 from backstay.history.mass_deletion import revision_before_deletion
 from backstay.history.relation import Relation, differing_values
@@ -23,6 +25,8 @@ from backstay.sources.stored import StoredSource
 
 EMPTY = "it is an empty cluster: it has only what a control plane writes by itself"
 NEEDS_KEY = "not checked, because it needs a key"
+_WENT_BACK = "a recovery went back to an earlier state"
+_REPLACED = "a recovery has replaced it"
 _log = logging.getLogger(__name__)
 
 
@@ -37,6 +41,7 @@ class Comparison:
         self.max_key_loss = max_key_loss
         self._recoveries = list(recoveries)
         self._searched: set[Candidate] = set()
+        self._rewound: set[Candidate] = set()
         self.states: dict[Candidate, KnownState] = {}
         self.left_out: dict[Candidate, str] = {}
         """Why a source does not have the data of the cluster."""
@@ -45,12 +50,17 @@ class Comparison:
 
     def add(self, candidates: Iterable[Candidate]) -> None:
         """Get the states of `candidates`. An older backup is needed only if the backup after it cannot be used."""
+        self.left_out = {
+            one: why for one, why in self.left_out.items() if why is not _REPLACED
+        }  # by data that may be damaged
         # Other directories come last: the data that is read before them may show that a recovery has replaced them.
-        for candidate in sorted(candidates, key=lambda one: (not self.is_own(one), one.files is not None, one.depth)):
+        ordered = sorted(candidates, key=lambda one: (not self.is_own(one), one.files is not None, one.depth))
+        for candidate in chain(ordered, self.reader.alternatives):
             if self._is_needed(candidate):
                 self._add(candidate)
-        for candidate in list(self.states):
-            if reason := self._why_given_up(candidate) or self._why_foreign(candidate):
+        for candidate, state in list(self.states.items()):
+            why_empty = EMPTY if state.fingerprint.is_empty else ""
+            if reason := self._why_given_up(candidate) or why_empty or self._why_foreign(candidate):
                 self.left_out[candidate] = reason
 
     def heads(self, candidates: Sequence[Candidate], *, skip_locked: bool = False) -> list[Candidate]:
@@ -71,6 +81,8 @@ class Comparison:
             for candidate in list(self.states):
                 if candidate in heads or self.left_out.get(candidate) is EMPTY or candidate.kind is Kind.ARCHIVE:
                     caught(partial(self._add_state_before_deletion, candidate))
+            for candidate in [candidate for candidate, why in self.left_out.items() if why is _WENT_BACK]:
+                caught(partial(self._add_state_of_recovery, candidate))
             if known == (len(self.states), len(self.unreadable)) and set(usable) <= set(self.states.values()):
                 _log.info("sources that no other one contains: %s", ", ".join(head.name for head in heads) or "none")
                 return heads
@@ -150,16 +162,33 @@ class Comparison:
         if makers and all(recovery.is_rolled_back for recovery in makers):
             return "it was saved from a recovery that was rolled back"
         revision = candidate.revision if state is None else state.revision
-        saw = (one for one in self._recoveries if not one.is_rolled_back and _has_seen(one, candidate, revision))
-        last = max(saw, key=lambda recovery: recovery.record.raised_to, default=None)
+        last = self._last_recovery_after(candidate, revision)
         if last is None or last in makers:
             return ""
         if (revision or 0) > last.record.source_revision:
-            return "a recovery went back to an earlier state"
+            return _WENT_BACK
+        return _REPLACED if self._has_result_of(last) else ""
+
+    def _last_recovery_after(self, candidate: Candidate, revision: int | None) -> EarlierRecovery | None:
+        saw = (one for one in self._recoveries if not one.is_rolled_back and _has_seen(one, candidate, revision))
+        return max(saw, key=lambda recovery: recovery.record.raised_to, default=None)
+
+    def _has_result_of(self, recovery: EarlierRecovery) -> bool:
         usable = (known.fingerprint for one, known in self.states.items() if one not in self.unreadable)
-        if any(last.has_made(other) and has_data_of(other, last.record, self.max_key_loss) for other in usable):
-            return "a recovery has replaced it"
-        return ""
+        return any(
+            recovery.has_made(state) and has_data_of(state, recovery.record, self.max_key_loss) for state in usable
+        )
+
+    def _add_state_of_recovery(self, candidate: Candidate) -> None:
+        """A recovery gave up only the end of this history. If its result is lost too, the state that it chose counts again."""
+        recovery = self._last_recovery_after(candidate, candidate.revision)
+        if recovery is None or self._has_result_of(recovery) or candidate in self._rewound:
+            return
+        self._rewound.add(candidate)
+        chosen = self.reader.rewind(candidate, recovery.record.source_revision)
+        keys = self.reader.state_of(chosen).fingerprint.keys
+        if keys is not None and keys.count(*LASTING) == recovery.record.keys:
+            self._add(chosen)
 
     def _why_foreign(self, candidate: Candidate) -> str:
         """Addresses only count against a source whose origin is not recorded, and which shares nothing with the cluster's data."""
@@ -180,18 +209,23 @@ class Comparison:
         return self.is_own(candidate) or candidate.remembered is not None or bool(whole and self._has_origin(whole))
 
     def _add_state_before_deletion(self, candidate: Candidate) -> None:
-        """A deletion before the last backup counts only if it has caused a hold."""
+        """A deletion between two backups counts only if it has caused a hold."""
         state = self.states[candidate]
         if candidate.is_before_deletion or self.left_out.get(candidate, EMPTY) is not EMPTY:
             return
         backups = [other for other in self.states.values() if other.is_backup and state.relation_to(other).contains]
         held = [other for other in backups if other.is_before_loss and other is not state]
         since = max((other.fingerprint.revision for other in held or backups), default=0)
-        if since >= state.fingerprint.revision or candidate in self._searched:
+        compared_since = min((other.compared_since for other in backups if other.compared_since), default=0)
+        has_uncompared_past = max(1, state.fingerprint.compact_revision) < compared_since
+        if (since >= state.fingerprint.revision and not has_uncompared_past) or candidate in self._searched:
             return
         self._searched.add(candidate)
         history = candidate.history() if candidate.history else StoredSource(self.reader.read(candidate).store)
         revision = revision_before_deletion(history, state.fingerprint, since, self.max_key_loss)
+        if revision is None and has_uncompared_past:
+            earlier = revision_before_deletion(history, state.fingerprint, 0, self.max_key_loss)
+            revision = earlier if earlier is not None and earlier < compared_since else None
         if revision is not None:
             before = self.reader.rewind(candidate, revision, is_before_deletion=True)
             if has_lost_keys(state.fingerprint, self.reader.state_of(before).fingerprint, self.max_key_loss):

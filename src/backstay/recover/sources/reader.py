@@ -32,7 +32,6 @@ from backstay.formats.mvcc import Record
 from backstay.formats.wal import parse_segment_name
 from backstay.history.fingerprint import Fingerprint, before_unused_bump, fingerprint_of
 from backstay.history.heads import KnownState
-from backstay.history.relation import Relation, missing_keys
 from backstay.host.control_plane import is_locked
 from backstay.recover.log_end import last_write, why_incomplete
 from backstay.recover.sources.candidate import Candidate, Kind, LocalSource, MemberFiles, NewDirectory, changed
@@ -105,6 +104,8 @@ class Reader(Closing):
     ) -> None:
         self.candidates = sorted(candidates, key=lambda candidate: candidate.time or _NEVER, reverse=True)
         """Newest first."""
+        self.alternatives: list[Candidate] = []
+        """For each salvaged directory, a backup with the readable part of its log. Each may have keys that the other lacks."""
         self._beside, self._unpacking, self._clock, self._progress = beside, unpacking, clock, progress
         self._read: dict[Candidate, Reading | BackstayError] = {}
         self._rebuilt: set[Candidate] = set()
@@ -259,7 +260,10 @@ class Reader(Closing):
         rolled = self._apply_log(directory, None, failed)
         if rolled is None or rolled.why_incomplete:
             salvaged = caught(lambda: self._retry(lambda: self._salvage(directory, files)))
-            if isinstance(salvaged, Reading) and (rolled is None or _has_more(salvaged, rolled)):
+            if isinstance(salvaged, Reading) and (rolled is None or salvaged.store.revision > rolled.store.revision):
+                if rolled is not None and rolled.base is not None:
+                    self.alternatives.append(replace(directory))
+                    self._read[self.alternatives[-1]] = replace(rolled, candidate=self.alternatives[-1])
                 return salvaged
         if rolled is not None:
             return rolled
@@ -415,13 +419,8 @@ def caught(act: Callable[[], T]) -> T | BackstayError:
 def _state_of(candidate: Candidate, fingerprint: Fingerprint) -> KnownState:
     is_backup = candidate.remembered is not None or (candidate.kind is Kind.BACKUP and candidate.backup is None)
     is_before_loss = candidate.is_held or candidate.is_before_deletion
-    return KnownState(fingerprint=fingerprint, is_backup=is_backup, is_before_loss=is_before_loss)
-
-
-def _has_more(salvaged: Reading, rolled: Reading) -> bool:
-    if salvaged.state.relation_to(rolled.state) is not Relation.AHEAD:
-        return False
-    return not salvaged.is_partial or missing_keys(salvaged.state.fingerprint, rolled.state.fingerprint) == 0
+    since = candidate.remembered.compared_since if candidate.remembered else None
+    return KnownState(fingerprint=fingerprint, is_backup=is_backup, compared_since=since, is_before_loss=is_before_loss)
 
 
 def _begins_with_the_cluster(log: Path) -> bool:

@@ -25,7 +25,7 @@ from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.points.companions import CompanionFile, companions_of, contents_of
 from backstay.repository.points.reader import PointReader
 from backstay.repository.repository import Repository
-from backstay.repository.retention.break_holds import read_break_holds
+from backstay.repository.retention.break_holds import read_break_holds, recovery_that_released
 from backstay.repository.retention.pins import reserved
 from backstay.restore.restore import plan_restore, restore
 from backstay.runtime.clock import Clock
@@ -42,7 +42,7 @@ class Backups:
     """The backups of one cluster in an opened repository, oldest first. `name` is the repository as --from takes it.
 
     `identities` decrypt the companions. `explain` completes the error about a missing key.
-    `remembered` has the ids of the backups whose fingerprints this host has.
+    `remembered` has the ids of the backups whose fingerprints this host has, and `rolled_back` the recoveries that it has undone.
     """
 
     name: str
@@ -53,6 +53,7 @@ class Backups:
     clock: Clock
     progress: Progress
     remembered: Collection[str] = ()
+    rolled_back: Collection[str] = ()
     is_last_resort: bool = False
 
     def candidates(self) -> Iterator[Candidate]:
@@ -60,7 +61,8 @@ class Backups:
         held, released = set[str](), set[str]()
         with suppress(*DAMAGE):  # `status` reports that
             for hold in read_break_holds(self.repository):
-                (held if hold.release is None else released).update(hold.points)
+                is_open = hold.release is None or recovery_that_released(hold) in self.rolled_back
+                (held if is_open else released).update(hold.points)
         for number, history in enumerate(reversed(self._histories())):
             # If the last backup of a history was held, the cluster has left that history.
             is_settled = number > 0 and history[-1].id in released - held

@@ -27,6 +27,15 @@ HISTORY_BREAK = declare(
     "`backstay hold list REPO` shows",
 )
 
+RECOVERED = "the cluster was recovered as member "
+"""The reason of a release by a recovery. `RecoveryRecord.member` follows."""
+
+
+def recovery_that_released(hold: Hold) -> str:
+    """The `member` of the recovery that has released `hold`; empty if none has. A rollback revokes that decision."""
+    reason = hold.release.reason if hold.release is not None else ""
+    return reason.removeprefix(RECOVERED) if reason.startswith(RECOVERED) else ""
+
 
 def put_break_hold(
     repository: Repository, points: Sequence[Manifest], why: str, key: SigningKey, *, now: datetime, entropy: Entropy
