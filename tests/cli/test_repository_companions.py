@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from backstay.crypto.key_slots import identity_of
-from tests.support.repository_cli import RepositoryCli
+from tests.support.repository_cli import RepositoryCli, forget_daily_keys
 from tests.support.sample_repository import Cluster, small_history
 
 KEEPER = identity_of(b"\7" * 32)
@@ -187,6 +187,7 @@ def test_the_kit_names_what_a_restore_would_lack(cli: RepositoryCli, host: Path)
     cluster = small_history()
     assert backed_up(cli, host, cluster) == 0
     kit = ("kit", cli.place, "-o", "json", "--quiet")
+    forget_daily_keys(cli.state)
     assert cli.run(*kit) == 3
     assert codes(cli) == {"kit-unproven", "kit-sealed"}
     assert cli.run(*kit, "-i", cli.key) == 3

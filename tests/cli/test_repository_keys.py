@@ -115,7 +115,7 @@ def test_a_rotation_begins_an_epoch_and_a_signing_key(cli: RepositoryCli) -> Non
     assert not cli.json(*rotate, "--writer-key", "--dry-run")["changed"]
     assert stored(cli) == before
     assert cli.run(*rotate[:-1], cli.key) == 7
-    (directory,) = [path for path in cli.state.iterdir() if path.is_dir()]
+    (directory,) = [path.parent for path in cli.state.glob("*/signing.key")]
     old = (directory / "signing.key").read_text()
     assert cli.json(*rotate, "--writer-key")["trust"] == 2
     assert (directory / "signing.key").read_text() != old
@@ -134,7 +134,7 @@ def test_a_rotation_begins_an_epoch_and_a_signing_key(cli: RepositoryCli) -> Non
 def test_an_interrupted_rotation_is_finished_by_the_next_backup(cli: RepositoryCli) -> None:
     cluster = small_history()
     cli.back_up(cluster)
-    (directory,) = [path for path in cli.state.iterdir() if path.is_dir()]
+    (directory,) = [path.parent for path in cli.state.glob("*/signing.key")]
     old = (directory / "signing.key").read_text()
     cli.json("recipient", "rotate", cli.place, "--root-key", cli.kit, "--writer-key")
     (directory / "signing.key").rename(directory / "signing.key.next")

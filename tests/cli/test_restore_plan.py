@@ -10,7 +10,7 @@ import pytest
 from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
 
 from backstay.snapshot.opened import open_file
-from tests.support.repository_cli import RepositoryCli
+from tests.support.repository_cli import RepositoryCli, forget_daily_keys
 from tests.support.sample_repository import Cluster
 
 ROOT = Path(__file__).resolve().parents[1]
@@ -54,6 +54,7 @@ def test_the_plan_lists_visible_and_missing_kubernetes_objects(cli: RepositoryCl
 def test_a_plan_refuses_what_the_restore_would_refuse(cli: RepositoryCli) -> None:
     assert cli.run("restore", cli.place, "--plan", "--to", cli.directory / "snapshot.db", "-i", cli.key) == 9
     assert cli.run("restore", cli.place, "-i", cli.key) == 2
+    forget_daily_keys(cli.state)
     assert cli.run("restore", cli.place, "--plan") == 7
 
 

@@ -8,7 +8,7 @@ import pytest
 
 from backstay.formats import schema
 from backstay.snapshot.opened import open_directory, open_file
-from tests.support.repository_cli import RepositoryCli
+from tests.support.repository_cli import RepositoryCli, forget_daily_keys
 from tests.support.sample_repository import Cluster
 
 THREE = "a=http://127.0.0.1:1,b=http://127.0.0.1:2,c=http://127.0.0.1:3"
@@ -82,6 +82,7 @@ def test_a_tag_given_later_is_listed_shown_and_chosen(cli: RepositoryCli) -> Non
     assert cli.json("tag", cli.place, second["id"], "last-good", "--dry-run")["changed"] is False
     assert cli.json("tag", cli.place, "latest", "last-good")["point"] == second["id"]
     assert cli.json("tag", cli.place, first["id"], "pre-3.7")["point"] == first["id"]
+    forget_daily_keys(cli.state)
     assert [each["tags"] for each in cli.json("list", cli.place)] == [["pre-3.7"], ["last-good"]]
     assert cli.json("show", cli.place, "--at", "first", "-i", cli.key)["tags"] == ["first", "pre-3.7"]
     assert cli.json("show", cli.place, "--at", "pre-3.7")["id"] == first["id"]
@@ -91,7 +92,7 @@ def test_a_tag_given_later_is_listed_shown_and_chosen(cli: RepositoryCli) -> Non
 def test_a_backup_is_held_from_the_start(cli: RepositoryCli) -> None:
     cluster = Cluster()
     cluster.put(b"a", b"1")
-    made = cli.back_up(cluster, "--tag", "before-upgrade", "--hold")
+    made = cli.back_up(cluster, "--cluster", "other", "--tag", "before-upgrade", "--hold")
     assert made["held"] is True
     (hold,) = cli.json("hold", "list", cli.place)
     assert hold["reason"] == "before-upgrade"

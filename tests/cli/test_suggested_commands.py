@@ -147,7 +147,7 @@ def test_recover_names_members_that_anybody_may_have_named(
     environment = {"BACKSTAY_HOST_ROOT": str(node.root), "PATH": ""}
     assert run(("recover", "--from", str(snapshot), "--yes"), environment) != 0
     said = " ".join(capsys.readouterr().err.split())
-    gone = said[said.index("--gone") :].partition(" code: ")[0]
+    gone = said[said.index("--gone") :].partition(" log: ")[0]
     ((_, *words),) = arguments_of(f"backstay recover --from {snapshot} {gone}", empty)
     parse(build_root(), words)
     assert f"--gone={AWKWARD}" in words

@@ -6,7 +6,7 @@ import re
 
 import pytest
 
-from tests.support.real_cluster import Boot, Host, Scenario
+from tests.support.real_cluster import Boot, Host, Scenario, assert_three_equal_voters
 
 pytestmark = pytest.mark.cluster
 
@@ -19,16 +19,6 @@ def hosts(boot: Boot) -> list[Host]:
     for host in hosts:
         host.until_ready()
     return hosts
-
-
-def assert_three_equal_voters(hosts: list[Host]) -> None:
-    for host in hosts:
-        host.until_ready()
-    members = hosts[0].until("ectl member list").splitlines()
-    assert sorted((each.split(", ")[2], each.split(", ")[-1]) for each in members) == [(h.name, "false") for h in hosts]
-    revision = hosts[0].until("ectl get x -w fields | awk '/Revision/{print $3; found=1} END{exit !found}'").strip()
-    hashes = {host.until(f"ectl endpoint hashkv --rev {revision}").split(", ")[1] for host in hosts}
-    assert len(hashes) == 1
 
 
 def test_a_member_that_has_lost_its_data_joins_again(hosts: list[Host], scenario: Scenario) -> None:

@@ -98,4 +98,6 @@ def test_roles_come_later_and_cost_nothing(host: GoldenHostCli) -> None:
         path.unlink()
     assert host.run("retention", "sweep", host.place) == 7
     assert "only these hosts, the maintainers, may do that: vault" in host.err
-    assert host.back_up(small_history(), "--cluster", "prod")["id"]
+    other_history = small_history().file(host.directory / "other.db")
+    assert host.run("backup", host.place, "--from", other_history, "--cluster", "prod") == 3
+    assert "is held" in host.err, "a host that may not maintain can still hold a backup"

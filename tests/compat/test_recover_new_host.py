@@ -62,7 +62,7 @@ def test_the_kit_and_the_address_bring_a_lost_host_back(
         forged.write_text(host.kit.read_text()[:-9] + "00000000\n")
         assert host.run(*command[:4], forged, "--yes") == errors.REPOSITORY_ROLLED_BACK.exit_status
         with monkeypatch.context() as elsewhere:
-            elsewhere.setattr("backstay.recover.host.new_host._listening", lambda etcd: ["192.0.2.7"])
+            elsewhere.setattr("backstay.recover.host.new_host._listen_addresses", lambda etcd: ["192.0.2.7"])
             elsewhere.setattr(LocalHost, "addresses", lambda host: frozenset({"127.0.0.1"}))
             assert host.run(*command) == errors.START_PREVENTED.exit_status
             assert "etcd listens on 192.0.2.7, and this host has no such address" in host.err

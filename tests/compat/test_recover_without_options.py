@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import json
 import os
 import shutil
+import signal
 import subprocess
 import sys
 import time
@@ -238,3 +240,32 @@ def test_the_member_with_the_longest_log_rolls_the_backup_forward(newest_peer: P
         assert "only the logs of 1 of 3 members" in report["loss"]["why_unknown"]
         assert report["next_hosts"] == ["cp1", "cp3"]
         assert served(hosts["cp2"]) == acknowledged
+
+
+def test_a_confirmed_recovery_outlives_its_terminal(
+    newest_peer: Peer, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    with ControlPlane(tmp_path / "host", newest_peer) as plane:
+        host = ProtectedHost(plane, tmp_path / "keys", capsys)
+        plane.wait_ready()
+        acknowledged = write(plane, "early", 5)
+        plane.kubelet.pause()  # so the recovery cannot end
+        plane.kubelet.kill_all()
+        break_database(plane)
+        command = [sys.executable, "-m", "backstay", "recover", "--yes", "--skip-preflight", "-o", "json"]
+        with subprocess.Popen(
+            command, env=host.environment, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE
+        ) as first:
+            assert any(b'"phase": "stopping' in line for line in first.stderr)
+            first.stderr.close()
+            first.send_signal(signal.SIGHUP)
+            assert host.run("recover", "--yes") == errors.RECOVERY_UNFINISHED.exit_status
+            assert "is still running" in host.err
+            pipe = subprocess.PIPE
+            with subprocess.Popen([*command, "--resume"], env=host.environment, stdout=pipe, stderr=pipe) as second:
+                assert any(b"step " in line for line in second.stderr)
+                plane.kubelet.go_on()
+                assert json.loads(second.communicate()[0])["lost_nothing"]
+        assert (first.returncode, served(plane)) == (0, acknowledged)
+        assert host.run("recover", "--rollback", "--dry-run", "--yes") == 0
+        assert served(plane) == acknowledged

@@ -39,7 +39,9 @@ def shop_backups(root: Path, patch: pytest.MonkeyPatch) -> Iterator[None]:
     cluster.put(b"/registry/pods/shop/web-3", _value("Pod", "web-3", "shop"))
     cluster.delete(*(name for name in cluster.live() if b"/shop" in name))
     cluster.put(b"/registry/pods/default/probe", _value("Pod", "probe", "default"))
-    _back_up(root, place, cluster)
+    _back_up(root, place, cluster, status=3)  # the namespace was most of this small cluster
+    (hold,) = (place / "holds").iterdir()
+    _done(root, "hold", "remove", place, hold.name, "--reason", "noticed")
     yield
 
 
@@ -91,13 +93,12 @@ def _value(kind: str, name: str, namespace: str) -> bytes:
     return json.dumps({"apiVersion": "v1", "kind": kind, "metadata": metadata}).encode()
 
 
-def _back_up(root: Path, place: Path, cluster: Cluster, *options: str) -> None:
+def _back_up(root: Path, place: Path, cluster: Cluster, *options: str, status: int = 0) -> None:
     file = cluster.file(root / "snapshot.db")
-    _done(root, "backup", place, "--from", file, "--cluster", "shop", *options)
+    _done(root, "backup", place, "--from", file, "--cluster", "shop", *options, status=status)
     file.unlink()
 
 
-def _done(root: Path, *arguments: object) -> None:
+def _done(root: Path, *arguments: object, status: int = 0) -> None:
     environment = {"BACKSTAY_STATE_DIR": str(root / "var/lib/backstay"), "TMPDIR": str(root / "var/lib")}
-    status = run([*(str(each) for each in arguments), "--quiet"], environment)
-    assert status == 0, arguments
+    assert run([*(str(each) for each in arguments), "--quiet"], environment) == status, arguments

@@ -184,3 +184,13 @@ class Scenario:
     def lost(self) -> set[str]:
         """The keys that were there before the outage, and are not there after it."""
         return self.before - self.after
+
+
+def assert_three_equal_voters(hosts: list[Host]) -> None:
+    for host in hosts:
+        host.until_ready()
+    members = hosts[0].until("ectl member list").splitlines()
+    assert sorted((each.split(", ")[2], each.split(", ")[-1]) for each in members) == [(h.name, "false") for h in hosts]
+    revision = hosts[0].until("ectl get x -w fields | awk '/Revision/{print $3; found=1} END{exit !found}'").strip()
+    hashes = {host.until(f"ectl endpoint hashkv --rev {revision}").split(", ")[1] for host in hosts}
+    assert len(hashes) == 1

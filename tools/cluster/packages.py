@@ -11,15 +11,17 @@ from tools.image.facts import image_facts, image_name
 from tools.image.layout import tree_as_tar, write_layout
 from tools.image.root import OWN_MACHINE, ROOT
 from tools.image.wheel import build_wheel, epoch
+from tools.peers.sources import download_debian
 from tools.release.files import make_files
 from tools.release.packages import make_tree, write_deb
 
 SOURCES = tuple(ROOT / name for name in ("src", "deploy", "requirements/base.lock", "tools/image", "tools/release"))
 """The packages are built again when a file in one of these changes."""
+_SSH = ["openssh-server", "openssh-client", "libwrap0", "libnsl2", "libtirpc3"]
 
 
 def write_packages(target: Path, scratch: Path) -> None:
-    """Into the directory `target`: backstay_VERSION_amd64.deb, backstay-image.tar, and the chart as a checkout has it."""
+    """Into the directory `target`: backstay_VERSION_amd64.deb, backstay-image.tar, the chart as a checkout has it, and OpenSSH."""
     files = make_files(scratch / "files", OWN_MACHINE, build_wheel(scratch / "wheel"), None)
     make_tree(scratch / "package", files.whole, epoch())
     write_deb(target, scratch / "package", OWN_MACHINE, backstay.__version__)
@@ -27,3 +29,6 @@ def write_packages(target: Path, scratch: Path) -> None:
     write_layout(scratch / "image", {OWN_MACHINE: layers}, image_facts(image_name(), epoch()))
     (target / "backstay-image.tar").write_bytes(tree_as_tar(scratch / "image", epoch()))
     shutil.copytree(CHART, target / "chart")
+    (scratch / "ssh").mkdir()
+    for archive in download_debian(_SSH, scratch / "ssh"):
+        shutil.copy(archive, target)

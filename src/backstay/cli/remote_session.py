@@ -7,12 +7,21 @@ import signal
 from functools import partial
 
 from backstay.cli.invocation import Invocation
-from backstay.remote import diagnosis
+from backstay.remote import diagnosis, lock
+from backstay.remote.recovery import inspection, journal, preview, steps
 from backstay.remote.session import Session, serve
 from backstay.resolve.clusters import host_root
 from backstay.resolve.repositories import SYSTEM_STATE
 
-FUNCTIONS = (diagnosis.examine_host,)
+FUNCTIONS = (
+    diagnosis.examine_host,
+    *(lock.lock_host, lock.announce),
+    *(inspection.inspect_host, inspection.is_serving, inspection.list_sources),
+    *(preview.preview_bootstrap, preview.preview_host, preview.read_files),
+    *(journal.read_progress, journal.store_plan, journal.record_event),
+    *(steps.stop_api_server, steps.stand_by, steps.bootstrap, steps.remove_members, steps.join, steps.start_api_server),
+    *(steps.back_up, steps.check_rollback, steps.stop_new_member, steps.restore_old_state),
+)
 """Everything that can be called on a host."""
 
 

@@ -80,6 +80,11 @@ def needed_variables(deployment: Deployment, environment: Mapping[str, str]) -> 
     }
 
 
+def storage_variables(scheme: str, environment: Mapping[str, str]) -> dict[str, str]:
+    """The credentials in `environment` for a storage whose location begins with `scheme`."""
+    return {name: text for name, text in environment.items() if name.startswith(_OF_STORAGES.get(scheme, ()))}
+
+
 def lacking(text: str, needed: Iterable[str]) -> list[str]:
     """The names in `needed` that an existing `EnvironmentFile=` with this text does not set.
 

@@ -12,7 +12,7 @@ from backstay.doctor.repairs.steps import Repair
 from backstay.doctor.rule import Advice, Check, Decision, Rule
 from backstay.doctor.subjects import disk, installation, quota
 from backstay.errors.findings import Finding, Severity
-from backstay.errors.suggest import OWN, Command, fragment, options, suggest
+from backstay.errors.suggest import OWN, Command, options, suggest
 from backstay.errors.unknown import Unknown
 
 NONE = "none"
@@ -134,7 +134,7 @@ def _advised(diagnosis: Diagnosis, advice: Advice, explained: set[str]) -> Diagn
         )
     if isinstance(advice, Repair):
         cause = options("--cause", [] if advice.is_safe else [diagnosis.cause])
-        fix = suggest(OWN, "sudo backstay doctor --fix{}{}", cause, fragment(" --yes" if advice.is_requested else ""))
+        fix = suggest(OWN, "sudo backstay doctor --fix{}{}", cause, Command(" --yes" if advice.is_requested else ""))
         diagnosis = replace(diagnosis, next_command=fix, repair=advice)
     elif isinstance(advice, Command):
         diagnosis = replace(diagnosis, next_command=advice)

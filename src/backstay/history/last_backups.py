@@ -10,11 +10,7 @@ from __future__ import annotations
 
 import contextlib
 import hashlib
-import json
 import logging
-import sys
-import zlib
-from array import array
 from collections.abc import Iterator
 from dataclasses import asdict, dataclass, replace
 from datetime import datetime
@@ -24,15 +20,12 @@ from typing import Any, BinaryIO
 from backstay import errors
 from backstay.durable import Disk, durable_file, make_directories, translated, write_durable
 from backstay.formats.membership import Member
-from backstay.formats.recovery_record import record_from_json
-from backstay.history.fingerprint import Fingerprint, KeyTable
-from backstay.repository.points.source import RecordIndex
+from backstay.history.fingerprint import Fingerprint
+from backstay.history.fingerprint_file import encode_fingerprint, read_fingerprint, read_header
 from backstay.text.values import MemberId
 
-_FORMAT = 1
 _MOST_KEPT = 8
 _UNHELD = "unheld-break"
-_LONGEST_HEADER = 16 << 20
 _UNREADABLE = (OSError, EOFError, ValueError, KeyError, TypeError, AttributeError, OverflowError, MemoryError)
 _log = logging.getLogger(__name__)
 
@@ -60,7 +53,7 @@ class LastBackup:
             return self.state
         try:
             with self.path.open("rb") as file:
-                return _read_tables(file, self.state)
+                return read_fingerprint(file)
         except _UNREADABLE as problem:
             _log.info("only the revisions in %s can be used: %s", self.path, problem)
             return self.state
@@ -128,72 +121,25 @@ def _read_directory(directory: Path) -> list[LastBackup]:
     with contextlib.suppress(OSError):
         for path in _numbered(directory):
             with contextlib.suppress(*_UNREADABLE), path.open("rb") as file:
-                backups.append(_backup_of(_read_header(file), path))
+                backups.append(_read_backup(file, path))
     return backups
 
 
-def _columns(records: RecordIndex, keys: KeyTable) -> list[tuple[str, array[int]]]:
-    of_records = (records.mains, records.marks, records.digests, records.keys)
-    of_keys = (keys.hashes, keys.create_revisions, keys.mod_revisions, keys.versions)
-    return [*(("records", column) for column in of_records), *(("keys", column) for column in of_keys)]
-
-
-def _table_bytes(records: RecordIndex, keys: KeyTable) -> Iterator[bytes]:
-    for _, column in _columns(records, keys):
-        copy = column[:]
-        if sys.byteorder == "big":
-            copy.byteswap()
-        yield copy.tobytes()
-    yield bytes(keys.kinds)
-
-
-def _checksum(records: RecordIndex, keys: KeyTable) -> int:
-    checksum = 0
-    for piece in _table_bytes(records, keys):
-        checksum = zlib.crc32(piece, checksum)
-    return checksum
-
-
 def _encode(backup: LastBackup) -> Iterator[bytes]:
-    state = backup.state
-    assert state.records is not None and state.keys is not None
-    header = {
-        "format": _FORMAT,
-        "id": backup.id,
-        "name": backup.name,
-        "cluster": backup.cluster,
-        "location": backup.location,
-        "time": backup.time.isoformat(),
-        "members": [asdict(member) for member in backup.members],
-        "compared_since": backup.compared_since,
-        "revision": state.revision,
-        "compact_revision": state.compact_revision,
-        "raft_index": state.raft_index,
-        "recoveries": [asdict(recovery) for recovery in state.recoveries],
-        "encryption": state.encryption,
-        "records": len(state.records.mains),
-        "keys": len(state.keys.hashes),
-        "crc32": _checksum(state.records, state.keys),
-    }
-    yield json.dumps(header, sort_keys=True).encode() + b"\n"
-    yield from _table_bytes(state.records, state.keys)
-
-
-def _read_header(file: BinaryIO) -> dict[str, Any]:
-    header: dict[str, Any] = json.loads(file.readline(_LONGEST_HEADER))
-    if header["format"] != _FORMAT:
-        raise ValueError("another release of backstay wrote the file")
-    return header
-
-
-def _backup_of(header: dict[str, Any], path: Path) -> LastBackup:
-    state = Fingerprint(
-        revision=int(header["revision"]),
-        compact_revision=int(header["compact_revision"]),
-        raft_index=header["raft_index"],
-        recoveries=tuple(map(record_from_json, header["recoveries"])),
-        encryption=header["encryption"],
+    return encode_fingerprint(
+        backup.state,
+        id=backup.id,
+        name=backup.name,
+        cluster=backup.cluster,
+        location=backup.location,
+        time=backup.time.isoformat(),
+        members=[asdict(member) for member in backup.members],
+        compared_since=backup.compared_since,
     )
+
+
+def _read_backup(file: BinaryIO, path: Path) -> LastBackup:
+    header, state = read_header(file)
     return LastBackup(
         id=header["id"],
         name=header["name"],
@@ -215,17 +161,3 @@ def _member_of(fields: dict[str, Any]) -> Member:
         client_urls=tuple(fields["client_urls"]),
         is_learner=fields["is_learner"],
     )
-
-
-def _read_tables(file: BinaryIO, state: Fingerprint) -> Fingerprint:
-    header = _read_header(file)
-    records = RecordIndex()
-    keys = KeyTable()
-    for length, column in _columns(records, keys):
-        column.fromfile(file, header[length])
-        if sys.byteorder == "big":
-            column.byteswap()
-    keys.kinds += file.read()
-    if _checksum(records, keys) != header["crc32"]:
-        raise ValueError("the checksum is wrong")
-    return replace(state, records=records, keys=keys)

@@ -100,6 +100,11 @@ class RecoveryJournal(Journal):
                 return result
         return None
 
+    @property
+    def report(self) -> Mapping[str, Any] | None:
+        """The report as JSON; None if the recovery has not ended."""
+        return next((line["report"] for line in self._lines if "report" in line), None)
+
     def seconds(self) -> dict[str, float]:
         """The duration of each finished step."""
         return {line["step"]: line["seconds"] for line in self._lines if line["kind"] == "done"}
@@ -135,13 +140,26 @@ def create(directory: Path, plan: HostPlan, disk: Disk, clock: Clock, task: Task
 def newest(directory: Path, disk: Disk, clock: Clock) -> RecoveryJournal | None:
     """The journal of the newest plan that still counts, or None. Raises `FORMAT_INVALID` for a journal that cannot be read."""
     has_started_again = False
+    undone = None
     for path in journal_lines.paths(directory, newest_first=True):
         journal = RecoveryJournal.open(path, disk, clock)
         has_started_again |= journal.state is State.STARTED_AGAIN
         # If a host stood by twice, its new start has ended both plans.
-        if not (has_started_again and journal.task is Task.STAND_BY):
-            return journal
-    return None
+        if has_started_again and journal.task is Task.STAND_BY:
+            continue
+        # A plan that was undone before its step `stop` has not taken over the manifests of a host that stands by.
+        if journal.state is State.ROLLED_BACK and journal.task is not Task.STAND_BY and not journal.has_begun("stop"):
+            undone = undone or journal
+            continue
+        return journal if undone is None or journal.state in ON_STANDBY else undone
+    return undone
+
+
+def since(directory: Path, earlier: str, disk: Disk, clock: Clock) -> list[RecoveryJournal]:
+    """The journals of the plans after the one with the id `earlier`, the oldest first."""
+    return [
+        RecoveryJournal.open(path, disk, clock) for path in journal_lines.paths(directory) if path.parent.name > earlier
+    ]
 
 
 def before(journal: RecoveryJournal, disk: Disk, clock: Clock) -> RecoveryJournal | None:

@@ -8,7 +8,7 @@ were moved aside.
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import asdict, dataclass, field, replace
 from datetime import datetime, timedelta
 from pathlib import Path
@@ -28,6 +28,7 @@ from backstay.recover.bootstrap.report import RecoverReport, RollbackReport
 from backstay.recover.bootstrap.survivors import Survivor
 from backstay.recover.first_member import Voter
 from backstay.recover.host import control_plane
+from backstay.recover.host.new_host import FilesOfNewHost, InstallingPlan
 from backstay.recover.host.plan import ID_FORMAT, HostPlan
 from backstay.recover.join.plan import JoinPlan
 from backstay.recover.join.report import JoinReport
@@ -54,6 +55,7 @@ from backstay.recover.step_context import Deadlines, Work
 from backstay.recover.step_errors import FINISH_ROLLBACK, record_failure
 from backstay.recover.tasks import PROCEDURES, leave_standby
 from backstay.recover.votes import NO_ANSWERS, Answers, line_with_answer, refuse_waiting, voter_of
+from backstay.recover.watch import describe_progress, running_recovery
 from backstay.runtime.clock import Clock
 from backstay.runtime.wait import poll
 from backstay.snapshot.opened import Unpacking
@@ -101,6 +103,13 @@ class Recovery:
         if journal is None or journal.state not in UNFINISHED:
             return
         _refuse_rolling_back(journal)
+        if running_recovery(self._tools.host, self._tools.disk, self._tools.clock) is not None:
+            raise errors.RECOVERY_UNFINISHED.error(
+                f"the recovery {journal.plan.id} is still running",
+                where=str(journal.path),
+                why=describe_progress(journal),
+                next_step="`sudo backstay recover --resume` shows its progress and its report",
+            )
         source = f" from {journal.plan.source}" if isinstance(journal.plan, RecoverPlan) else ""
         raise errors.RECOVERY_UNFINISHED.error(
             f"the recovery {journal.plan.id}{source} is not finished", where=str(journal.path)
@@ -198,9 +207,9 @@ class Recovery:
         report: RecoverReport = self._begin(plan, Task.BOOTSTRAP, source, fetched)
         return report
 
-    def join(self, plan: JoinPlan) -> JoinReport:
+    def join(self, plan: JoinPlan, new_files: FilesOfNewHost | None = None) -> JoinReport:
         """Join a cluster by `plan`. Raises as `begin` does."""
-        report: JoinReport = self._begin(plan, Task.JOIN)
+        report: JoinReport = self._begin(plan, Task.JOIN, fetched=new_files.staged.root.parent if new_files else None)
         return report
 
     def stand_by(self, plan: StandByPlan, answers: Answers = NO_ANSWERS) -> StandByReport:
@@ -275,6 +284,33 @@ class Recovery:
                 notes=what_remains(plan),
             )
 
+    def stop_new_member(self, journal: RecoveryJournal) -> None:
+        """Stop the etcd that this recovery may have started. All hosts do that before any of them calls `rollback_all`."""
+        with journals.exclusive(self._tools.host, self._tools.disk):
+            if journal.state in (State.RUNNING, State.FINISHED, State.ROLLING_BACK) and journal.has_begun("exchange"):
+                control_plane.stop_and_hold(self._work(journal))
+
+    def require_undoable(self, journal: RecoveryJournal) -> None:
+        """Raise `SOURCE_NOT_FOUND` if the old data is gone, and `START_PREVENTED`."""
+        if journal.state in (State.RUNNING, State.FINISHED):
+            _refuse_without_old_data(journal)
+        if journal.state is State.FINISHED:
+            self._require_restartable(self._work(journal))
+
+    def rollback_all(self, plans: Sequence[RecoveryJournal]) -> None:
+        """Undo these plans, the newest first. The caller has made sure that no member of the new cluster runs."""
+        with journals.exclusive(self._tools.host, self._tools.disk):
+            for journal in reversed(plans):
+                if journal.state in ON_STANDBY:
+                    leave_standby(self._work(journal))
+                    journal.advance(Event.START_AGAIN)
+                elif journal.task is not Task.STAND_BY and journal.state is not State.ROLLED_BACK:
+                    if journal.state not in IN_ROLLBACK:
+                        journal.advance(Event.BEGIN_ROLLBACK)
+                    with record_failure(journal, "rollback"):
+                        PROCEDURES[journal.task].undo(self._work(journal))
+                    journal.advance(Event.END_ROLLBACK)
+
     def taken_back(self, before: str = "") -> str:
         """The id of the recovery that a rollback would take back; "" if there is none.
 
@@ -302,7 +338,7 @@ class Recovery:
             if task is not Task.STAND_BY:
                 self.refuse_unfinished()
             _refuse_overtaken(plan, self._newest())
-            if fetched is not None and isinstance(plan, RecoverPlan) and plan.staging is not None:
+            if fetched is not None and isinstance(plan, InstallingPlan) and plan.staging is not None:
                 move(fetched, plan.staging, tools.disk)
             journal = journals.create(directory, plan, tools.disk, tools.clock, task)
             journal.after_line = tools.after_line

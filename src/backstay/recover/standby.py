@@ -15,6 +15,7 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.errors.suggest import OWN, suggest
+from backstay.formats.membership import Member
 from backstay.recover.bootstrap.old_cluster import known_members, name_of, stored
 from backstay.recover.bootstrap.survivors import BOUND, RECOVERING, STANDING_BY, Survivor
 from backstay.recover.host.facts import HostFacts, of_host
@@ -140,11 +141,11 @@ def later_than(seen: Iterable[Survivor], began: datetime) -> datetime:
     return max([began, *(datetime.fromtimestamp(seconds_of(survivor.at) + 1, UTC) for survivor in seen if survivor.at)])
 
 
-def refuse_unknown_founder(founder: str, facts: HostFacts) -> None:
-    """Raise `USAGE` if `founder` is not among the members that the files of this host name."""
+def refuse_unknown_founder(founder: str, facts: HostFacts, remembered: Iterable[Member]) -> None:
+    """Raise `USAGE` if `founder` is not among the members that the files or the backups of this host name."""
     names = {name_of(member) for member in known_members(facts.etcd, stored(facts.data_directory).members)}
     names.add(facts.cluster_name)
-    if len(names) > 1 and founder not in names:
+    if len(names) > 1 and founder not in (*names, *map(name_of, remembered)):
         raise errors.USAGE.error(
             f"the cluster has no member `{founder}`", where="--for", why=f"its members are {', '.join(sorted(names))}"
         )

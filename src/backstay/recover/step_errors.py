@@ -51,3 +51,8 @@ def record_failure(journal: RecoveryJournal, step: str) -> Iterator[None]:
 def _add_failure(journal: RecoveryJournal, step: str, problem: Exception) -> None:
     with contextlib.suppress(errors.BackstayError):  # on a full disk, the error of the step is the one to report
         journal.add("failed", step=step, why=str(problem))
+
+
+def without_way_on(next_step: str) -> str:
+    """The remedy of a failed step alone, for a caller that has its own way to go on."""
+    return next_step.removesuffix(f"; then {_RESUME_OR_ROLL_BACK}").removesuffix(f"; then {FINISH_ROLLBACK}")

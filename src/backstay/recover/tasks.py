@@ -14,6 +14,7 @@ from backstay.recover.bootstrap import report as bootstrap_report
 from backstay.recover.bootstrap import steps
 from backstay.recover.bootstrap.survivors import look
 from backstay.recover.host import control_plane
+from backstay.recover.host.new_host_steps import remove_staging
 from backstay.recover.join import report as join_report
 from backstay.recover.join import steps as join_steps
 from backstay.recover.remove_member import remove
@@ -59,10 +60,8 @@ def leave_standby(work: Work[StandByPlan]) -> tuple[str, ...]:
 
 
 PROCEDURES: Mapping[Task, Procedure] = {
-    Task.BOOTSTRAP: Procedure(
-        acts=steps.ACTS, report=bootstrap_report.report, undo=steps.undo, tidy=steps.remove_staging
-    ),
-    Task.JOIN: Procedure(acts=join_steps.ACTS, report=join_report.report, undo=join_steps.undo),
+    Task.BOOTSTRAP: Procedure(acts=steps.ACTS, report=bootstrap_report.report, undo=steps.undo, tidy=remove_staging),
+    Task.JOIN: Procedure(acts=join_steps.ACTS, report=join_report.report, undo=join_steps.undo, tidy=remove_staging),
     Task.STAND_BY: Procedure(
         acts={"remove": _leave, "stop": control_plane.stop_and_hold, "look": _look},
         report=_report_standby,

@@ -85,7 +85,7 @@ def examine_host(session: Session, name: str, checks: tuple[str, ...], login: Lo
         members=tuple(sorted(own.names)) if own else (),
         revision=facts.revision or None,
         cause=diagnosis.cause,
-        sentence=diagnosis.sentence,
+        sentence=replace(diagnosis, summary=diagnosis.summary.partition(". Unknown: the state of")[0]).sentence,
         severity=max((finding.severity for finding in diagnosis.findings), default=Severity.NOTE),
         decision=diagnosis.decision,
         next_command=diagnosis.next_command,
@@ -152,6 +152,8 @@ def _urgency(row: HostDiagnosis) -> tuple[int, ...]:
 def _state_of(facts: Facts) -> str:
     if facts.discovery is not None and external_etcd(facts.discovery) is not None:
         return API_SERVER_ONLY
+    if facts.discovery is not None and is_new(facts.discovery):
+        return EMPTY
     if facts.serves:
         return SERVES
     return RUNS if facts.etcd_processes else DOWN

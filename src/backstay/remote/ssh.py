@@ -30,10 +30,9 @@ Arguments = TypeVarTuple("Arguments")
 Result = TypeVar("Result")
 
 _PROMPT = "backstay-needs-password"
-_OPTION = "--remote-session"
 _SCRIPT = (
     "PATH=$PATH:/usr/local/bin; program=$(command -v backstay) || program=backstay; "
-    f'if [ "$(id -u)" = 0 ]; then exec "$program" {_OPTION}; fi; exec sudo -S -p {_PROMPT} "$program" {_OPTION}'
+    'set -- "$program" --remote-session; [ "$(id -u)" = 0 ] || set -- sudo -S -p backstay-needs-password "$@"; exec "$@"'
 )
 LOCAL_COMMAND = ("/bin/sh", "-c", _SCRIPT)
 _IGNORING_HANGUP = ("/bin/sh", "-c", 'trap "" HUP; exec "$@"', "sh")
@@ -135,7 +134,7 @@ class RemoteHost(Closing):
                 if _PROMPT in message:
                     self._answer_sudo(failures)
                     failures += 1
-        problem = self._unreachable(f"cannot run backstay on {self.name}")
+        problem = self._unreachable(f"cannot start a session on {self.name}")
         if "No such option" in problem.why:
             raise self._other_version("an earlier release of backstay")
         raise problem
@@ -144,7 +143,7 @@ class RemoteHost(Closing):
         password = self._caller.password(self.name, failures)
         if password is None:
             raise errors.HOST_REFUSED.error(
-                f"sudo on {self.name} asks for a password",
+                f"{self.name}: sudo asks for a password",
                 next_step="run the command in a terminal, or log in as a user who needs no password: --hosts USER@HOST",
             )
         self._write(password)

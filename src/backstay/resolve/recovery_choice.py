@@ -20,12 +20,11 @@ from backstay.recover.bootstrap.facts import refuse_in_use
 from backstay.recover.earlier_recoveries import earlier_recoveries
 from backstay.recover.host import new_host
 from backstay.recover.host.eligibility import refuse_unwritable
-from backstay.recover.host.facts import files_of
-from backstay.recover.host.kubelet_certificate import missing_certificate
+from backstay.recover.host.facts import HostFacts, files_of
 from backstay.recover.host.new_host import FilesOfNewHost
 from backstay.recover.host.plan import HostPlan
 from backstay.recover.sources.candidate import Candidate, Kind
-from backstay.recover.sources.choice import Ask, Choice, choose, find_best
+from backstay.recover.sources.choice import NO_OTHER_HOSTS, Ask, Choice, OtherHostSources, choose, find_best
 from backstay.recover.sources.comparison import Comparison
 from backstay.recover.sources.directories import find_directories
 from backstay.recover.sources.member import LocalMember, local_member
@@ -48,6 +47,7 @@ class SourceRequest:
     sources: Sources
     rolls_forward: bool = False
     ask: Ask = lambda sources: None
+    elsewhere: OtherHostSources = NO_OTHER_HOSTS
 
 
 class SourceChooser(Closing):
@@ -70,7 +70,7 @@ class SourceChooser(Closing):
         host, options = self._host, replace(options, unpacking=self._search.unpacking)
         files = files_of(host, stopped)
         found = discover(host.root, files=files)
-        staged = self._staged(found, options) if new_host.is_new(found) else None
+        staged = self.stage(self.saved_files()) if new_host.is_new(found) else None
         if staged is not None:
             files, found = staged, discover(host.root, files=staged)
         facts = gather_host(
@@ -84,9 +84,8 @@ class SourceChooser(Closing):
         )
         member = local_member(facts.etcd, found, files)
         assert member.files is not None
-        beside = facts.data_directory if facts.is_mount_point else _existing(facts.data_directory.parent)
         reader, choice = self._choose(
-            found, member, facts.etcd, beside, options, refuse_running=lambda: refuse_in_use(facts, self._clock)
+            found, member, facts.etcd, _beside(facts), options, refuse_running=lambda: refuse_in_use(facts, self._clock)
         )
         options = replace(options, remembered_members=remembered_members(self._search.own_backups))
         fetched = choice.local.fetched
@@ -96,9 +95,15 @@ class SourceChooser(Closing):
                 fetched = reader.new_directory()
                 choice = replace(choice, local=replace(choice.local, fetched=fetched))
             move(staged.staged.root, fetched / new_host.FILES)
-            staged = FilesOfNewHost(host.root, fetched / new_host.FILES)
+            staged = FilesOfNewHost(host.root, fetched / new_host.FILES, staged.relocation)
         facts = replace(facts, disk=host.disk(facts.data_directory))
         return replace(options, snapshot=choice.local.path, choice=choice, host_facts=facts, new_files=staged)
+
+    def compare(self, facts: HostFacts, stopped: HostPlan | None) -> Comparison:
+        """All sources of this host, for a choice among several hosts."""
+        files = files_of(self._host, stopped)
+        found = discover(self._host.root, files=files)
+        return self._gather(found, local_member(facts.etcd, found, files), facts.etcd, _beside(facts))
 
     def for_distribution(self, options: RecoverOptions) -> RecoverOptions:
         """`options` with a file or a data directory that a distribution's restore can be prepared from."""
@@ -135,24 +140,36 @@ class SourceChooser(Closing):
         refuse_running: Callable[[], None] = lambda: None,
     ) -> tuple[Reader, Choice]:
         """All sources are gathered; --from and --at only narrow the choice. `refuse_running` guards the member's own files."""
+        comparison = self._gather(found, member, etcd, beside, skip_hash_check=options.skip_hash_check)
+        reader, named = comparison.reader, self._named
+        if named is None:
+            reading = reader.read(find_best(comparison, reader.candidates, self._request.ask))
+        else:
+            is_own = member.files is not None and options.snapshot.resolve().is_relative_to(member.files.directory)
+            if is_own and self._is_plain_path() and not options.is_stopped_first:
+                refuse_running()
+            reading = self._read_named(comparison, named)
+        return reader, choose(comparison, reading, is_named=named is not None, elsewhere=self._request.elsewhere)
+
+    def _gather(
+        self,
+        found: EtcdHost,
+        member: LocalMember,
+        etcd: Installation | None,
+        beside: Path,
+        *,
+        skip_hash_check: bool = False,
+    ) -> Comparison:
         search = self._search
         urls = etcd.client_urls if etcd is not None else ()
         search.recall(etcd)
-        named = self._found(urls, options)
+        named = self._found(urls, skip_hash_check=skip_hash_check)
         directories = find_directories(member.files, search.silent) if member.files is not None else ()
         wanted = (*named.candidates, *named.others) if named is not None else ()
         candidates = _once_each([*wanted, *directories, *search.known(found, urls, member.files)], named)
         search.attach_fingerprints(candidates)
         reader = self._reader([*candidates, *search.vanished(candidates)], beside)
-        comparison = Comparison(reader, member, earlier_recoveries(self._host), search.max_key_loss)
-        if named is None:
-            reading = reader.read(find_best(comparison, reader.candidates, self._request.ask))
-        else:
-            is_own = member.files is not None and options.snapshot.resolve().is_relative_to(member.files.directory)
-            if is_own and self._is_plain_path():
-                refuse_running()
-            reading = self._read_named(comparison, named)
-        return reader, choose(comparison, reading, is_named=named is not None)
+        return Comparison(reader, member, earlier_recoveries(self._host), search.max_key_loss)
 
     def _read_named(self, comparison: Comparison, named: Found) -> Reading:
         """Raises the errors of reading the source, and `ROLL_FORWARD_UNPROVEN`."""
@@ -193,10 +210,10 @@ class SourceChooser(Closing):
             and self._search.is_local(request.text)
         )
 
-    def _found(self, urls: Sequence[str], options: RecoverOptions) -> Found | None:
+    def _found(self, urls: Sequence[str], *, skip_hash_check: bool) -> Found | None:
         """What --from and --at name; None without them."""
         if self._named is None and self._request.text:
-            self._named = self._search.named(self._request.text, skip_hash_check=options.skip_hash_check)
+            self._named = self._search.named(self._request.text, skip_hash_check=skip_hash_check)
         elif self._named is None and self._request.sources.at:
             self._named = self._search.at_time(urls)
         return self._named
@@ -206,40 +223,25 @@ class SourceChooser(Closing):
             Reader(candidates, beside, self._search.unpacking, self._clock, self._progress)
         )
 
-    def _staged(self, found: EtcdHost, options: RecoverOptions) -> FilesOfNewHost | None:
-        """The files that a new host gets from the backup; None if the source is not a repository."""
+    def saved_files(self) -> Sequence[CompanionFile] | None:
+        """The certificates and manifests in the backup; None if the source is not a repository."""
         if self._request.text and not self._search.is_repository(self._request.text):
             return None
-        named = self._found((), options)
-        candidates = named.candidates if named is not None else self._search.known(found, (), None)
+        named = self._found((), skip_hash_check=False)
+        candidates = named.candidates if named is not None else self._search.known(discover(self._host.root), (), None)
         backups = [candidate for candidate in candidates if candidate.kind is Kind.BACKUP or named is not None]
         backups.sort(key=lambda backup: backup.is_last_resort)
-        if not backups:
+        return next(filter(None, (backup.companions() for backup in backups)), ()) if backups else None
+
+    def stage(self, companions: Sequence[CompanionFile] | None) -> FilesOfNewHost | None:
+        """The files that this new host gets. A recovery may take over the directory above them."""
+        if companions is None:
             return None
         beside = _existing(self._host.path("/var/lib"))
         refuse_unwritable(beside)
-        scratch = self._cleanup.enter_context(scratch_directory(beside, in_clear=True))
-        companions = next(filter(None, (backup.companions() for backup in backups)), ())
-        return self._with_certificate(companions, scratch, backups[0].name)
-
-    def _with_certificate(self, companions: Sequence[CompanionFile], scratch: Path, backup: str) -> FilesOfNewHost:
-        host, disk = self._host, LocalDisk()
-        staged = new_host.stage(companions, scratch / "saved", host, disk)
-        etcd = discover(host.root, files=staged).chosen
-        if etcd is None or etcd.data_dir is None:
-            raise errors.COMPANIONS_MISSING.error(
-                "this host has no control plane, and the backup lacks the manifests and certificates to install one",
-                where=backup,
-                next_step="copy /etc/kubernetes to this host from another backup, or from the disk of the old host if you can "
-                "still read that disk. Then run the same command again. To get only etcd's data, run `backstay restore REPO "
-                "--to FILE`",
-            )
-        added = missing_certificate(staged, etcd.name, self._clock.now())
-        if not added:
-            return staged
-        paths = {file.listed.path for file in added}
-        kept = [file for file in companions if file.listed.path not in paths]
-        return new_host.stage([*kept, *added], scratch / "completed", host, disk)
+        scratch = self._cleanup.enter_context(scratch_directory(beside, in_clear=True)) / "new-host"
+        scratch.mkdir(mode=0o700)
+        return new_host.stage(companions, scratch, self._host, LocalDisk(), self._clock.now())
 
 
 def _once_each(candidates: Sequence[Candidate], named: Found | None) -> list[Candidate]:
@@ -255,6 +257,10 @@ def _once_each(candidates: Sequence[Candidate], named: Found | None) -> list[Can
         twin.id = twin.id or candidate.id
         twin.is_held |= candidate.is_held
     return list(first.values())
+
+
+def _beside(facts: HostFacts) -> Path:
+    return facts.data_directory if facts.is_mount_point else _existing(facts.data_directory.parent)
 
 
 def _existing(directory: Path) -> Path:

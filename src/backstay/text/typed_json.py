@@ -6,6 +6,7 @@ comes from a later release, whose plan this release might carry out wrongly.
 
 from __future__ import annotations
 
+import base64
 import dataclasses
 import typing
 from collections.abc import Mapping
@@ -27,6 +28,8 @@ def to_json(value: object) -> Any:
         return [to_json(item) for item in value]
     if isinstance(value, Enum):
         return value.value
+    if isinstance(value, bytes):
+        return base64.b64encode(value).decode()
     if isinstance(value, Path):
         return str(value)
     return value
@@ -56,6 +59,8 @@ def _decode(kind: Any, value: Any, where: str) -> Any:
         return kind(*_decode_tuple(tuple(typing.get_type_hints(kind).values()), value, where))
     if issubclass(kind, Enum):
         return kind(value)
+    if kind is bytes:
+        return base64.b64decode(_expect(str, value, where))
     if kind is Path:
         return Path(_expect(str, value, where))
     if kind is float and isinstance(value, int):

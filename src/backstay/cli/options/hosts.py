@@ -64,7 +64,7 @@ def connected_hosts(call: Call, host_names: str, progress: Progress) -> Iterator
         if not sys.stdin.isatty():
             return None
         if failures or not passwords:
-            passwords.append(click.prompt(f"Password for sudo on {host}", hide_input=True, err=True))
+            passwords.append(click.prompt(f"{host}: password for sudo", hide_input=True, err=True))
         return passwords[-1]
 
     def show_phase(phase: str) -> None:

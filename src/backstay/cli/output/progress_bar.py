@@ -36,7 +36,7 @@ class BarProgress:
 
     def __init__(self, *, always: bool = False, console: Console | None = None) -> None:
         self._bars = Progress(
-            TextColumn("{task.description}"),
+            TextColumn("{task.description}", markup=False),
             BarColumn(),
             *map(_OfBytes, (TaskProgressColumn(), DownloadColumn(), TransferSpeedColumn(), TimeRemainingColumn())),
             # Rich uses red for unfinished bars and speeds, which looks like an error.

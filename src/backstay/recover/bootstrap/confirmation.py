@@ -18,6 +18,7 @@ from backstay.recover.bootstrap.old_cluster import FIRST_REVISION, RunningMember
 from backstay.recover.bootstrap.survivors import DAMAGED, IN_USE, WHOLE, Survivor, best
 from backstay.recover.first_member import VALID_SECONDS, Vote, missing_votes
 from backstay.recover.votes import refuse_bound
+from backstay.text.values import hex_id
 
 
 def wants_name(facts: RecoverFacts) -> bool:
@@ -62,8 +63,10 @@ def refuse_living_majority(facts: RecoverFacts) -> None:
     why = "etcd there answers requests that need a majority of the members"
     if newest < facts.source.revision:
         why += f"; but it is at revision {newest} instead of {facts.source.revision}, so it was emptied, or one side was restored"
+    founder = options("--founder", sorted(map(hex_id, serving[0].lists))[:1] if facts.voter.founder else [])
+    join = suggest(OWN, "sudo backstay recover --join {}{}", url, founder)
     ways = (
-        f"(1) To keep the data of that cluster, let this host join it: `{suggest(OWN, 'sudo backstay recover --join {}', url)}`. "
+        f"(1) To keep the data of that cluster, let this host join it: `{join}`. "
         f"(2) To replace the data of all hosts, and lose the writes that only they have, first {stop_them}"
     )
     if all(_is_in_own_cluster(facts, member) for member in serving):
@@ -182,6 +185,8 @@ def _better(facts: RecoverFacts) -> BackstayError | None:
     if facts.compares_all_logs:
         others = [replace(survivor, data=WHOLE) if survivor.data == DAMAGED else survivor for survivor in others]
     other = best(others)
+    if not facts.adopts_log and (other is None or other.revision <= facts.source.revision):
+        return _longer_log(facts)
     if other is None:
         return None
     if facts.adopts_log:
@@ -206,6 +211,23 @@ def _better(facts: RecoverFacts) -> BackstayError | None:
         why=why,
         next_step=f"{instead}. If you really want the "
         f"older data, confirm that with {fragment('--cluster-name {}', facts.cluster_name)}",
+    )
+
+
+def _longer_log(facts: RecoverFacts) -> BackstayError | None:
+    """The error if this host would take a backup, although a host with a damaged database could add its log to it."""
+    members = {member.id for member in facts.source.members}
+    own = facts.own_data.log.last if facts.own_data is not None and not facts.old.was_emptied else (0, 0)
+    longer = [
+        one for one in facts.seen if one.has_whole_log and one.log.owner.node_id in members and one.log.last > own
+    ]
+    if facts.choice.is_named or not longer:
+        return None
+    other = max(longer, key=lambda survivor: survivor.log.last)
+    return errors.DIRECTORY_OUTDONE.error(
+        f"the log on {other.name} may have writes that the backup lacks",
+        where=other.name,
+        next_step=f"create the new cluster on {other.name} instead. To do that, {_vote_for(other)}",
     )
 
 

@@ -88,6 +88,8 @@ class RecoverOptions:
     credentials: Credentials = NO_CREDENTIALS
     remembered_members: tuple[Member, ...] = ()
     """The members that the backups of this host have listed."""
+    is_stopped_first: bool = False
+    """For a preview by `recover --hosts`, which stops this host and those in `seen` before it makes the real plan."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -160,7 +162,7 @@ def gather_facts(
         found = replace(found, etcd=replace(found.etcd, version=options.program.version))
     own = MemberFiles.of(found.data_directory, found.log_directory)
     local = options.choice.local if options.choice is not None else _named(options, found)
-    if local.is_within(own):
+    if local.is_within(own) and not options.is_stopped_first:
         _refuse_running(found, clock, options.choice)
     choice = options.choice
     disagreeing: tuple[str, ...] = ()
@@ -176,24 +178,26 @@ def gather_facts(
     progress.begin("asking the members", None)
     with ThreadPoolExecutor(1, thread_name_prefix="backstay-own-member") as pool:
         # An etcd that is starting delays this answer, so the other members are asked meanwhile.
-        asked = pool.submit(_why_healthy, found.etcd, found.data_directory, clock)
+        asked = None if options.is_stopped_first else pool.submit(_why_healthy, found.etcd, found.data_directory, clock)
         old = find_old_cluster(
             found, source.members, options.seen, clock, source.revision, is_new=choice.replaces_new_cluster
         )
         old = with_remembered(old, options.remembered_members, found.etcd, clock)
-        why_healthy = asked.result()
+        why_healthy = asked.result() if asked is not None else ""
     if why_healthy and old.was_emptied:
         why_healthy += (
             "; but this cluster has less history than the snapshot: etcd created it after the disk had been emptied"
         )
     initial_cluster = f"{old.own.name}=" + f",{old.own.name}=".join(old.own.peer_urls)
     cluster = snapshot_restore.new_cluster(initial_cluster, secrets.token_hex(TOKEN_BYTES))
+    stopping = {other.name for other in options.seen} if options.is_stopped_first else set()
+    staying = tuple(member for member in old.others if member.name not in stopping)
     return RecoverFacts(
         **{name: getattr(found, name) for name in HostFacts.__dataclass_fields__},
         choice=choice,
         cluster=replace(cluster, fence=old.fence),
         old=old,
-        running=_running(old, found.etcd, clock),
+        running=_running(replace(old, others=staying), found.etcd, clock),
         seen=options.seen,
         why_healthy=why_healthy,
         other_directories=_other_directories(found.data_directory, host),

@@ -26,10 +26,8 @@ from backstay.recover.bootstrap.old_cluster import (
 from backstay.recover.bootstrap.survivors import Survivor
 from backstay.recover.host import new_host
 from backstay.recover.host.facts import HostFacts, of_host
-from backstay.recover.host.new_host import HostFile
 from backstay.recover.host.plan import (
     ID_FORMAT,
-    HostPlan,
     Owner,
     PlannedStep,
 )
@@ -37,7 +35,6 @@ from backstay.recover.sources.candidate import LocalSource, MemberFiles
 from backstay.recover.sources.choice import Choice, SourceRow
 from backstay.snapshot import restore as snapshot_restore
 from backstay.snapshot.restore import DEFAULT_BUMP, Changes, Fence, RestorePlan, Target
-from backstay.text.plural import counted
 from backstay.text.values import ClusterId, MemberId, hex_id, size_text
 
 __all__ = ["CHANGES", "LOG_BYTES", "Owner", "PlannedStep", "RecoverPlan", "make_plan"]
@@ -63,7 +60,7 @@ class OtherHost:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class RecoverPlan(HostPlan):
+class RecoverPlan(new_host.InstallingPlan):
     """The plan of a whole recovery. Revisions are main revisions. Sizes are in bytes.
 
     `program` is None if no real etcd will prove the restored directory.
@@ -103,11 +100,9 @@ class RecoverPlan(HostPlan):
     given_up: tuple[str, ...] = ()
     source: str = ""
     sources: tuple[SourceRow, ...] = ()
-    staging: Path | None = None
     rolled_with: Path | None = None
     why_incomplete: str = "an earlier release of backstay has planned this recovery"
     why_others_unknown: str = ""
-    files: tuple[HostFile, ...] = ()
     lasting_keys: int = 0
     missing_keys: int | None = None
     """How many keys of `newest_backup` the source lacks, apart from those that expire."""
@@ -162,16 +157,16 @@ def make_plan(facts: RecoverFacts, options: RecoverOptions, began: datetime, hos
     (member,) = facts.cluster.members
     fence, host = facts.cluster.fence, of_host(facts, began, host_root)
     choice, local, rolled_with = facts.choice, facts.choice.local, facts.choice.local.rolled_with
-    staging = data_target.with_name(data_target.name.replace(f"recover-{identifier}", f"source-{identifier}"))
+    staging = staging_beside(data_target, identifier)
     snapshot = local.path.absolute()
     if local.fetched is not None and snapshot.is_relative_to(local.fetched):
         snapshot = staging / snapshot.relative_to(local.fetched)
     why_others_unknown = _why_others_unknown(facts) or choice.why_not_newest
     files = options.new_files.to_install() if options.new_files is not None else ()
     steps = _steps(facts, restore, program, exchanges, host["aside"])
-    notices = _notices(facts, restore, why_offline)
+    notices = _notices(facts, restore, why_offline, is_by_hand=not options.is_stopped_first)
     if options.new_files is not None:
-        steps = _on_new_host(steps, files)
+        steps = new_host.with_installation(steps, files, before="stop")
         notices += new_host.notices(options.new_files, facts.etcd, began)
     return RecoverPlan(
         **host,
@@ -182,6 +177,7 @@ def make_plan(facts: RecoverFacts, options: RecoverOptions, began: datetime, hos
         why_incomplete=choice.why_incomplete or why_others_unknown,
         why_others_unknown=why_others_unknown,
         files=files,
+        reminders=options.new_files.reminders if options.new_files is not None else (),
         lasting_keys=choice.lasting_keys,
         missing_keys=choice.missing_keys,
         newest_backup=choice.newest_backup,
@@ -247,15 +243,6 @@ def _rows(choice: Choice, why_others_unknown: str) -> tuple[SourceRow, ...]:
     return (best if choice.why_incomplete else replace(best, lost_seconds=0, lost_revisions=0), *others)
 
 
-def _on_new_host(steps: list[PlannedStep], files: tuple[HostFile, ...]) -> list[PlannedStep]:
-    """The steps for a host on which nothing runs yet: it gets its files instead of a stop."""
-    folders = sorted({"/".join(file.path.split("/")[: 4 if file.path.startswith("/var/") else 3]) for file in files})
-    install = PlannedStep("files", f"install {counted(len(files), 'file')} of the backup: {', '.join(folders)}", 1.0)
-    kubelet = PlannedStep("kubelet", "restart the kubelet with its settings", 5.0)
-    replaced = {"stop": [install]}
-    return [new for step in steps for new in replaced.get(step.name, [kubelet, step] if step.name == ETCD else [step])]
-
-
 def _addresses(facts: RecoverFacts) -> Iterator[OtherHost]:
     for member in facts.old.others:
         for url in dict.fromkeys((*member.client_urls, client_url_of(member, facts.etcd), *member.peer_urls)):
@@ -282,6 +269,11 @@ def target_directories(facts: HostFacts, identifier: str) -> tuple[Path, Path | 
         return target, inside.restored / log.relative_to(inside.live), tuple(exchanges)
     exchanges.append(DirectoryExchange.of(log, identifier))
     return target, exchanges[-1].restored, tuple(exchanges)
+
+
+def staging_beside(data_target: Path, identifier: str) -> Path:
+    """The directory for what a plan has fetched."""
+    return data_target.with_name(data_target.name.replace(f"recover-{identifier}", f"source-{identifier}"))
 
 
 def guard_step(facts: HostFacts) -> PlannedStep:
@@ -363,27 +355,28 @@ def _steps(
     return steps
 
 
-def _notices(facts: RecoverFacts, restore: RestorePlan, why_offline: str) -> list[str]:
+def _notices(facts: RecoverFacts, restore: RestorePlan, why_offline: str, *, is_by_hand: bool) -> list[str]:
+    """Unless the other hosts are recovered by hand, the plan for all hosts says what happens to them."""
     notices = [*facts.choice.notices, *facts.warnings]
-    if facts.is_healthy:
+    if facts.is_healthy and is_by_hand:
         notices.append(
             f"the cluster of `{facts.cluster_name}` is healthy ({facts.why_healthy}), and will lose every write since the "
             "snapshot; to confirm that, you have to type the name of this host's etcd member"
         )
     if why_offline:
         notices.append(f"backstay checks the restored data without starting an etcd program on a copy: {why_offline}")
-    if not any(component.name == API_SERVER for component in facts.components):
+    if is_by_hand and not any(component.name == API_SERVER for component in facts.components):
         notices.append(
             "this host runs no API server: stop all API servers elsewhere first, and restart them afterwards"
         )
-    if facts.old.others:
+    if facts.old.others and is_by_hand:
         notices += _of_others(facts)
     if facts.rivals:
         listed = ", ".join(map(str, facts.rivals))
         notices.append(
             f"the kubelet also runs these copies of manifests, so backstay moves them out of its directory for good: {listed}"
         )
-    if facts.choice.is_named and facts.other_directories:
+    if is_by_hand and facts.choice.is_named and facts.other_directories:
         listed = ", ".join(map(str, facts.other_directories))
         notices.append(
             f"there are other data directories beside the one of etcd, which this recovery does not use: {listed}"

@@ -113,8 +113,6 @@ def report(work: Work[RecoverPlan]) -> RecoverReport:
     ]
     notes += [f"more may be lost: {plan.why_others_unknown}"] if plan.why_others_unknown and not plan.adopts_log else []
     notes += unread if why_incomplete else []
-    if plan.files:
-        reminders = ("let the kubelet start at boot: systemctl enable kubelet", *reminders)
     return RecoverReport(
         id=plan.id,
         snapshot=plan.source,
@@ -134,7 +132,7 @@ def report(work: Work[RecoverPlan]) -> RecoverReport:
         lost_revisions=0 if not why_incomplete else row.lost_revisions if row is not None else None,
         lost_seconds=0 if not why_incomplete else row.lost_seconds if row is not None else None,
         kept=kept,
-        reminders=reminders,
+        reminders=(*plan.reminders, *reminders),
         journal=str(journal.path),
         next_hosts=tuple(host.name for host in plan.others),
         next_command=plan.join_command if plan.others else "",

@@ -17,13 +17,13 @@ from backstay.formats.recovery_record import RecoveryRecord, encode_recoveries
 from backstay.history.fingerprint import recoveries_of
 from backstay.host.control_plane import API_SERVER, ETCD, Supervisor
 from backstay.host.member.data_dir_swap import remove_tree
-from backstay.host.member.kubelet import Kubelet
 from backstay.recover.bootstrap import verify
 from backstay.recover.bootstrap.old_cluster import first_answering
 from backstay.recover.bootstrap.plan import CHANGES, RecoverPlan, cluster_of, needed_bytes
 from backstay.recover.bootstrap.verify import Prediction
-from backstay.recover.host import control_plane, new_host
+from backstay.recover.host import control_plane
 from backstay.recover.host.bootstrap_guard import install_guard, remove_guard, update_guard
+from backstay.recover.host.new_host_steps import install_files, restart_kubelet, uninstall_files
 from backstay.recover.journal import RecoveryJournal
 from backstay.recover.sources.choice import why_not_all
 from backstay.recover.sources.reader import reopened
@@ -99,27 +99,6 @@ def restore(work: Work[RecoverPlan]) -> Result:
         "revisions": [restore_plan.revision_before, restore_plan.revision_after],
         "why_incomplete": why_not_all(plan.local, why_incomplete, plan.own),
     }
-
-
-def install_files(work: Work[RecoverPlan]) -> Result:
-    """Give a new host the files of the lost host."""
-    plan = work.plan
-    assert plan.staging is not None
-    new_host.install(plan, plan.files, plan.staging / new_host.FILES, work.journal.path.parent, work.disk)
-    return {}
-
-
-def restart_kubelet(work: Work[RecoverPlan]) -> Result:
-    """Let the kubelet of a new host run with the files that it has now."""
-    work.progress.begin("restarting the kubelet", None)
-    Kubelet(work.host, work.clock).restart()
-    return {}
-
-
-def remove_staging(work: Work[RecoverPlan]) -> None:
-    """Remove what was fetched for this recovery. The repository still has it."""
-    if work.plan.staging is not None:
-        remove_tree(work.plan.staging, work.disk)
 
 
 def prove(work: Work[RecoverPlan]) -> Result:
@@ -207,10 +186,7 @@ def undo(work: Work[RecoverPlan]) -> tuple[str, ...]:
     """
     control_plane.put_old_data_back(work, written_by="restore")
     _remove_leftovers(work)
-    remove_staging(work)
-    if work.journal.has_begun("files"):
-        new_host.uninstall(work.plan, work.plan.files, work.journal.path.parent, work.disk)
-        control_plane.remove_empty(work.plan.aside)
+    uninstall_files(work)
     if not work.journal.has_begun("stop"):
         return ()
     if work.plan.others:

@@ -181,6 +181,15 @@ def end_of_log(directory: Path) -> LogEnd:
     return LogEnd(log.metadata or NO_LOG.owner, max(ends, default=(0, 0)))
 
 
+def uncommitted_entries(directory: Path) -> int:
+    """How many entries at the end of a log are not marked as committed; 0 if that is unknown."""
+    try:
+        log = read_segments(directory, _BEHIND_ALL, newest=copied)
+    except (BackstayError, OSError):
+        return 0
+    return max(0, log.last_index - log.hard_state.commit) if log.hard_state is not None else 0
+
+
 def why_log_may_be_cut(directory: Path, *, may_be_restored: bool) -> str:
     """Why the last readable entry of a log may not be the last one that etcd wrote; "" if it is."""
     try:

@@ -20,6 +20,7 @@ from backstay.host.ownership import give_tree
 from backstay.recover.host.plan import HostPlan
 from backstay.recover.states import Event, State
 from backstay.recover.step_context import Result, Work
+from backstay.runtime.clock import Clock
 from backstay.runtime.wait import poll, wait_until
 
 CLOSED = (401, 403)
@@ -96,18 +97,23 @@ def start_api_server(work: Work[HostPlan], meanwhile: str = "") -> Result:
     assert component is not None and plan.api_server_port is not None
     start(work, component)
     work.progress.begin(f"waiting for the API server{meanwhile}", None)
+    return wait_for_api_server(plan.api_server_port, plan.api_server_address, work.clock, work.deadlines.api_server)
+
+
+def wait_for_api_server(port: int, address: str, clock: Clock, timeout: float) -> Result:
+    """Wait until the API server is ready. Raises `COMPONENT_STUCK`."""
     status: int | None = None
     closed_since = math.inf
-    for elapsed in poll(work.clock, timeout=work.deadlines.api_server):
-        status = readiness(plan.api_server_port, plan.api_server_address)
+    for elapsed in poll(clock, timeout=timeout):
+        status = readiness(port, address)
         if status == 200:
             return {"notes": []}
         closed_since = min(closed_since, elapsed) if status in CLOSED else math.inf
         if elapsed - closed_since >= CLOSED_SECONDS:
             return {"notes": [f"/readyz answered {status}: the API server serves; a full check needs credentials"]}
     raise errors.COMPONENT_STUCK.error(
-        f"the API server was not ready within {work.deadlines.api_server:.0f} s after its start",
-        where=f"https://{plan.api_server_address}:{plan.api_server_port}/readyz",
+        f"the API server was not ready within {timeout:.0f} s after its start",
+        where=f"https://{address}:{port}/readyz",
         why=f"the API server answers with HTTP status {status}" if status else "nothing answers at this address",
     )
 

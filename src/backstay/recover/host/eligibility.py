@@ -204,6 +204,7 @@ def _nothing_recoverable(discovery: EtcdHost) -> BackstayError:
         "no etcd was found on this host",
         details=f"looked for it in {', '.join(discovery.looked_at)}",
         next_step="run the command on a control-plane host; to rebuild a lost host here, run `sudo backstay recover --from "
-        "REPO --identity KEYFILE`, where REPO is the repository with the lost host's backups; to restore only the data, use "
+        "REPO --identity KEYFILE`, where REPO is the repository with the lost host's backups, and add --join if the cluster "
+        "runs already; to restore only the data, use "
         "`backstay snapshot restore FILE --data-dir DIR`",
     )

@@ -119,7 +119,7 @@ def gather_host(
             skip=skip_preflight,
             is_new=new_files is not None,
         )
-    api_server_port, api_server_address = _api_server(files, components)
+    api_server_port, api_server_address = find_api_server(files, components)
     return HostFacts(
         etcd=etcd,
         components=components,
@@ -198,7 +198,7 @@ def _owner(host: Host, etcd: Installation, data_directory: Path) -> Owner:
     return Owner(uid=uid, gid=gid, mode=mode, label=label_of(data_directory))
 
 
-def _api_server(files: HostFiles, components: tuple[Component, ...]) -> tuple[int | None, str]:
+def find_api_server(files: HostFiles, components: tuple[Component, ...]) -> tuple[int | None, str]:
     """The port and address of this host's API server; the port is None if this host has no API server."""
     component = next((candidate for candidate in components if candidate.name == API_SERVER), None)
     if component is None:

@@ -11,7 +11,7 @@ import ipaddress
 import os
 import shutil
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from fnmatch import fnmatchcase
 from pathlib import Path
@@ -20,14 +20,17 @@ from cryptography import x509
 
 from backstay import errors
 from backstay.durable import Disk, make_parents, translated, write_durable
-from backstay.etcd.connection_options import Endpoint
+from backstay.etcd.connection_options import Credentials, Endpoint
 from backstay.host import Host, UnitState
-from backstay.host.control_plane import KUBELET, Supervisor
-from backstay.host.discovery import EtcdHost, HostFiles, Installation
+from backstay.host.control_plane import ETCD, KUBELET, Supervisor
+from backstay.host.discovery import EtcdHost, HostFiles, Installation, discover
 from backstay.host.member.interface import Obstacle
-from backstay.recover.host.plan import HostPlan
+from backstay.recover.host.kubelet_certificate import missing_certificate
+from backstay.recover.host.plan import HostPlan, PlannedStep
+from backstay.recover.host.relocation import Relocation, find_relocation, relocate
 from backstay.repository.points.companions import CompanionFile
 from backstay.restore.companions import write_companions
+from backstay.text.plural import counted
 
 FILES = "files"
 """The name of the directory with the companions, beside the fetched backup."""
@@ -43,12 +46,36 @@ class HostFile:
     replaces: bool
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class InstallingPlan(HostPlan):
+    """A plan that installs `files` if the host is new. What was fetched for it is in the directory `staging` until the end."""
+
+    staging: Path | None = None
+    files: tuple[HostFile, ...] = ()
+    reminders: tuple[str, ...] = ()
+
+
 class FilesOfNewHost(HostFiles):
     """The files of a host as they will be when the companions below `staged` are installed."""
 
-    def __init__(self, root: Path, staged: Path) -> None:
+    def __init__(self, root: Path, staged: Path, relocation: Relocation | None = None) -> None:
         super().__init__(root)
         self.staged = HostFiles(staged)
+        self.relocation = relocation
+
+    @property
+    def reminders(self) -> tuple[str, ...]:
+        """What a person must do after the recovery."""
+        return (
+            "let the kubelet start at boot: systemctl enable kubelet",
+            *(self.relocation.reminders if self.relocation is not None else ()),
+        )
+
+    def credentials(self, installed: Credentials) -> Credentials:
+        """`installed`, with the paths at which the files can be read before they are installed."""
+        paths = (installed.cacert, installed.cert, installed.key)
+        cacert, cert, key = (path and str(self.readable_path(self.host_path(Path(path)))) for path in paths)
+        return replace(installed, cacert=cacert, cert=cert, key=key)
 
     def readable_path(self, host_path: str) -> Path:
         staged = self.staged.path(host_path)
@@ -75,18 +102,37 @@ def is_new(discovery: EtcdHost) -> bool:
     return not discovery.found and discovery.server is None and discovery.unread_manifest is None
 
 
-def stage(companions: Sequence[CompanionFile], directory: Path, host: Host, disk: Disk) -> FilesOfNewHost:
-    """Write `companions` below the new `directory`. Raises the errors of writing."""
-    write_companions(companions, directory, disk=disk, as_root=os.geteuid() == 0)
-    return FilesOfNewHost(host.root, directory)
+def stage(companions: Sequence[CompanionFile], scratch: Path, host: Host, disk: Disk, now: datetime) -> FilesOfNewHost:
+    """Write the files for this host to the directory `FILES` in `scratch`. Raises `COMPANIONS_MISSING`, and errors of writing."""
+
+    def write(name: str, files: Sequence[CompanionFile], relocation: Relocation | None = None) -> FilesOfNewHost:
+        write_companions(files, scratch / name, disk=disk, as_root=os.geteuid() == 0)
+        return FilesOfNewHost(host.root, scratch / name, relocation)
+
+    staged = write("saved", companions)
+    etcd = discover(host.root, files=staged).chosen
+    if etcd is None or etcd.data_dir is None:
+        raise errors.COMPANIONS_MISSING.error(
+            "this host has no control plane, and the backup lacks the manifests and certificates to install one",
+            next_step="copy /etc/kubernetes to this host from another backup, or from the disk of the old host if you can "
+            "still read that disk. Then run the same command again. To get only etcd's data, run `backstay restore REPO "
+            "--to FILE`",
+        )
+    missing = _missing_addresses(host, etcd)
+    relocation = find_relocation(host, etcd.name, missing[0]) if len(missing) == 1 and etcd.manifest else None
+    if relocation is not None:
+        companions = relocate(companions, relocation, etcd, staged.host_path(etcd.found_in), now)
+        staged = write("relocated", companions)
+    added = missing_certificate(staged, relocation.name if relocation else etcd.name, now)
+    return write(FILES, list({file.listed.path: file for file in (*companions, *added)}.values()), relocation)
 
 
 def obstacles(host: Host, etcd: Installation) -> Iterator[Obstacle]:
     """Why the control plane of the backup could not run on this host, each with the remedy."""
-    if missing := sorted(set(_listen_addresses(etcd)) - host.addresses()) if host.addresses() else []:
+    if missing := _missing_addresses(host, etcd):
         yield Obstacle(
             f"etcd listens on {', '.join(missing)}, and this host has no such address",
-            "give this host the address of the lost host, because the certificates and the other nodes have that address too",
+            "give this host the address of the lost host, or a default route: then backstay uses the address of that route",
         )
     if etcd.manifest is None:
         yield Obstacle(
@@ -99,6 +145,8 @@ def obstacles(host: Host, etcd: Installation) -> Iterator[Obstacle]:
 
 def notices(files: FilesOfNewHost, etcd: Installation, now: datetime) -> Iterator[str]:
     """What a person must know before the companions are installed."""
+    if files.relocation is not None:
+        yield str(files.relocation)
     if replaced := [file.path for file in files.to_install() if file.replaces]:
         yield f"these files are replaced by those of the backup, and kept beside the journal: {', '.join(replaced)}"
     with contextlib.suppress(OSError, ValueError):
@@ -115,6 +163,16 @@ def notices(files: FilesOfNewHost, etcd: Installation, now: datetime) -> Iterato
             f"these certificates have expired: {', '.join(expired)}; when the recovery waits for etcd or the API server, run "
             "`sudo kubeadm certs renew all`"
         )
+
+
+def with_installation(steps: Sequence[PlannedStep], files: Sequence[HostFile], *, before: str) -> list[PlannedStep]:
+    """The steps for a host on which nothing runs yet: it needs no stop, and gets its files `before` that step."""
+    folders = sorted({"/".join(file.path.split("/")[: 4 if file.path.startswith("/var/") else 3]) for file in files})
+    added = {
+        before: PlannedStep("files", f"install {counted(len(files), 'file')} of the backup: {', '.join(folders)}", 1.0),
+        ETCD: PlannedStep("kubelet", "restart the kubelet with its settings", 5.0),
+    }
+    return [new for step in steps for new in (added.get(step.name), step) if new is not None and new.name != "stop"]
 
 
 def install(plan: HostPlan, files: Sequence[HostFile], staged: Path, beside_journal: Path, disk: Disk) -> None:
@@ -170,6 +228,10 @@ def _is_same(one: Path, other: Path) -> bool:
     if one.is_symlink() or other.is_symlink():
         return one.is_symlink() and other.is_symlink() and os.readlink(one) == os.readlink(other)
     return other.is_file() and one.read_bytes() == other.read_bytes()
+
+
+def _missing_addresses(host: Host, etcd: Installation) -> list[str]:
+    return sorted(set(_listen_addresses(etcd)) - host.addresses()) if host.addresses() else []
 
 
 def _listen_addresses(etcd: Installation) -> Iterator[str]:

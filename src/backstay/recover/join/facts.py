@@ -24,6 +24,7 @@ from backstay.etcd.services.cluster import MemberList
 from backstay.host import Host
 from backstay.recover.bootstrap.old_cluster import OldCluster, accepts, find_old_cluster, known_ids, with_short_deadline
 from backstay.recover.host.facts import HostFacts, gather_host
+from backstay.recover.host.new_host import FilesOfNewHost
 from backstay.recover.host.plan import HostPlan
 from backstay.recover.standby import StandByPlan
 from backstay.recover.votes import voter_of
@@ -46,6 +47,7 @@ class JoinOptions:
     replaces: str = ""
     skip_preflight: bool = False
     credentials: Credentials = NO_CREDENTIALS
+    new_files: FilesOfNewHost | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -59,6 +61,7 @@ class JoinFacts(HostFacts):
     replaced: Member | None
     old: OldCluster
     why_healthy: str
+    new_files: FilesOfNewHost | None = None
 
 
 def gather_join(
@@ -69,16 +72,30 @@ def gather_join(
     Raises the errors of `gather_host`, `FOUNDER_UNKNOWN`, `JOIN_REFUSED`, `MEMBERS_DISAGREE`, and the errors of a connection.
     """
     host_facts = gather_host(
-        options.data_dir, host, clock, stopped, skip_preflight=options.skip_preflight, credentials=options.credentials
+        options.data_dir,
+        host,
+        clock,
+        stopped,
+        skip_preflight=options.skip_preflight,
+        new_files=options.new_files,
+        credentials=options.credentials,
     )
     progress.begin("asking the members", None)
     credentials = host_facts.etcd.credentials
+    if options.new_files is not None:
+        credentials = options.new_files.credentials(credentials)
     answer, release = _ask_cluster(options, credentials, clock)
     waits = isinstance(stopped, StandByPlan) and not stopped.leaving
     _refuse_stranger(options, answer.members, waits=waits)
     _refuse_old_cluster(options, answer.members, host, host_facts)
     old = find_old_cluster(host_facts, (), (), clock)
     replaced = _member_to_replace(options, old, answer.members)
+    if options.new_files is not None and replaced is not None and any(map(accepts, replaced.peer_urls)):
+        raise errors.JOIN_REFUSED.error(
+            f"this new host would take the place of {replaced.name}, but that member still runs",
+            where=", ".join(replaced.peer_urls),
+            next_step="give this host a name and an address of its own, or add it with `kubeadm join --control-plane`",
+        )
     others = tuple(
         member
         for member in answer.members
@@ -103,6 +120,7 @@ def gather_join(
         members=answer.members,
         replaced=replaced,
         old=old,
+        new_files=options.new_files,
         why_healthy=_why_healthy(host_facts, replaced, old, answer.header.cluster_id, clock),
     )
 

@@ -6,7 +6,7 @@ Pure. Ids are in hex, and seconds are estimates.
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from pathlib import Path
 
@@ -15,15 +15,16 @@ from backstay.errors.suggest import OWN, suggest
 from backstay.host.control_plane import API_SERVER, CONTROLLERS, ETCD
 from backstay.host.member.data_dir_swap import DirectoryExchange
 from backstay.recover.bootstrap.old_cluster import name_of
-from backstay.recover.bootstrap.plan import LOG_BYTES, guard_step, target_directories
+from backstay.recover.bootstrap.plan import LOG_BYTES, guard_step, staging_beside, target_directories
+from backstay.recover.host import new_host
 from backstay.recover.host.facts import of_host
-from backstay.recover.host.plan import ID_FORMAT, HostPlan, PlannedStep
+from backstay.recover.host.plan import ID_FORMAT, PlannedStep
 from backstay.recover.join.facts import JoinFacts
 from backstay.text.values import hex_id
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class JoinPlan(HostPlan):
+class JoinPlan(new_host.InstallingPlan):
     """A whole join. `peer_urls` are those of this host. `endpoints` are `url` and the client URLs of the other members.
 
     `replaced` is the id of the member to remove, "" for none. `old_member` is the member id in this host's old data. `remaining`
@@ -59,7 +60,7 @@ def plan_join(facts: JoinFacts, began: datetime, host_root: Path) -> JoinPlan:
     host = of_host(facts, began, host_root)
     others = [member for member in facts.members if member is not replaced and member.client_urls]
     present = {member.name for member in facts.members} | {facts.old.own.name}
-    return JoinPlan(
+    plan = JoinPlan(
         **host,
         cluster_name=facts.old.own.name,
         exchanges=exchanges,
@@ -76,6 +77,17 @@ def plan_join(facts: JoinFacts, began: datetime, host_root: Path) -> JoinPlan:
         remaining=tuple(name for member in facts.old.others if (name := name_of(member)) not in present),
         data_target=data_target,
         log_target=log_target,
+    )
+    if facts.new_files is None:
+        return plan
+    files = facts.new_files.to_install()
+    return replace(
+        plan,
+        files=files,
+        staging=staging_beside(data_target, identifier),
+        steps=tuple(new_host.with_installation(plan.steps, files, before="check")),
+        notices=(*plan.notices, *new_host.notices(facts.new_files, facts.etcd, began)),
+        reminders=facts.new_files.reminders,
     )
 
 

@@ -55,7 +55,7 @@ def report(work: Work[JoinPlan]) -> JoinReport:
         members=tuple(compared["members"]),
         revision=compared["revision"],
         hash=compared["hash"],
-        notes=tuple(notes),
+        notes=(*notes, *plan.reminders),
         kept=tuple((journal.result("exchange") or {}).get("kept", ())),
         next_hosts=tuple(host for host in plan.remaining if host not in present),
         next_command=plan.join_command(compared["members"][0]["id"]),

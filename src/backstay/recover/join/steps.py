@@ -29,6 +29,7 @@ from backstay.recover.bootstrap import verify
 from backstay.recover.bootstrap.old_cluster import with_short_deadline
 from backstay.recover.host import control_plane
 from backstay.recover.host.bootstrap_guard import install_guard, update_guard
+from backstay.recover.host.new_host_steps import install_files, restart_kubelet, uninstall_files
 from backstay.recover.join.plan import JoinPlan
 from backstay.recover.step_context import Act, Result, Work
 from backstay.text.values import ClusterId, MemberId, hex_id
@@ -134,6 +135,8 @@ def compare(work: Work[JoinPlan]) -> Result:
 
 
 ACTS: Mapping[str, Act] = {
+    "files": install_files,
+    "kubelet": restart_kubelet,
     "check": check,
     "stop": control_plane.stop,
     "remove": remove,
@@ -153,6 +156,7 @@ def undo(work: Work[JoinPlan]) -> tuple[str, ...]:
     work.etcd.restore_start_limits()
     control_plane.put_old_data_back(work, written_by="write")
     remove_tree(work.plan.data_target, work.disk)
+    uninstall_files(work)
     if not work.journal.has_begun("stop"):
         return ()
     update_guard(work, work.plan.peer_urls)

@@ -147,6 +147,11 @@ class Candidate:
         return self.id.rpartition("-")[0]
 
     @property
+    def shared_name(self) -> str:
+        """The name under which other hosts know this source; empty for a data directory."""
+        return f"{self.kind.value} {self.id}" if self.id and self.files is None and not self.is_before_deletion else ""
+
+    @property
     def newest(self) -> Candidate:
         """The last backup of its series."""
         return self.successor.newest if self.successor else self

@@ -83,6 +83,19 @@ class Choice:
     companions: Callable[[], Sequence[CompanionFile]] = tuple
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class OtherHostSources:
+    """What `recover --hosts` has found on the other hosts. `contained` are the shared names of sources that add nothing."""
+
+    contained: tuple[str, ...] = ()
+    why_not_newest: str = ""
+    compared: tuple[str, ...] = ()
+    highest_revision: int = 0
+
+
+NO_OTHER_HOSTS = OtherHostSources()
+
+
 def find_best(comparison: Comparison, candidates: Sequence[Candidate], ask: Ask) -> Candidate:
     """Raises `SOURCE_NOT_FOUND`, `SOURCE_UNCLEAR`, and the error of a source that needs a key if that source may be the best."""
     usual = [candidate for candidate in candidates if not candidate.is_last_resort]
@@ -104,7 +117,7 @@ def find_best(comparison: Comparison, candidates: Sequence[Candidate], ask: Ask)
     return heads[0]
 
 
-def choose(comparison: Comparison, reading: Reading, *, is_named: bool) -> Choice:
+def choose(comparison: Comparison, reading: Reading, *, is_named: bool, elsewhere: OtherHostSources) -> Choice:
     """The choice of `reading`. Raises the errors of verifying it."""
     reader, own = comparison.reader, comparison.member.files
     facts = reader.verify(reading).facts
@@ -115,7 +128,9 @@ def choose(comparison: Comparison, reading: Reading, *, is_named: bool) -> Choic
     usual = [one for one in reader.candidates if not one.is_last_resort]
     comparison.add(one for one in usual if files or one.remembered or (has_log and not comparison.is_own(one)))
     others = [other for other in comparison.not_contained_in(reading.state) if other is not reading.candidate]
-    lacks = [_describe_lack(comparison, other, reading.state) for other in others]
+    settled = elsewhere.contained if reading.local.reads_log_of(own) else ()
+    lacks = [_describe_lack(comparison, other, reading.state) for other in others if other.shared_name not in settled]
+    lacks += [elsewhere.why_not_newest] if elsewhere.why_not_newest and files is not None else []
     row, *runners_up = _rows(comparison, reading)
     notices = [*lacks[:RUNNERS_UP], *reading.notes, *_doubts(comparison, reading)]
     if is_named and files is None and own is not None and has_log:
@@ -124,6 +139,7 @@ def choose(comparison: Comparison, reading: Reading, *, is_named: bool) -> Choic
     backups = [one for one in reader.candidates if one in comparison.states and one.files is None]
     newest = next((backup for backup in backups if backup not in comparison.left_out), None)
     present = next((known for one, known in comparison.states.items() if comparison.is_own(one)), reading.state)
+    saved = [one.remembered.state.revision for one in reader.candidates if one.remembered]
     is_direct = reading.local.fetched is None and reading.local.rolled_with is None
     return Choice(
         name=reading.name,
@@ -139,8 +155,8 @@ def choose(comparison: Comparison, reading: Reading, *, is_named: bool) -> Choic
         lasting_keys=state.keys.count(*LASTING),
         missing_keys=missing_keys(state, comparison.states[newest].fingerprint) if newest else None,
         newest_backup=newest.name if newest else "",
-        compared=tuple(one.id for one in reader.candidates if one.id and not one.is_last_resort),
-        highest_revision=max((one.remembered.state.revision for one in reader.candidates if one.remembered), default=0),
+        compared=(*(one.id for one in usual if one.id), *elsewhere.compared),
+        highest_revision=max([elsewhere.highest_revision, *saved]),
         rolled_file=reading.store.place if reading.local.rolled_with is not None else None,
         companions=(reading.base or reading).candidate.companions,
     )
@@ -186,7 +202,7 @@ def _ask_which(comparison: Comparison, heads: Sequence[Candidate], ask: Ask) -> 
     offered = [*heads, *(other for other in unread if other.successor is None)]
     lines = []
     for candidate in offered:
-        row = _row(comparison, candidate)
+        row = row_of(comparison, candidate)
         parts = [row.time.replace("+00:00", "Z") or "time unknown"]
         if candidate in heads:
             only = unique_keys(comparison.states[candidate].fingerprint, states)
@@ -194,8 +210,13 @@ def _ask_which(comparison: Comparison, heads: Sequence[Candidate], ask: Ask) -> 
         lines.append(f"{row.name}: {', '.join(filter(None, [*parts, row.problem]))}")
     if (answer := ask(lines)) is not None:
         return offered[answer]
-    commands = (f"({number}) `{_command_for(comparison, one)}`" for number, one in enumerate(offered, 1))
-    raise errors.SOURCE_UNCLEAR.error(
+    raise source_unclear(lines, [_command_for(comparison, one) for one in offered])
+
+
+def source_unclear(lines: Sequence[str], choices: Sequence[Command]) -> BackstayError:
+    """The error if nobody chooses: a line and a command for each source."""
+    commands = (f"({number}) `{command}`" for number, command in enumerate(choices, 1))
+    return errors.SOURCE_UNCLEAR.error(
         "no source has all data of the others, so you have to choose one",
         why="\n".join(f"({number}) {line}" for number, line in enumerate(lines, 1)),
         next_step="\n".join(["run the command for the data that you want; it shows its plan first:", *commands]),
@@ -227,7 +248,7 @@ def _nothing_found(comparison: Comparison) -> BackstayError:
 
 
 def _command_for(comparison: Comparison, candidate: Candidate) -> Command:
-    return suggest(OWN, "sudo backstay recover {}", Command(_row(comparison, candidate).options))
+    return suggest(OWN, "sudo backstay recover {}", Command(row_of(comparison, candidate).options))
 
 
 def _describe_lack(comparison: Comparison, other: Candidate, chosen: KnownState) -> str:
@@ -236,7 +257,8 @@ def _describe_lack(comparison: Comparison, other: Candidate, chosen: KnownState)
     theirs = comparison.states[other].fingerprint
     what = "newer data" if chosen.relation_to(comparison.states[other]) is Relation.BEHIND else "other data"
     numbers = f"revision {theirs.revision}; keys that the result lacks: {missing_keys(chosen.fingerprint, theirs)}"
-    if rewritten := differing_values(chosen.fingerprint, theirs):
+    is_related = chosen.relation_to(comparison.states[other]) is not Relation.UNRELATED
+    if is_related and (rewritten := differing_values(chosen.fingerprint, theirs)):
         numbers += f"; values that differ at the same revision, and may be damaged: {rewritten}"
     problem = comparison.problem_of(other)
     return f"{other.name} has {what} ({numbers})" + (f", but cannot be read: {problem}" if problem else "")
@@ -292,7 +314,7 @@ def _rows(comparison: Comparison, chosen: Reading) -> list[SourceRow]:
     is_last = not why_not_all(chosen.local, chosen.why_incomplete, comparison.member.files)
     usable, left_out, unreachable = list[SourceRow](), list[SourceRow](), list[SourceRow]()
     for candidate in sorted(comparison.reader.candidates, key=comparison.is_own, reverse=True):
-        row = _row(comparison, candidate)
+        row = row_of(comparison, candidate)
         if candidate is chosen.candidate or (candidate.is_last_resort and candidate not in comparison.states):
             continue
         if row.problem:
@@ -302,11 +324,12 @@ def _rows(comparison: Comparison, chosen: Reading) -> list[SourceRow]:
                 lost = head.revision - row.revision
                 row = replace(row, lost_revisions=lost, lost_seconds=_seconds(row, chosen.time) if lost else 0)
             usable.append(row)
-    first = replace(_row(comparison, chosen.candidate, chosen), problem="")
+    first = replace(row_of(comparison, chosen.candidate, chosen), problem="")
     return [first, *usable[:RUNNERS_UP], *left_out[:RUNNERS_UP], *unreachable]
 
 
-def _row(comparison: Comparison, candidate: Candidate, chosen: Reading | None = None) -> SourceRow:
+def row_of(comparison: Comparison, candidate: Candidate, chosen: Reading | None = None) -> SourceRow:
+    """What is known about `candidate`, without reading it."""
     known = chosen or comparison.reader.known(candidate)
     reading = known if isinstance(known, Reading) and (chosen or candidate in comparison.states) else None
     state = reading.state if reading else comparison.states.get(candidate)

@@ -5,6 +5,7 @@ This module reads the arguments. `conversation` shows the plan, asks, and shows 
 
 from __future__ import annotations
 
+import sys
 from contextlib import ExitStack
 from dataclasses import replace
 from pathlib import Path
@@ -17,6 +18,7 @@ from backstay.cli.commands.recover.distributions import prepare_file, prepare_jo
 from backstay.cli.commands.recover.prompts import Conversation
 from backstay.cli.commands.recover.reports import source_text
 from backstay.cli.context import Call, own_command
+from backstay.cli.options.hosts import hosts_option
 from backstay.cli.options.shared import switch_option
 from backstay.cli.options.sources import source_options
 from backstay.cli.output.result import show_text
@@ -28,7 +30,9 @@ from backstay.recover import JoinOptions, RecoverOptions, Recovery, RecoveryTool
 from backstay.recover.bootstrap.survivors import RUNNING
 from backstay.recover.distributions import Distribution, distribution_of
 from backstay.recover.host.facts import files_of
+from backstay.recover.host.new_host import is_new
 from backstay.recover.votes import Answers
+from backstay.remote.lock import refuse_other_administrator
 from backstay.resolve.clusters import given_credentials, host_root
 from backstay.resolve.connection_options import ConnectionSettings
 from backstay.resolve.login import with_configured_login
@@ -56,7 +60,9 @@ _PATH = click.Path(path_type=Path, readable=False)
     sudo backstay recover --rollback
     # unattended, over a cluster that still answers
     sudo backstay recover --from /backup/etcd.db --cluster-name control-plane-1 --yes
-    # three hosts: on cp2, allow cp1 to recover
+    # three hosts, from any machine that reaches them with ssh
+    backstay recover --hosts cp1,cp2,cp3
+    # three hosts without ssh: on cp2, allow cp1 to recover
     sudo backstay recover --stand-by --for cp1
     # on cp1, with the line that cp2 printed
     sudo backstay recover --seen "$LINE"
@@ -68,6 +74,7 @@ _PATH = click.Path(path_type=Path, readable=False)
     changes=True,
     asks=True,
 )
+@hosts_option
 @click.option(
     "--from",
     "source",
@@ -150,6 +157,7 @@ _PATH = click.Path(path_type=Path, readable=False)
 def command(
     call: Call,
     *,
+    host_names: str | None,
     source: str | None,
     roll_forward: bool,
     join: str | None,
@@ -177,12 +185,13 @@ def command(
     Without options, it chooses the best of these sources: etcd's data directory, a backup plus the later writes from etcd's
     write-ahead log, a repository in backstay.toml, a snapshot file, or a salvage. If none of them contains all others, it asks.
     The plan shows what would be lost. To choose the source yourself, use --from or --at.
-    On a new host, --from REPO also installs the certificates and manifests, if the backup has them.
+    On a new host, --from REPO also installs the certificates and manifests, if the backup has them; so does --join URL --from REPO.
 
     The command stops the API server, the controllers and etcd, and restores the data into a new directory beside the old data.
     If this host has an etcd program, the command verifies the restored data with it. Then the command moves the old data aside,
     starts everything again, waits for the API server, and makes a backup.
-    With several hosts, recover one host first. Its report ends with the
+    With --hosts, it compares the data of all hosts, and repairs the whole cluster.
+    Without ssh, recover one host first. Its report ends with the
     --join command for the others. --join also repairs one broken or emptied member of a running cluster. The old data is kept.
     After an interruption, --resume finishes the recovery and --rollback undoes it.
 
@@ -197,7 +206,7 @@ def command(
         "--resume": resume,
         "--rollback": rollback,
     }
-    _refuse_contradictions({"--from": source, **others})
+    _refuse_contradictions({"--from": source and not join, **others})
     founds = not any(others.values())
     _refuse_strays("--from", source, {"--roll-forward": roll_forward})
     _refuse_strays("--from, or alone", founds, {"--at": sources.at, "--cluster": sources.cluster})
@@ -207,9 +216,24 @@ def command(
     _refuse_strays("--stand-by or --from", stand_by or source, {"--for": whom})
     _refuse_strays("--rollback", rollback, {"--before": before})
     call.dry_run = call.dry_run or plan_only
+    if host_names is not None:
+        from backstay.cli.commands.recover.hosts import ClusterOptions, recover_hosts
+
+        asked = ClusterOptions(
+            host_names=host_names,
+            request=SourceRequest(source or "", sources, roll_forward),
+            gone=gone,
+            cluster_name=cluster_name,
+            data_dir=data_dir,
+            skip_hash_check=skip_hash_check,
+            skip_preflight=skip_preflight,
+        )
+        recover_hosts(call, asked, resume=resume, rollback=rollback)
+        return None
     environment = call.environment
     host, clock = LocalHost(host_root(environment)), call.clock
     if not call.dry_run and not looks:
+        refuse_other_administrator(host)
         invocation.current().log.keep(host.path(SYSTEM_STATE), "recover")
     progress = call.reporting.watch()
     unpacking = sources.access.unpacking(progress, adopt_log=sources.adopt_log, source_wal_dir=sources.source_wal_dir)
@@ -218,6 +242,11 @@ def command(
     credentials = given_credentials(sources.connection)
     recovery = Recovery(replace(tools, credentials=credentials))
     conversation = Conversation(call, recovery, host, progress, cluster_name, sources, credentials)
+    is_repeated = (founds or join) and not (call.yes or call.dry_run) and sys.stdin.isatty()
+    if (resume or is_repeated) and conversation.watch():
+        return None
+    if join and not is_new(discover(host.root, files=files_of(host, recovery.stopped()))):
+        _refuse_contradictions({"--from": source, "--join": join})
     distribution = (
         _distribution(whom) if whom and source else distribution_of(discover(host.root)) if founds or join else None
     )
@@ -239,14 +268,16 @@ def command(
             return prepare_join(call, distribution, join, host, LocalDisk())
         if distribution is not None and founds:
             return _prepare(conversation, distribution, options, request)
-        if rollback:
+        if call.dry_run and (rollback or resume):
+            conversation.show_open_recovery(before, is_rollback=rollback)
+        elif rollback:
             if taken_back := recovery.taken_back(before):
                 call.confirm(
                     f"Put the old data from before {taken_back} back and take the restored data out of service?"
                 )
-            conversation.tell(recovery.rollback(before, answers))
+            conversation.carry_out(lambda: recovery.rollback(before, answers))
         elif resume:
-            conversation.tell(recovery.resume(answers))
+            conversation.carry_out(lambda: recovery.resume(answers))
         elif looks:
             facts = gather_host(data_dir, host, clock, recovery.stopped(), shall_start=False)
             seen_here = recovery.with_vote(look(facts, stands_by=False, progress=progress))
@@ -268,7 +299,8 @@ def command(
                     replaces=replaces,
                     skip_preflight=skip_preflight,
                     credentials=credentials,
-                )
+                ),
+                request,
             )
         else:
             conversation.bootstrap(

@@ -6,15 +6,19 @@ import sys
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 import click
 
+from backstay import errors
 from backstay.cli.commands.recover import reports as texts
 from backstay.cli.context import Call
+from backstay.cli.hangup import outliving_the_terminal
 from backstay.cli.output.result import show_text
 from backstay.cli.output.tables import printable
+from backstay.durable import LocalDisk
 from backstay.etcd.connection_options import NO_CREDENTIALS, Credentials
 from backstay.host import LocalHost
 from backstay.recover import (
@@ -41,11 +45,15 @@ from backstay.recover import (
 )  # fmt: skip
 from backstay.recover.bootstrap.report import SAVE_NOW
 from backstay.recover.standby import later_than, refuse_unknown_founder
+from backstay.recover.states import Task
 from backstay.recover.votes import NO_ANSWERS, Answers
+from backstay.recover.watch import watch_recovery
+from backstay.resolve.own_backups import own_backups, remembered_members
 from backstay.resolve.recovery_backup import back_up_recovered
 from backstay.resolve.recovery_choice import SourceChooser, SourceRequest
 from backstay.resolve.sources import Sources
 from backstay.telemetry import Progress
+from backstay.text.typed_json import from_json
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,45 +78,54 @@ class Conversation:
                 options = self.chosen(request, sources, lambda chooser: chooser.for_host(options, stopped))
                 facts = gather_facts(options, self.host, self.call.clock, self.progress, stopped)
                 plan = make_plan(facts, options, began, self.host.root)
-            if self._planned(plan, lambda: texts.plan_text(plan)):
+            if show_plan(self.call, self.progress, plan, lambda: texts.plan_text(plan)):
                 typed = self._typed_name(facts.cluster_name, is_wanted=wants_name(facts))
                 refuse_unasked(facts, typed, options.gone)
                 if not self.call.yes:
                     self.call.confirm("Do this now?")
                     refuse_unasked(look_again(facts, self.call.clock), typed, options.gone)
                 recovery = self.recovery.with_unpacking(options.unpacking)
-                self.tell(recovery.begin(plan, facts.source, facts.choice.local.fetched))
+                self.carry_out(lambda: recovery.begin(plan, facts.source, facts.choice.local.fetched))
 
     def chosen(
         self, request: SourceRequest, sources: ExitStack, choose: Callable[[SourceChooser], RecoverOptions]
     ) -> RecoverOptions:
         """The result of `choose`, whose files last as long as `sources`."""
-        request = replace(request, ask=self._ask_for_source)
+        request = replace(request, ask=partial(ask_for_source, self.call, self.progress))
         chooser = SourceChooser(request, self.host, self.call.clock, self.call.reporting, self.progress)
         return choose(sources.enter_context(chooser))
 
-    def _ask_for_source(self, sources: Sequence[str]) -> int | None:
-        """--yes confirms a plan, but does not answer this question."""
-        if self.call.yes or not sys.stdin.isatty():
-            return None
-        self.progress.finish()
-        numbered = "\n".join(f"  {number}. {printable(line)}" for number, line in enumerate(sources, 1))
-        show_text(lambda: f"No source has all data of the others:\n\n{numbered}\n", err=True)
-        answer: int = click.prompt(
-            "Recover from which one? (0 to stop)", type=click.IntRange(0, len(sources)), err=True
-        )
-        return answer - 1 if answer else None
-
-    def join(self, options: JoinOptions) -> None:
-        """Join a running cluster."""
+    def join(self, options: JoinOptions, request: SourceRequest) -> None:
+        """Join a running cluster. A new host gets its certificates and manifests from the repository of `request`."""
         began = self.recovery.moment()
-        with self.recovery.planning():
-            facts = gather_join(options, self.host, self.call.clock, self.progress, self.recovery.stopped())
-            plan = plan_join(facts, began, self.host.root)
-        if self._planned(plan, lambda: texts.join_plan_text(plan)):
-            refuse_healthy_member(facts, self._typed_name(facts.cluster_name, is_wanted=bool(facts.why_healthy)))
-            self.call.confirm("Do this now?")
-            self.tell(self.recovery.join(plan))
+        with SourceChooser(request, self.host, self.call.clock, self.call.reporting, self.progress) as chooser:
+            with self.recovery.planning():
+                new_files = chooser.stage(chooser.saved_files()) if request.text else None
+                options = replace(options, new_files=new_files)
+                facts = gather_join(options, self.host, self.call.clock, self.progress, self.recovery.stopped())
+                plan = plan_join(facts, began, self.host.root)
+            if show_plan(self.call, self.progress, plan, lambda: texts.join_plan_text(plan)):
+                refuse_healthy_member(facts, self._typed_name(facts.cluster_name, is_wanted=bool(facts.why_healthy)))
+                self.call.confirm("Do this now?")
+                self.carry_out(lambda: self.recovery.join(plan, new_files))
+
+    def show_open_recovery(self, before: str, *, is_rollback: bool) -> None:
+        """The dry run of --rollback and of --resume."""
+        stopped = self.recovery.stopped()
+        recovery = self.recovery.taken_back(before) if is_rollback else stopped and stopped.id
+        verb = "undo" if is_rollback else "resume"
+        if not recovery:
+            raise errors.RECOVERY_ABSENT.error(f"this host has no recovery to {verb}")
+        show_plan(self.call, self.progress, {"id": recovery}, lambda: f"{verb} the recovery {recovery}")
+
+    def watch(self) -> bool:
+        """Show the progress of a recovery that is running, and its report. Returns whether there was one that has succeeded."""
+        journal = watch_recovery(self.host, LocalDisk(), self.call.clock, self.call.reporting)
+        if journal is None or journal.report is None:
+            return False
+        report = from_json(JoinReport if journal.task is Task.JOIN else RecoverReport, journal.report)
+        self.call.show(report, lambda: _text_of(report))
+        return True
 
     def stand_by(
         self, data_dir: Path | None, leaving: str = "", founder: str = "", answers: Answers = NO_ANSWERS
@@ -128,30 +145,36 @@ class Conversation:
         )
         leave_plan = plan_leave(facts, leaving, self.call.clock) if leaving else None
         if leave_plan is not None and not leave_plan.is_here:
-            if self._planned(leave_plan, lambda: texts.leave_plan_text(leave_plan)):
+            if show_plan(self.call, self.progress, leave_plan, lambda: texts.leave_plan_text(leave_plan)):
                 self.call.confirm("Do this now?")
-                self.tell(leave(leave_plan, facts.etcd.credentials, self.call.clock))
+                self.carry_out(lambda: leave(leave_plan, facts.etcd.credentials, self.call.clock))
             return
         if founder:
-            refuse_unknown_founder(founder, facts)
+            refuse_unknown_founder(
+                founder, facts, remembered_members(own_backups(facts.etcd, self.sources.access, self.host.root))
+            )
             self.recovery.refuse_founding()
         bound = self.recovery.voter(facts.cluster_name).founder
         plan = plan_stand_by(
             facts, began, self.host.root, self.recovery.aside(), leave_plan, self.recovery.recovered(), founder or bound,
             is_founding=self.recovery.is_founding(),
         )  # fmt: skip
-        if self._planned(plan, lambda: texts.stand_by_plan_text(plan)):
+        if show_plan(self.call, self.progress, plan, lambda: texts.stand_by_plan_text(plan)):
             self.call.confirm("Do this now?")
-            self.tell(self.recovery.stand_by(plan, answers))
+            self.carry_out(lambda: self.recovery.stand_by(plan, answers))
 
-    def tell(self, report: Any) -> None:
-        """Show the report. If this host has got new data, back it up first."""
-        self.progress.finish()
-        if isinstance(report, RecoverReport | JoinReport):
-            report = self._back_up(report)
+    def carry_out(self, work: Callable[[], Any]) -> None:
+        """Do the confirmed `work`, and show its report. If this host has got new data, back it up first."""
+        with outliving_the_terminal():
+            report = work()
+            self.progress.finish()
+            if isinstance(report, RecoverReport | JoinReport):
+                report = self._back_up(report)
         self.call.show(report, lambda: _text_of(report))
 
     def _back_up(self, report: RecoverReport | JoinReport) -> RecoverReport | JoinReport:
+        if report.next_hosts:
+            self.call.reporting.note(f"{report.next_hosts[0]} can join now: {report.next_command}")
         backup = back_up_recovered(self.sources, self.host, self.call.reporting)
         failed = (
             f"a new backup has failed, so repeat it with `sudo backstay run --now`: {why}" for why in backup.problems
@@ -161,15 +184,6 @@ class Conversation:
             return replace(report, notes=(*notes, *(f"the cluster was backed up as {name}" for name in backup.saved)))
         reminders = tuple(reminder for reminder in report.reminders if reminder != SAVE_NOW or not backup.saved)
         return replace(report, notes=notes, backups=backup.saved, reminders=reminders)
-
-    def _planned(self, plan: Any, text: Callable[[], str]) -> bool:
-        """Show the plan. Returns whether to carry it out."""
-        self.progress.finish()
-        if self.call.dry_run:
-            self.call.show(plan, lambda: f"Plan (nothing was changed)\n\n{text()}")
-        elif not self.call.yes or not self.call.reporting.quiet:
-            show_text(lambda: f"Plan\n\n{text()}\n", err=True)
-        return not self.call.dry_run
 
     def _typed_name(self, name: str, *, is_wanted: bool) -> str:
         """The name of the cluster from the options, or typed by the user."""
@@ -181,6 +195,27 @@ class Conversation:
             err=True,
         )
         return typed
+
+
+def show_plan(call: Call, progress: Progress, plan: Any, text: Callable[[], str]) -> bool:
+    """Show the plan. Returns whether to carry it out."""
+    progress.finish()
+    if call.dry_run:
+        call.show(plan, lambda: f"Plan (nothing was changed)\n\n{text()}")
+    elif not call.yes or not call.reporting.quiet:
+        show_text(lambda: f"Plan\n\n{text()}\n", err=True)
+    return not call.dry_run
+
+
+def ask_for_source(call: Call, progress: Progress, sources: Sequence[str]) -> int | None:
+    """--yes confirms a plan, but does not answer this question."""
+    if call.yes or not sys.stdin.isatty():
+        return None
+    progress.finish()
+    numbered = "\n".join(f"  {number}. {printable(line)}" for number, line in enumerate(sources, 1))
+    show_text(lambda: f"No source has all data of the others:\n\n{numbered}\n", err=True)
+    answer: int = click.prompt("Recover from which one? (0 to stop)", type=click.IntRange(0, len(sources)), err=True)
+    return answer - 1 if answer else None
 
 
 def _text_of(report: Any) -> str:

@@ -34,7 +34,7 @@ def plan_text(plan: RecoverPlan) -> str:
         [
             ("Cluster", f"{plan.cluster_name} at {plan.client_url}"),
             ("Source", plan.source),
-            *([("Time", _time(plan.sources[0]))] if plan.why_incomplete else []),
+            *([("Time", time_text(plan.sources[0]))] if plan.why_incomplete else []),
             ("Keys", _keys_in_plan(plan)),
             ("Loses", _loss_in_plan(plan)),
             ("Revision", f"{plan.revision_before}, raised to {plan.revision_after}"),
@@ -52,7 +52,7 @@ def plan_text(plan: RecoverPlan) -> str:
 def runners_up(rows: Sequence[SourceRow]) -> list[str]:
     """The paragraphs about the sources after the first: those that could be used, and those that were left out."""
     usable = [
-        (row.options, _time(row), _known(row.revision), _known(row.keys), _lost(row))
+        (row.options, time_text(row), _known(row.revision), _known(row.keys), _lost(row))
         for row in rows[1:]
         if not row.problem
     ]
@@ -86,7 +86,7 @@ def _loss_in_plan(plan: RecoverPlan) -> str:
         return _lost(row)
     if plan.adopts_log:
         return f"{_lost(row)}, because {plan.why_incomplete}"
-    return f"{_lost(row)}: everything that was written after {_time(row) if row.time else 'this state'}"
+    return f"{_lost(row)}: everything that was written after {time_text(row) if row.time else 'this state'}"
 
 
 def _lost(row: SourceRow) -> str:
@@ -101,7 +101,8 @@ def _amounts(seconds: int | None, revisions: int | None) -> str:
     return f"{time}, {'an unknown number of revisions' if revisions is None else counted(revisions, 'revision')}"
 
 
-def _time(row: SourceRow) -> str:
+def time_text(row: SourceRow) -> str:
+    """When the cluster had the data of a source."""
     return f"{datetime.fromisoformat(row.time):%Y-%m-%dT%H:%M:%S}Z" if row.time else "unknown"
 
 
@@ -163,7 +164,7 @@ def report_text(report: RecoverReport) -> str:
     parts = [head, spent]
     if shown:
         parts.append(columns(("RESOURCE", "KEYS"), shown))
-    parts.append(_lost_text(report))
+    parts.append(lost_text(report))
     if report.notes:
         parts.append("\n".join(f"Note: {printable(note)}" for note in report.notes))
     parts.append("Now:\n" + bullets(report.reminders))
@@ -211,7 +212,8 @@ def stand_by_text(report: StandByReport) -> str:
     return f"{pairs(rows)}\n\n{line}"
 
 
-def _lost_text(report: RecoverReport) -> str:
+def lost_text(report: RecoverReport) -> str:
+    """What a recovery has lost."""
     if report.lost_nothing:
         return "Lost: nothing. The log of the member was applied to its end, so every acknowledged write is back."
     loss = report.loss

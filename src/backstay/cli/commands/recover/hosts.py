@@ -1,0 +1,134 @@
+"""`backstay recover --hosts`: one plan, one question and one report for all hosts. `backstay.remote.recovery` does the work."""
+
+from __future__ import annotations
+
+import getpass
+import socket
+import sys
+from dataclasses import dataclass
+from functools import partial
+from pathlib import Path
+
+import click
+
+from backstay import errors
+from backstay.cli.commands.recover import host_reports as texts
+from backstay.cli.commands.recover.prompts import ask_for_source, show_plan
+from backstay.cli.context import Call
+from backstay.cli.hangup import outliving_the_terminal
+from backstay.cli.options.hosts import connected_hosts, refuse_other_options
+from backstay.crypto.key_services import IDENTITY_WORD
+from backstay.deploy.environment import storage_variables
+from backstay.errors.suggest import fragment
+from backstay.remote.login import Login
+from backstay.remote.recovery.driver import Driver
+from backstay.remote.recovery.plan import ClusterPlan, SourceOptions
+from backstay.remote.recovery.planner import Planner
+from backstay.remote.recovery.request import Request
+from backstay.resolve.identities import given_identities
+from backstay.resolve.recovery_choice import SourceRequest
+from backstay.sources.open import LIVE
+from backstay.telemetry import Progress
+
+_OPTIONS = (
+    *(
+        "--from",
+        "--at",
+        "--roll-forward",
+        "--cluster",
+        "--identity",
+        "--passphrase",
+        "--user",
+        "--password",
+        "--data-dir",
+    ),
+    *("--plan", "--resume", "--rollback", "--gone", "--cluster-name", "--skip-hash-check", "--skip-preflight"),
+)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ClusterOptions:
+    """The options of `recover` that have a meaning with --hosts."""
+
+    host_names: str
+    request: SourceRequest
+    gone: tuple[str, ...]
+    cluster_name: str
+    data_dir: Path | None
+    skip_hash_check: bool
+    skip_preflight: bool
+
+
+def recover_hosts(call: Call, options: ClusterOptions, *, resume: bool, rollback: bool) -> None:
+    """Recover the cluster on these hosts, resume that, or roll it back."""
+    refuse_other_options(_OPTIONS)
+    wanted = SourceOptions(options.request.text, options.request.sources.at, options.request.rolls_forward)
+    if wanted.text.rpartition(":")[2] == LIVE:
+        raise errors.USAGE.error(
+            "--from live cannot be used with --hosts", next_step="save a snapshot, and name that file"
+        )
+    request = _request_of(call, options)
+    administrator = f"{getpass.getuser()}@{socket.gethostname()} began it at {call.now():%H:%M:%S} UTC"
+    with call.progress() as progress, connected_hosts(call, options.host_names, progress) as hosts:
+        driver = Driver(hosts, request, options.gone, administrator)
+        if rollback:
+            _roll_back(call, driver, progress)
+            return
+        planner = None if resume else Planner(hosts, request, options.gone, driver.new_plan_id(call.now()))
+        plan = planner.plan(wanted, partial(ask_for_source, call, progress)) if planner else driver.plan_to_resume()
+        if not show_plan(call, progress, plan, lambda: texts.plan_text(plan)):
+            return
+        if planner is not None:
+            _confirm(call, plan, options.cluster_name)
+        with outliving_the_terminal():
+            if planner is not None:
+                planner.refuse_changes()
+            report = driver.recover(plan)
+            progress.finish()
+    call.show(report, lambda: texts.report_text(report))
+
+
+def _roll_back(call: Call, driver: Driver, progress: Progress) -> None:
+    plan = driver.plan_to_roll_back()
+    if show_plan(call, progress, plan, lambda: texts.rollback_plan_text(plan)):
+        call.confirm("Do this now?")
+        with outliving_the_terminal():
+            report = driver.roll_back()
+            progress.finish()
+        call.show(report, lambda: texts.rollback_text(report))
+
+
+def _confirm(call: Call, plan: ClusterPlan, cluster_name: str) -> None:
+    """Ask once. If data that is being served will be replaced, the answer is the name of a member."""
+    names = plan.replaces_serving
+    if not names or cluster_name in names:
+        call.confirm("Do this now?")
+        return
+    question = f"This replaces data of a running cluster. To confirm, type the name of its member {names[0]}"
+    if (
+        cluster_name
+        or not sys.stdin.isatty()
+        or click.prompt(question, default="", show_default=False, err=True) not in names
+    ):
+        raise errors.CLUSTER_HEALTHY.error(
+            f"nothing was changed, because {', '.join(names)} serve data that the plan replaces",
+            next_step=f"to replace it anyway, add {fragment('--cluster-name {}', names[0])}",
+        )
+
+
+def _request_of(call: Call, options: ClusterOptions) -> Request:
+    sources = options.request.sources
+    access, connection = sources.access, sources.complete(sources.connection)
+    identities = [text for _, text in given_identities(access.identity_files, access.environment)]
+    scheme = options.request.text.partition("://")[0].rpartition(":")[2]
+    return Request(
+        login=Login(connection.user, connection.password),
+        cluster=sources.cluster,
+        data_dir=options.data_dir,
+        skip_hash_check=options.skip_hash_check,
+        skip_preflight=options.skip_preflight,
+        is_dry_run=call.dry_run,
+        identities=(*identities, *([IDENTITY_WORD] if access.asks_services else [])),
+        variables=storage_variables(scheme, access.environment)
+        | ({"BACKSTAY_PASSPHRASE": access.passphrase} if access.passphrase else {}),
+    )

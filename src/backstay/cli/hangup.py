@@ -1,0 +1,38 @@
+"""Lets confirmed work outlive its terminal, as nohup does. Ctrl-C and SIGTERM still stop it."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import signal
+import sys
+import threading
+from collections.abc import Iterator
+from typing import Any, TextIO, cast
+
+
+@contextlib.contextmanager
+def outliving_the_terminal() -> Iterator[None]:
+    """In the `with` block, SIGHUP is ignored, and so is a stderr that can no longer be written."""
+    with contextlib.ExitStack() as restore:
+        if threading.current_thread() is threading.main_thread():
+            restore.callback(signal.signal, signal.SIGHUP, signal.signal(signal.SIGHUP, signal.SIG_IGN))
+        restore.enter_context(contextlib.redirect_stderr(cast(TextIO, _BestEffort(sys.stderr))))
+        yield
+
+
+class _BestEffort:
+    def __init__(self, stream: TextIO) -> None:
+        self._stream = stream
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._stream, name)
+
+    def write(self, text: str) -> int:
+        try:
+            self._stream.write(text)
+            self._stream.flush()
+        except OSError:
+            with open(os.devnull, "wb") as nowhere:
+                os.dup2(nowhere.fileno(), self._stream.fileno())
+        return len(text)

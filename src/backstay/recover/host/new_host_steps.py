@@ -1,0 +1,37 @@
+"""The steps that a new host needs, whether it founds a cluster or joins one."""
+
+from __future__ import annotations
+
+from backstay.host.member.data_dir_swap import remove_tree
+from backstay.host.member.kubelet import Kubelet
+from backstay.recover.host import control_plane, new_host
+from backstay.recover.step_context import Result, Work
+
+
+def install_files(work: Work[new_host.InstallingPlan]) -> Result:
+    """Give a new host the files of the lost host."""
+    plan = work.plan
+    assert plan.staging is not None
+    new_host.install(plan, plan.files, plan.staging / new_host.FILES, work.journal.path.parent, work.disk)
+    return {}
+
+
+def restart_kubelet(work: Work[new_host.InstallingPlan]) -> Result:
+    """Let the kubelet of a new host run with the files that it has now."""
+    work.progress.begin("restarting the kubelet", None)
+    Kubelet(work.host, work.clock).restart()
+    return {}
+
+
+def remove_staging(work: Work[new_host.InstallingPlan]) -> None:
+    """Remove what was fetched for this recovery. The repository still has it."""
+    if work.plan.staging is not None:
+        remove_tree(work.plan.staging, work.disk)
+
+
+def uninstall_files(work: Work[new_host.InstallingPlan]) -> None:
+    """Undo `install_files`, and remove what was fetched."""
+    remove_staging(work)
+    if work.journal.has_begun("files"):
+        new_host.uninstall(work.plan, work.plan.files, work.journal.path.parent, work.disk)
+        control_plane.remove_empty(work.plan.aside)

@@ -1,0 +1,46 @@
+"""Shows the progress of a recovery that another process of this host carries out, as after a lost terminal."""
+
+from __future__ import annotations
+
+import math
+
+from backstay.durable import Disk
+from backstay.host import Host
+from backstay.host.control_plane import is_locked
+from backstay.recover import journal as journals
+from backstay.recover.journal import RecoveryJournal
+from backstay.recover.states import State
+from backstay.runtime.clock import Clock
+from backstay.runtime.wait import poll
+from backstay.telemetry import Reporter
+
+
+def running_recovery(host: Host, disk: Disk, clock: Clock) -> RecoveryJournal | None:
+    """The journal to which a process is adding steps; None if there is none."""
+    directory = host.path(journals.DIRECTORY)
+    journal = journals.newest(directory, disk, clock) if is_locked(directory / "lock") else None
+    return journal if journal is not None and journal.state is State.RUNNING else None
+
+
+def describe_progress(journal: RecoveryJournal) -> str:
+    """The first step that is not done."""
+    steps = journal.plan.steps
+    for number, step in enumerate(steps, start=1):
+        if journal.result(step.name) is None:
+            return f"step {number} of {len(steps)}: {step.title}"
+    return "all steps are done"
+
+
+def watch_recovery(host: Host, disk: Disk, clock: Clock, reporter: Reporter) -> RecoveryJournal | None:
+    """Report each step until that process has ended. Returns its journal; None if no recovery was running."""
+    watched = None
+    for _ in poll(clock, timeout=math.inf, interval=0.5):
+        journal = running_recovery(host, disk, clock)
+        if journal is None:
+            break
+        if watched is None:
+            reporter.note(f"the recovery {journal.plan.id} is running already; this command only shows its progress")
+        if watched is None or describe_progress(watched) != describe_progress(journal):
+            reporter.note(describe_progress(journal))
+        watched = journal
+    return RecoveryJournal.open(watched.path, disk, clock) if watched is not None else None

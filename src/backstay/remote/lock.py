@@ -1,0 +1,75 @@
+"""Keeps a second administrator away from a host on which a command with --hosts works.
+
+    /var/lib/backstay/hosts/administrator   locked while the command is connected; says who runs it, and what it is doing
+    /var/lib/backstay/hosts/session         locked until the last call has ended, which may be after the connection was lost
+
+The kernel ends both locks with their process, so nobody ever has to break one.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import fcntl
+import os
+from contextlib import ExitStack
+from pathlib import Path
+
+from backstay import errors
+from backstay.durable import make_directories, translated
+from backstay.host import Host
+from backstay.host.control_plane import is_locked
+from backstay.remote.session import Session
+from backstay.runtime.wait import retry
+
+DIRECTORY = "/var/lib/backstay/hosts"
+_ADMINISTRATOR, _SESSION = "administrator", "session"
+_RELEASE_SECONDS = 3.0
+"""The host may notice a closed connection later than the next one begins."""
+
+
+def lock_host(session: Session, administrator: str) -> None:
+    """Runs on the host: take both locks. Raises `RECOVERY_UNFINISHED` if another command is connected."""
+    directory = session.host.path(DIRECTORY)
+    with translated(directory):
+        make_directories(session.disk, directory, 0o700)
+    first = _open(directory / _ADMINISTRATOR, session.while_connected)
+    try:
+        retry(
+            lambda: fcntl.flock(first, fcntl.LOCK_EX | fcntl.LOCK_NB),
+            session.clock,
+            on=(BlockingIOError,),
+            timeout=_RELEASE_SECONDS,
+        )
+    except BlockingIOError:
+        raise _busy(directory) from None
+    announce(session, administrator)
+    if is_locked(directory / _SESSION):
+        session.watch().begin("waiting until the step of the interrupted command has ended", None)
+    fcntl.flock(_open(directory / _SESSION, session.until_exit), fcntl.LOCK_EX)
+
+
+def announce(session: Session, text: str) -> None:
+    """Runs on the host: leave `text` for anybody whom the lock refuses."""
+    with contextlib.suppress(OSError):
+        (session.host.path(DIRECTORY) / _ADMINISTRATOR).write_text(text, encoding="utf-8", errors="replace")
+
+
+def refuse_other_administrator(host: Host) -> None:
+    """Raise `RECOVERY_UNFINISHED` while a command with --hosts works on this host."""
+    if is_locked(host.path(DIRECTORY) / _ADMINISTRATOR):
+        raise _busy(host.path(DIRECTORY))
+
+
+def _open(path: Path, lifetime: ExitStack) -> int:
+    with translated(path):
+        descriptor = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
+    lifetime.callback(os.close, descriptor)
+    return descriptor
+
+
+def _busy(directory: Path) -> errors.BackstayError:
+    return errors.RECOVERY_UNFINISHED.error(
+        "another command with --hosts is working on this host",
+        why=(directory / _ADMINISTRATOR).read_text(encoding="utf-8", errors="replace"),
+        next_step="wait until that command has ended. If its machine is lost, this host is free again within a minute",
+    )

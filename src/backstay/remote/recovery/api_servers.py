@@ -1,0 +1,70 @@
+"""Stops and starts a control plane whose etcd is on other hosts. Its caches must not outlive the data that a recovery replaces."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from pathlib import Path
+
+from backstay.host import Host
+from backstay.host.control_plane import API_SERVER, ETCD, Component, Supervisor
+from backstay.host.discovery import EtcdHost, HostFiles
+from backstay.host.member.find import Members, find_components
+from backstay.host.member.interface import HostMember
+from backstay.host.member.static_pod import GRACE_SECONDS
+from backstay.recover.host.control_plane import remove_empty, wait_for_api_server
+from backstay.recover.host.eligibility import external_etcd
+from backstay.recover.host.facts import find_api_server
+from backstay.recover.step_context import Deadlines
+from backstay.remote.session import Session
+
+
+def find_api_components(host: Host, discovery: EtcdHost) -> tuple[Component, ...]:
+    """The API server and the controllers, in the order in which they stop."""
+    etcd = external_etcd(discovery)
+    found = find_components(host, discovery, etcd) if etcd is not None else ()
+    return tuple(component for component in found if component.name != ETCD)
+
+
+class ApiServerHost:
+    """Each method may be called again after an interruption."""
+
+    def __init__(self, session: Session, components: Sequence[Component], plan_id: str) -> None:
+        self._session = session
+        self._components = tuple(
+            part for part in components if part.supervisor is Supervisor.STATIC_POD or part.was_running
+        )
+        pods = [Path(part.place) for part in components if part.supervisor is Supervisor.STATIC_POD]
+        self._aside = pods[0].parent.with_name(f"backstay-recover-{plan_id}") if pods else None
+
+    def require_restartable(self) -> None:
+        """Raises `START_PREVENTED`."""
+        for member in self._members():
+            member.require_restartable()
+
+    def stop(self) -> None:
+        """Raises `COMPONENT_STUCK`."""
+        self._session.watch().begin("stopping the API server and the controllers", None)
+        members = self._members()
+        for member in members:
+            member.stop()
+            member.terminate()
+        for member in members:
+            member.wait_stopped(timeout=Deadlines().stop, kill_after=GRACE_SECONDS)
+
+    def start(self) -> None:
+        """Does not wait."""
+        for member in reversed(self._members()):
+            member.start()
+        if self._aside is not None:
+            remove_empty(self._aside)
+
+    def wait_ready(self) -> None:
+        """Raises `COMPONENT_STUCK`."""
+        port, address = find_api_server(HostFiles(self._session.host.root), self._components)
+        if port is not None:
+            self._session.watch().begin(f"waiting for {API_SERVER}", None)
+            wait_for_api_server(port, address, self._session.clock, Deadlines().api_server)
+
+    def _members(self) -> list[HostMember]:
+        members = Members(self._session.host, aside=self._aside)
+        return [members.of_component(component) for component in self._components]

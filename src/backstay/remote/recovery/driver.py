@@ -1,0 +1,253 @@
+"""Carries out the plan for all hosts, resumes it, and rolls it back. The driver itself keeps nothing.
+
+    recover:    store the plan -> stop all hosts -> bootstrap one -> join the others, one by one -> start API servers -> back up
+    roll back:  record the decision on all hosts -> stop every new member -> put the old data back
+
+Each arrow waits for all hosts. So the old and the new cluster never run at the same time, wherever the driver is interrupted.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, replace
+from datetime import UTC, datetime
+
+from backstay import errors
+from backstay.errors.suggest import OWN, Command, options, suggest
+from backstay.recover import JoinReport, RecoverReport
+from backstay.recover.host.plan import ID_FORMAT
+from backstay.recover.states import Event, State
+from backstay.recover.step_errors import without_way_on
+from backstay.recover.votes import seconds_of
+from backstay.remote.hosts import Hosts
+from backstay.remote.lock import announce, lock_host
+from backstay.remote.recovery import steps
+from backstay.remote.recovery.journal import HostProgress, read_progress, record_event, store_plan
+from backstay.remote.recovery.plan import BEST_SOURCE, Action, ClusterPlan, PlannedHost
+from backstay.remote.recovery.preview import read_files
+from backstay.remote.recovery.request import Request
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ClusterReport:
+    """`recovered` is the report of the host that has created a new cluster; None if the cluster kept serving."""
+
+    id: str
+    hosts: tuple[PlannedHost, ...]
+    recovered: RecoverReport | None
+    joined: tuple[JoinReport, ...]
+    removed: tuple[str, ...]
+    backups: tuple[str, ...]
+    notes: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ClusterRollback:
+    """For each host, `kept` has the directories with the data of the recovery."""
+
+    id: str
+    kept: Mapping[str, tuple[str, ...]]
+
+
+class Driver:
+    """Locks the hosts, unless the request is a dry run. Raises `HOST_UNREACHABLE`, `HOSTS_DIFFER` and `RECOVERY_UNFINISHED`."""
+
+    def __init__(self, hosts: Hosts, request: Request, gone: tuple[str, ...], administrator: str) -> None:
+        self._hosts, self._request, self._gone, self._administrator = hosts, request, gone, administrator
+        for name, problem in hosts.unreachable.items():
+            if name not in gone and name.rpartition("@")[2] not in gone:
+                problem.next_step += (
+                    f". Only if the host is lost for good, with its data, add{options('--gone', [name])}"
+                )
+                raise problem
+        if not request.skip_preflight and (skew := hosts.clock_problem()) is not None:
+            raise skew
+        for name in () if request.is_dry_run else sorted(hosts.connected):
+            hosts[name].call(lock_host, administrator)
+        found = {
+            name: progress for name, progress in hosts.run(lambda host: host.call(read_progress)).items() if progress
+        }
+        self._last_id = max((progress.plan.id for progress in found.values()), default="")
+        self._progress: dict[str, HostProgress] = {
+            name: one for name, one in found.items() if one.plan.id == self._last_id
+        }
+        self._parts: dict[str, PlannedHost] = {}
+
+    def new_plan_id(self, now: datetime) -> str:
+        """The id for a new plan. Raises `RECOVERY_UNFINISHED` while the last plan can be resumed."""
+        if self._state in (State.RUNNING, State.ROLLING_BACK) and not any(map(self._is_gone, self._last_plan.hosts)):
+            raise errors.RECOVERY_UNFINISHED.error(
+                f"the recovery {self._last_id} is not finished", next_step=self._way_on()
+            )
+        if self._last_id:
+            now = max(now, datetime.fromtimestamp(seconds_of(self._last_id) + 1, UTC))
+        return now.strftime(ID_FORMAT)
+
+    def plan_to_resume(self) -> ClusterPlan:
+        """The last plan. If it is finished, `recover` only repeats its report. Raises `RECOVERY_ABSENT`, `RECOVERY_UNFINISHED`."""
+        if self._state is State.ROLLING_BACK:
+            raise errors.RECOVERY_UNFINISHED.error(
+                f"the rollback of {self._last_id} is not finished", next_step=self._way_on()
+            )
+        return self._last_plan
+
+    def plan_to_roll_back(self) -> ClusterPlan:
+        """The last plan, if all its hosts can go back. Raises `RECOVERY_ABSENT` and `ROLLBACK_REFUSED`."""
+        plan = self._last_plan
+        self._assign_parts(plan)
+        self._hosts.run(lambda host: host.call(steps.check_rollback, self._request.public, self._gone), self._progress)
+        return plan
+
+    def recover(self, plan: ClusterPlan) -> ClusterReport:
+        """Do the steps of `plan` that are not done. Each error names the way on."""
+        is_finished = plan.id == self._last_id and all(one.state is State.FINISHED for one in self._progress.values())
+        if plan.id != self._last_id:
+            self._progress = {}
+        self._assign_parts(plan)
+        first = self._first_host(plan)
+        with self._interruptible():
+            self._hosts.run(lambda host: host.call(store_plan, plan, self._parts[host.name]), self._parts)
+            founded = self._bootstrap(plan, first) if plan.source is not None else None
+            if plan.removed and not is_finished:
+                self._hosts[first].call(steps.remove_members, self._request.public)
+            url, member = (founded.url, founded.founder) if founded else (plan.join_url, plan.join_id)
+            joined = tuple(self._join(name, first, url, member) for name in self._doing(Action.JOIN))
+            backups, notes = ((), ()) if is_finished else self._finish()
+        return ClusterReport(
+            id=plan.id,
+            hosts=tuple(self._parts.values()),
+            recovered=founded.report if founded else None,
+            joined=joined,
+            removed=tuple(member.name for member in plan.removed if member.name in plan.gone),
+            backups=backups,
+            notes=("this recovery had ended before; nothing was changed or checked now",) if is_finished else notes,
+        )
+
+    def roll_back(self) -> ClusterRollback:
+        """Undo the `plan_to_roll_back`. A host without its journal was not touched."""
+        request, names = self._request.public, list(self._progress)
+        self._progress = {name: replace(one, state=State.ROLLING_BACK) for name, one in self._progress.items()}
+        with self._interruptible():
+            self._announce("rolling back")
+            self._hosts.run(lambda host: host.call(record_event, Event.BEGIN_ROLLBACK), names)
+            self._hosts.run(lambda host: host.call(steps.stop_new_member, request), names)
+            kept = self._hosts.run(lambda host: host.call(steps.restore_old_state, request), names)
+            self._hosts.run(lambda host: host.call(record_event, Event.END_ROLLBACK), names)
+        return ClusterRollback(id=self._last_id, kept=kept)
+
+    def _bootstrap(self, plan: ClusterPlan, founder: str) -> steps.Founded:
+        assert plan.source is not None
+        votes = {}
+        if founder not in self._progress or not self._progress[founder].has_begun:
+            self._refuse_second_bootstrap()
+            self._announce("stopping all hosts")
+            self._hosts.run(lambda host: host.call(steps.stop_api_server), self._doing(Action.RESTART_API_SERVER))
+            members = [name for name in self._doing(Action.BOOTSTRAP, Action.JOIN) if not self._parts[name].is_new]
+            votes = self._hosts.run(lambda host: host.call(steps.stand_by, self._request.public), members)
+        self._announce(f"{founder} creates the new cluster")
+        seen = tuple(vote for name, vote in votes.items() if name != founder)
+        return self._hosts[founder].call(
+            steps.bootstrap, self._request if plan.source.needs_secrets else self._request.public, seen
+        )
+
+    def _refuse_second_bootstrap(self) -> None:
+        """If another host has joined, the founder has lost its journal, or somebody has gone on by hand."""
+        if begun := [name for name, progress in self._progress.items() if progress.has_begun]:
+            raise errors.RECOVERY_OVERTAKEN.error(
+                f"{begun[0]} belongs to a recovered cluster already", next_step="roll back, or go on host by host"
+            )
+
+    def _join(self, name: str, first: str, url: str, member: str) -> JoinReport:
+        request = self._request.public
+        self._announce(f"{name} joins")
+        files = self._hosts[first].call(read_files, request, BEST_SOURCE) if self._parts[name].is_new else ()
+        return self._hosts[name].call(steps.join, request, url, member, files)
+
+    def _finish(self) -> tuple[tuple[str, ...], tuple[str, ...]]:
+        """Returns the new backups, and a note for each one that failed."""
+        self._announce("finishing")
+        self._hosts.run(lambda host: host.call(steps.start_api_server), self._doing(Action.RESTART_API_SERVER))
+        backups, notes = list[str](), list[str]()
+        for name in self._doing(Action.BOOTSTRAP, Action.JOIN):
+            if not self._parts[name].is_new:
+                backup = self._hosts[name].call(steps.back_up, self._request.public)
+                backups += backup.saved
+                notes += [
+                    f"{name}: a new backup has failed, so run `sudo backstay run --now` there: {why}"
+                    for why in backup.problems
+                ]
+        self._hosts.run(lambda host: host.call(record_event, Event.FINISH), self._parts)
+        return tuple(backups), tuple(notes)
+
+    @property
+    def _state(self) -> State:
+        """A rollback has begun as soon as one host knows of it, and has ended when all do."""
+        states = {progress.state for progress in self._progress.values()}
+        if states <= {State.ROLLED_BACK}:
+            return State.ROLLED_BACK
+        if states & {State.ROLLING_BACK, State.ROLLED_BACK}:
+            return State.ROLLING_BACK
+        return State.FINISHED if State.FINISHED in states else State.RUNNING
+
+    @property
+    def _last_plan(self) -> ClusterPlan:
+        if self._state is State.ROLLED_BACK:
+            raise errors.RECOVERY_ABSENT.error(
+                "these hosts have no recovery with --hosts to resume or to undo",
+                next_step=f"to begin one, run `{self._command(Command(''))}`",
+            )
+        return next(iter(self._progress.values())).plan
+
+    def _assign_parts(self, plan: ClusterPlan) -> None:
+        """Find each host of the plan. Another machine may know it by another name, so its own journal decides."""
+        self._request = replace(self._request, data_dir=plan.data_dir, skip_hash_check=plan.skip_hash_check)
+        names = {name: name for name in self._hosts.connected if name not in self._progress}
+        names |= {progress.own.host: name for name, progress in self._progress.items()}
+        if missing := [part.host for part in plan.hosts if part.host not in names and not self._is_gone(part)]:
+            raise errors.MEMBERS_UNACCOUNTED.error(
+                f"the recovery {plan.id} also concerns {', '.join(missing)}",
+                next_step=f"add them to --hosts; or, if they are lost for good, add{options('--gone', missing)}",
+            )
+        self._parts = {names[part.host]: part for part in plan.hosts if part.host in names}
+
+    def _first_host(self, plan: ClusterPlan) -> str:
+        hosts = self._doing(Action.BOOTSTRAP if plan.source is not None else Action.KEEP)
+        if first := next((name for name in hosts if self._parts[name].member), ""):
+            return first
+        raise errors.SOURCE_NOT_FOUND.error(
+            "the host with the data for this recovery is gone",
+            next_step=f"make a new plan: `{self._command(Command(''))}`",
+        )
+
+    def _doing(self, *actions: Action) -> list[str]:
+        return [name for name, part in self._parts.items() if part.action in actions]
+
+    def _is_gone(self, part: PlannedHost) -> bool:
+        return not {part.host, part.member}.isdisjoint(self._gone) and part.host not in self._hosts.connected
+
+    def _announce(self, stage: str) -> None:
+        self._hosts.attempt(lambda host: host.call(announce, f"{self._administrator}; now: {stage}"))
+
+    @contextlib.contextmanager
+    def _interruptible(self) -> Iterator[None]:
+        try:
+            yield
+        except errors.BackstayError as problem:
+            problem.next_step = f"{without_way_on(problem.next_step)}\n{self._way_on()}"
+            raise
+        except KeyboardInterrupt as problem:
+            raise errors.INTERRUPTED.error(
+                "the recovery was interrupted",
+                why="each host finishes the step that it has begun",
+                next_step=self._way_on(),
+            ) from problem
+
+    def _way_on(self) -> str:
+        rollback = self._command(Command(" --rollback"))
+        if self._state is State.ROLLING_BACK:
+            return f"finish the rollback with `{rollback}`"
+        return f"continue with `{self._command(Command(' --resume'))}`, or restore the old state with `{rollback}`"
+
+    def _command(self, option: Command) -> Command:
+        return suggest(OWN, "backstay recover {}{}{}", self._hosts.option, options("--gone", self._gone), option)

@@ -1,0 +1,99 @@
+"""The copy of the confirmed plan on each host, so that any machine can resume it or roll it back (docs/formats/hosts.md).
+
+The steps are not in this journal. They are in the host's own journals, which begin after the one that its first line names.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+from backstay.durable import Disk
+from backstay.host.control_plane import Component
+from backstay.host.discovery import discover
+from backstay.recover import journal as host_journals
+from backstay.recover import journal_lines
+from backstay.recover.journal import RecoveryJournal
+from backstay.recover.journal_lines import Journal
+from backstay.recover.states import TRANSITIONS, Event, State, Task
+from backstay.remote.lock import DIRECTORY
+from backstay.remote.recovery.api_servers import find_api_components
+from backstay.remote.recovery.plan import Action, ClusterPlan, PlannedHost
+from backstay.remote.session import Session
+from backstay.runtime.clock import Clock
+from backstay.text.typed_json import from_json, to_json
+
+
+class ClusterJournal(Journal):
+    """`own` is this host in the `plan`. `components` are the programs of a host without etcd."""
+
+    def __init__(self, path: Path, lines: list[dict[str, Any]], disk: Disk, clock: Clock) -> None:
+        super().__init__(path, lines, disk, clock)
+        self.plan = from_json(ClusterPlan, lines[0]["plan"])
+        (self.own,) = (host for host in self.plan.hosts if host.host == lines[0]["host"])
+        self.components = from_json(tuple[Component, ...], lines[0]["components"])
+
+    def host_journals(self, session: Session) -> list[RecoveryJournal]:
+        """What this host has begun since the plan was confirmed."""
+        directory = session.host.path(host_journals.DIRECTORY)
+        return host_journals.since(directory, self._lines[0]["after"], session.disk, session.clock)
+
+    def recoveries(self, session: Session) -> list[RecoveryJournal]:
+        """Those of `host_journals` that replace the data, unless they were undone."""
+        begun = self.host_journals(session)
+        return [
+            journal for journal in begun if journal.task is not Task.STAND_BY and journal.state is not State.ROLLED_BACK
+        ]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class HostProgress:
+    """How far the newest plan has come on one host. `has_begun` is true once the host has begun to bootstrap or to join."""
+
+    plan: ClusterPlan
+    own: PlannedHost
+    state: State
+    has_begun: bool
+
+
+def newest_journal(session: Session) -> ClusterJournal | None:
+    """Raises `FORMAT_INVALID`."""
+    path = next(journal_lines.paths(session.host.path(DIRECTORY), newest_first=True), None)
+    return ClusterJournal.open(path, session.disk, session.clock) if path is not None else None
+
+
+def current_journal(session: Session) -> ClusterJournal:
+    """For a step: the driver stores the plan on all hosts before the first one."""
+    journal = newest_journal(session)
+    assert journal is not None
+    return journal
+
+
+def read_progress(session: Session) -> HostProgress | None:
+    """Runs on the host. None if it has never been part of a plan."""
+    journal = newest_journal(session)
+    if journal is None:
+        return None
+    return HostProgress(
+        plan=journal.plan, own=journal.own, state=journal.state, has_begun=bool(journal.recoveries(session))
+    )
+
+
+def store_plan(session: Session, plan: ClusterPlan, own: PlannedHost) -> None:
+    """Runs on the host: begin its journal, unless that exists."""
+    session.keep_log("recover")
+    host, directory = session.host, session.host.path(DIRECTORY) / plan.id
+    if (directory / journal_lines.NAME).exists():
+        return
+    after = max((path.parent.name for path in journal_lines.paths(host.path(host_journals.DIRECTORY))), default="")
+    components = find_api_components(host, discover(host.root)) if own.action is Action.RESTART_API_SERVER else ()
+    fields = {"plan": plan, "host": own.host, "after": after, "components": components}
+    ClusterJournal.create(directory, session.disk, session.clock, **to_json(fields))
+
+
+def record_event(session: Session, event: Event) -> None:
+    """Runs on the host: change the state, unless an interrupted command has done so."""
+    journal = current_journal(session)
+    if (journal.state, event) in TRANSITIONS:
+        journal.advance(event)

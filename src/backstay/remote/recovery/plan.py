@@ -1,0 +1,108 @@
+"""The plan for all hosts, as a value. Each host keeps a copy in its journal, so a new field needs a default."""
+
+from __future__ import annotations
+
+import shlex
+from dataclasses import dataclass
+from enum import StrEnum
+from pathlib import Path
+
+from backstay.errors.suggest import Command, fragment, options
+from backstay.recover.sources.choice import OtherHostSources, SourceRow
+
+
+class Action(StrEnum):
+    """What happens on a host."""
+
+    KEEP = "keep"
+    BOOTSTRAP = "bootstrap"
+    JOIN = "join"
+    RESTART_API_SERVER = "restart-api-server"
+
+
+@dataclass(frozen=True, slots=True)
+class SourceOptions:
+    """The values of --from, --at and --roll-forward."""
+
+    text: str = ""
+    at: str = ""
+    rolls_forward: bool = False
+
+    @classmethod
+    def of(cls, row: SourceRow) -> SourceOptions:
+        """The options that choose exactly the source in `row`, even after `yesterday` has become another day."""
+        words = shlex.split(row.options)
+        values = dict(zip(words[::2], words[1::2], strict=False))
+        return cls(values["--from"], values.get("--at", ""), "--roll-forward" in words)
+
+    def on(self, host: str) -> Command:
+        """As a person types them together with --hosts."""
+        at = options("--at", [self.at] if self.at else [])
+        return fragment(
+            "--from {}{}{}", f"{host}:{self.text}", at, Command(" --roll-forward" if self.rolls_forward else "")
+        )
+
+
+BEST_SOURCE = SourceOptions()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PlannedHost:
+    """`host` is the name for ssh, and `member` that of its etcd. `state` is what the plan has found there."""
+
+    host: str
+    member: str
+    state: str
+    action: Action
+    is_new: bool = False
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PlannedSource:
+    """The data of the new cluster. The recovery stops if it would get other data, or would lose more."""
+
+    options: SourceOptions
+    row: SourceRow
+    revision: int
+    is_complete: bool
+    """Whether it is proven to have every acknowledged write."""
+    why_incomplete: str
+    elsewhere: OtherHostSources
+    needs_secrets: bool
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RemovedMember:
+    """A member that must leave the serving cluster first, because etcd adds no member while a voter is down."""
+
+    name: str
+    id: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ClusterPlan:
+    """Without a `source`, the cluster serves, and other hosts join it at `join_url`, where it has the member `join_id`.
+
+    `replaces_serving` are the members that serve data which the plan replaces. The user has to type one of these names.
+    """
+
+    id: str
+    hosts: tuple[PlannedHost, ...]
+    source: PlannedSource | None = None
+    join_url: str = ""
+    join_id: str = ""
+    removed: tuple[RemovedMember, ...] = ()
+    gone: tuple[str, ...] = ()
+    replaces_serving: tuple[str, ...] = ()
+    data_dir: Path | None = None
+    skip_hash_check: bool = False
+    notices: tuple[str, ...] = ()
+
+    def doing(self, *actions: Action) -> list[PlannedHost]:
+        """The hosts with one of these actions."""
+        return [host for host in self.hosts if host.action in actions]
+
+    @property
+    def accounted_for(self) -> tuple[str, ...]:
+        """The members that cannot begin another cluster: they are lost, or the command holds the lock of their host."""
+        return (*self.gone, *(host.member for host in self.hosts))

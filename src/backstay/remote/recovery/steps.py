@@ -1,0 +1,194 @@
+"""Runs on a host after the confirmation. Each step looks into the host's journals first, so the driver may repeat it."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import TypeVar
+
+from backstay import errors
+from backstay.recover import (
+    JoinPlan,
+    JoinReport,
+    RecoverPlan,
+    RecoverReport,
+    gather_join,
+    parse_survivor,
+    plan_join,
+    plan_stand_by,
+)
+from backstay.recover.bootstrap.old_cluster import name_of, stored
+from backstay.recover.bootstrap.survivors import Survivor
+from backstay.recover.journal import RecoveryJournal
+from backstay.recover.remove_member import remove
+from backstay.recover.states import IN_ROLLBACK
+from backstay.recover.votes import Answers
+from backstay.remote.recovery.api_servers import ApiServerHost
+from backstay.remote.recovery.journal import current_journal
+from backstay.remote.recovery.plan import Action, PlannedSource
+from backstay.remote.recovery.preview import join_options, planned_bootstrap, refuse_missing_members
+from backstay.remote.recovery.request import Request, ThisHost
+from backstay.remote.session import Session
+from backstay.repository.points.companions import CompanionFile
+from backstay.resolve.recovery_backup import RecoveryBackup, back_up_recovered
+from backstay.text.typed_json import from_json
+
+Report = TypeVar("Report", RecoverReport, JoinReport)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Founded:
+    """The new cluster: the others join at `url`, where it has the member with the id `founder`."""
+
+    report: RecoverReport
+    url: str
+    founder: str
+
+
+def stop_api_server(session: Session) -> None:
+    """On a host without etcd."""
+    _api_server_host(session).stop()
+
+
+def start_api_server(session: Session) -> None:
+    """On a host without etcd."""
+    host = _api_server_host(session)
+    host.start()
+    host.wait_ready()
+
+
+def stand_by(session: Session, request: Request) -> Survivor:
+    """Stop the control plane, and vote for the founder. The vote outlives the connection."""
+    here, cluster = ThisHost(session, request), current_journal(session).plan
+    (founder,) = cluster.doing(Action.BOOTSTRAP)
+    recovery = here.recovery
+    plan = plan_stand_by(here.facts(), recovery.moment(), session.host.root, recovery.aside(), founder=founder.member)
+    return parse_survivor(recovery.stand_by(plan, Answers(gone=cluster.accounted_for)).survivor)
+
+
+def bootstrap(session: Session, request: Request, seen: tuple[Survivor, ...]) -> Founded:
+    """Create the cluster from the confirmed source. Raises `SOURCE_CHANGED`, and as `recover` does on one host."""
+    journal = current_journal(session)
+    source = journal.plan.source
+    assert source is not None
+    if not journal.recoveries(session):
+        with planned_bootstrap(session, request, source.options, source.elsewhere, seen, is_preview=False) as (
+            facts,
+            plan,
+        ):
+            refuse_missing_members(facts, journal.plan.accounted_for)
+            _refuse_other_result(source, plan)
+            ThisHost(session, request).recovery.begin(plan, facts.source, facts.choice.local.fetched)
+    own = journal.recoveries(session)[-1]
+    if not isinstance(own.plan, RecoverPlan):
+        raise _overtaken(own)
+    return Founded(
+        report=_finish(session, request, own, RecoverReport), url=own.plan.join_url, founder=own.plan.founder
+    )
+
+
+def remove_members(session: Session, request: Request) -> None:
+    """On a host that serves: remove the members that the plan names."""
+    etcd = ThisHost(session, request).facts().etcd
+    for member in current_journal(session).plan.removed:
+        session.watch().begin(f"removing the member {member.name}", None)
+        remove(member.id, member.name, (etcd.endpoint,), etcd.credentials, session.clock)
+
+
+def join(session: Session, request: Request, url: str, founder: str, files: tuple[CompanionFile, ...]) -> JoinReport:
+    """Join the cluster. A new host gets these `files` first. Raises as `recover --join` does."""
+    here, journal = ThisHost(session, request), current_journal(session)
+    if not journal.recoveries(session):
+        began = here.recovery.moment()
+        with here.chooser() as chooser:
+            staged = chooser.stage(files or None)
+            joining = join_options(here, request, url, founder, staged)
+            facts = gather_join(joining, session.host, session.clock, here.progress, here.stopped)
+            here.recovery.join(plan_join(facts, began, session.host.root), staged)
+    own = journal.recoveries(session)[-1]
+    if not isinstance(own.plan, JoinPlan):
+        raise _overtaken(own)
+    return _finish(session, request, own, JoinReport)
+
+
+def back_up(session: Session, request: Request) -> RecoveryBackup:
+    """Each host needs a backup of its own, because it can read no other one without a key."""
+    return back_up_recovered(ThisHost(session, request).sources, session.host, session)
+
+
+def check_rollback(session: Session, request: Request, gone: tuple[str, ...]) -> None:
+    """Raise `ROLLBACK_REFUSED` or `SOURCE_NOT_FOUND` if this host cannot go back. Changes nothing."""
+    journal = current_journal(session)
+    recoveries = journal.recoveries(session)
+    if len(recoveries) > 1 or (recoveries and journal.own.action is Action.KEEP):
+        raise _overtaken(recoveries[-1])
+    for own in recoveries:
+        if journal.plan.source is None and (own.has_begun("remove") or own.has_begun("add")):
+            raise errors.ROLLBACK_REFUSED.error(
+                "a join cannot be undone, because the cluster no longer accepts the old data of this host",
+                next_step="if the join is not finished, use --resume with the same --hosts. The old data is kept",
+            )
+        ThisHost(session, request).recovery.require_undoable(own)
+        is_exchanged = own.result("exchange") is not None and own.state not in IN_ROLLBACK
+        members = stored(own.plan.data_directory).members if is_exchanged else ()
+        stopping = {*gone, *(host.member for host in journal.plan.hosts)}
+        if later := [name_of(member) for member in members if member.name and member.name not in stopping]:
+            raise errors.ROLLBACK_REFUSED.error(
+                f"{', '.join(later)} joined the cluster after this recovery, and would keep the recovered data",
+                next_step="remove each of these members first: `sudo backstay recover --leave NAME`",
+            )
+
+
+def stop_new_member(session: Session, request: Request) -> None:
+    """The first half of a rollback."""
+    journal = current_journal(session)
+    if journal.state in IN_ROLLBACK:
+        _api_server_host(session).stop()
+        for own in journal.recoveries(session):
+            ThisHost(session, request).recovery.stop_new_member(own)
+
+
+def restore_old_state(session: Session, request: Request) -> tuple[str, ...]:
+    """The second half. Returns the directories that keep the data of the recovery."""
+    journal = current_journal(session)
+    plans = journal.host_journals(session)
+    ThisHost(session, request).recovery.rollback_all(plans)
+    _api_server_host(session).start()
+    return tuple(
+        str(exchange.rejected) for own in plans for exchange in own.plan.exchanges if exchange.rejected.exists()
+    )
+
+
+def _api_server_host(session: Session) -> ApiServerHost:
+    journal = current_journal(session)
+    return ApiServerHost(session, journal.components, journal.plan.id)
+
+
+def _finish(session: Session, request: Request, own: RecoveryJournal, kind: type[Report]) -> Report:
+    if own.report is not None and own.state not in IN_ROLLBACK:
+        return from_json(kind, own.report)
+    report: Report = ThisHost(session, request).recovery.resume()
+    return report
+
+
+def _refuse_other_result(confirmed: PlannedSource, plan: RecoverPlan) -> None:
+    """A log may have grown until its etcd was stopped. Everything else must be as the user has seen it."""
+    if plan.revision_before < confirmed.revision or (plan.revision_before > confirmed.revision and not plan.adopts_log):
+        why = f"revision {plan.revision_before} instead of {confirmed.revision}"
+    elif confirmed.is_complete and plan.why_incomplete:
+        why = f"writes may be lost now, because {plan.why_incomplete}"
+    else:
+        return
+    raise errors.SOURCE_CHANGED.error(
+        "the data is no longer what you have confirmed, so nothing was replaced",
+        where=plan.source,
+        why=why,
+        next_step="roll back, and make a new plan",
+    )
+
+
+def _overtaken(other: RecoveryJournal) -> errors.BackstayError:
+    return errors.RECOVERY_OVERTAKEN.error(
+        f"somebody has begun another recovery on this host since: {other.plan.id}",
+        where=str(other.path),
+        next_step="undo it with `sudo backstay recover --rollback`, or go on host by host",
+    )

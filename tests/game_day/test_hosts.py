@@ -1,0 +1,209 @@
+"""`doctor --hosts` and `recover --hosts` on three real members, while a client on each host notes every acknowledged write."""
+
+from __future__ import annotations
+
+import contextlib
+import itertools
+import shlex
+import shutil
+import threading
+import time
+from collections.abc import Iterator
+from pathlib import Path
+from typing import NamedTuple
+
+import pytest
+
+from backstay.errors import BackstayError
+from tests.support import peers
+from tests.support.followed_advice import SKIPPED
+from tests.support.kubelet import ControlPlane
+from tests.support.laptop import Laptop
+from tests.support.protected_host import ProtectedHost
+from tests.support.recoveries import break_database, fill, save
+from tests.support.sampling import few
+from tests.support.three_hosts import Hosts, quickly, refused
+
+RAISED = 10**9
+EVERYBODY = ["cp1", "cp2", "cp3"]
+
+
+class Write(NamedTuple):
+    key: bytes
+    revision: int
+    sent: float
+    answered: float
+
+
+@contextlib.contextmanager
+def writing(hosts: Hosts) -> Iterator[list[Write]]:
+    ledger, ended = list[Write](), threading.Event()
+
+    def write(plane: ControlPlane) -> None:
+        while not ended.wait(0.3):
+            key, sent = b"/ledger/%b/%d" % (plane.name.encode(), time.monotonic_ns()), time.monotonic()
+            with contextlib.suppress(BackstayError), quickly(plane) as client:
+                ledger.append(Write(key, client.kv.put(key, b"1").header.revision, sent, time.monotonic()))
+
+    clients = [threading.Thread(target=write, args=(plane,)) for plane in hosts]
+    for client in clients:
+        client.start()
+    try:
+        hosts["cp1"].wait_for(lambda: len(ledger) > 3, "no write is acknowledged")
+        yield ledger
+    finally:
+        ended.set()
+        for client in clients:
+            client.join()
+
+
+def missing(plane: ControlPlane, ledger: list[Write]) -> set[bytes]:
+    written = {write.key for write in ledger}
+    with plane.client() as client:
+        return written - {item.key for item in client.kv.range(b"/ledger/", range_end=b"/ledger0").items}
+
+
+@pytest.fixture
+def hosts(tmp_path: Path) -> Iterator[Hosts]:
+    with Hosts(tmp_path, peers.newest()) as hosts:
+        hosts.wait_ready()
+        fill(hosts["cp1"], 20)
+        yield hosts
+
+
+@pytest.fixture
+def laptop(tmp_path: Path) -> Laptop:
+    return Laptop(tmp_path)
+
+
+def halt(plane: ControlPlane) -> None:
+    plane.kubelet.pause()
+    plane.kubelet.kill_all()
+
+
+def test_three_destroyed_databases_take_one_command_and_one_answer(hosts: Hosts, laptop: Laptop) -> None:
+    with writing(hosts) as ledger:
+        hosts.power_cut()
+    for plane in hosts:
+        break_database(plane)
+    hosts.power_on()
+    diagnosis = laptop.json("doctor", *SKIPPED, status=4)
+    assert diagnosis["next_command"] == "backstay recover --hosts cp1,cp2,cp3"
+    assert [row["member"] for row in diagnosis["hosts"]] == EVERYBODY
+    done = laptop.run("recover", typed="y\n")
+    assert (done.returncode, "Lost: nothing" in done.stdout) == (0, True), done.stderr
+    assert (hosts.voters(), missing(hosts["cp3"], ledger)) == (EVERYBODY, set())
+    hosts.same_everywhere()
+
+
+@pytest.mark.soak
+def test_one_damaged_member_joins_while_the_others_serve(hosts: Hosts, laptop: Laptop) -> None:
+    with writing(hosts) as ledger:
+        assert laptop.error("recover", "--yes")["code"] == "cluster-healthy"
+        halt(hosts["cp2"])
+        break_database(hosts["cp2"])
+        hosts.power_on("cp2")
+        report = laptop.json("recover", "--yes")
+    assert [host["action"] for host in report["hosts"]] == ["keep", "join", "keep"]
+    assert (hosts.voters(), missing(hosts["cp2"], ledger)) == (EVERYBODY, set())
+    assert laptop.error("recover", "--rollback", "--yes")["code"] == "rollback-refused"
+    assert laptop.json("recover", "--resume")["joined"] == report["joined"]
+
+
+@pytest.mark.soak
+def test_silent_hosts_are_gone_only_if_a_person_says_so(hosts: Hosts, laptop: Laptop) -> None:
+    with writing(hosts) as ledger:
+        pass
+    hosts.same_everywhere()
+    for name in ("cp2", "cp3"):
+        halt(hosts[name])
+        (hosts[name].root / "unreachable").touch()
+    assert laptop.error("recover", "--yes")["code"] == "host-unreachable"
+    laptop.hosts = "cp1"
+    assert laptop.error("recover", "--yes")["code"] == "members-unaccounted"
+    laptop.hosts = "cp1,cp2,cp3"
+    report = laptop.json("recover", "--yes", "--gone", "cp2", "--gone", "cp3")
+    assert not report["recovered"]["lost_nothing"], "the lost hosts may have had more"
+    assert (hosts.voters(), missing(hosts["cp1"], ledger)) == (["cp1"], set())
+
+
+@pytest.mark.soak
+def test_a_mass_deletion_is_a_choice_and_a_second_administrator_is_refused(hosts: Hosts, laptop: Laptop) -> None:
+    with hosts["cp1"].client() as client:
+        client.kv.put(b"/stays", b"1")
+        client.kv.delete_range(b"/registry/", range_end=b"/registry0")
+    question = laptop.error("recover", "--yes")
+    (before,) = (shlex.split(part)[4:] for part in question["next"].split("`") if "--at" in part)
+    with laptop.start("recover", *before, "--cluster-name", "cp1") as first:
+        assert any(line.startswith("Loses") for line in first.stderr)
+        assert "another command with --hosts" in laptop.error("recover", "--yes")["what"]
+        assert "another command with --hosts" in refused(hosts["cp2"], "--stand-by")
+        out, err = first.communicate("y\n")
+    assert (first.returncode, "deleted, now back: 20" in out) == (0, True), err + out
+
+
+@pytest.mark.soak
+def test_the_key_goes_to_one_host_and_onto_no_disk(hosts: Hosts, laptop: Laptop, tmp_path: Path) -> None:
+    safe = ProtectedHost(hosts["cp1"], tmp_path / "safe")
+    safe.configure()
+    assert safe.run("backup", "near") == 0
+    back = ("recover", "--yes", "--from", safe.near, "--at", "latest", "--identity", safe.key)
+    assert laptop.error(*back[:-2])["code"] == "key-unavailable"
+    assert laptop.error(*back)["code"] == "cluster-healthy"
+    assert laptop.json(*back, "--cluster-name", "cp2")["recovered"]["keys"] == 20
+    secret = next(word for word in safe.key.read_text().split() if word.startswith("AGE-SECRET-KEY"))
+    assert sum(secret in laptop.sent_to(name) for name in EVERYBODY) == 1
+    files = (
+        path for plane in hosts for path in plane.root.rglob("*") if path.is_file() and path.stat().st_size < 1 << 20
+    )
+    assert [path for path in files if secret.encode() in path.read_bytes()] == []
+
+
+@pytest.mark.soak
+def test_an_api_server_on_another_host_is_restarted(hosts: Hosts, laptop: Laptop, tmp_path: Path) -> None:
+    snapshot = save(hosts["cp1"], tmp_path / "etcd.db")
+    api = ControlPlane(tmp_path / "api", peers.newest(), name="api")
+    shutil.copytree(hosts["cp1"].path("/etc/kubernetes/pki"), api.path("/etc/kubernetes/pki"), dirs_exist_ok=True)
+    (api.manifests / "etcd.yaml").unlink()
+    shutil.rmtree(api.data, ignore_errors=True)
+    for file in api.path("/etc/kubernetes/pki/etcd").iterdir():
+        if file.name != "ca.crt":
+            file.unlink()
+    manifest = api.manifests / "kube-apiserver.yaml"
+    manifest.write_text(manifest.read_text().replace(api.endpoint, hosts["cp1"].endpoint))
+    laptop.hosts += ",api"
+    with api:
+        api.wait_ready()
+        before = api.kubelet.process("kube-apiserver").pid
+        report = laptop.json("recover", "--yes", "--from", snapshot, "--cluster-name", "cp1")
+        assert report["hosts"][-1]["action"] == "restart-api-server"
+        assert api.kubelet.process("kube-apiserver").pid != before
+
+
+STEPS = ("cp2:join", "cp1:bootstrap", "cp3:stand_by", "cp2:store_plan", "cp3:join", "cp1:back_up", "cp3:record_event")
+STEPS_BACK = ("cp2:restore_old_state", "cp1:stop_new_member", "cp3:record_event")
+INTERRUPTIONS = list(itertools.product(("CUT", "KILL"), STEPS, ("--rollback", "--resume")))
+
+
+@pytest.mark.parametrize("interruption", few(INTERRUPTIONS, 0), ids=" ".join)
+def test_an_interrupted_recovery_ends_with_one_cluster(
+    interruption: tuple[str, str, str], hosts: Hosts, laptop: Laptop, tmp_path: Path
+) -> None:
+    fault, step, way_out = interruption
+    snapshot = save(hosts["cp1"], tmp_path / "etcd.db")
+    with writing(hosts) as ledger:
+        interrupted = laptop.run(
+            "recover", "--yes", "--from", f"cp1:{snapshot}", "--cluster-name", "cp1", **{fault: step}
+        )
+        assert interrupted.returncode == (12 if fault == "CUT" else -9), interrupted.stderr
+        if way_out == "--rollback" and "store_plan" not in step:
+            again = STEPS_BACK[STEPS.index(step) % len(STEPS_BACK)]
+            assert laptop.run("recover", "--yes", way_out, **{fault: again}).returncode == interrupted.returncode
+        laptop.json("recover", "--yes", way_out)
+        hosts.wait_ready()
+    old, new = ([write for write in ledger if (write.revision > RAISED) == is_new] for is_new in (False, True))
+    if new:
+        begin, end = min(write.answered for write in new), max(write.sent for write in new)
+        assert [write for write in old if begin < write.sent and write.answered < end] == []
+    assert (hosts.same_everywhere().revision > RAISED) == (way_out == "--resume")
+    assert (hosts.voters(), missing(hosts["cp3"], new if way_out == "--resume" else old)) == (EVERYBODY, set())

@@ -1,0 +1,65 @@
+"""A machine without etcd, from which an administrator reaches the hosts below one directory through `ssh_stand_in`."""
+
+from __future__ import annotations
+
+import json
+import shlex
+import subprocess
+import sys
+from pathlib import Path
+from typing import Any
+
+from tests.support import ssh_stand_in
+
+PATIENCE_SECONDS = 600
+
+
+class Laptop:
+    def __init__(self, place: Path, hosts: str = "cp1,cp2,cp3") -> None:
+        self.place, self.hosts = place, hosts
+        self.home = place / "laptop"
+        (self.home / "bin").mkdir(parents=True)
+        self.install("ssh", f'exec {shlex.join([sys.executable, "-I", "-S", ssh_stand_in.__file__])} "$@"')
+        self.install("backstay", f'exec {shlex.quote(sys.executable)} -m backstay "$@"')
+        self.install("sudo", 'shift 3; exec "$@"')
+        self.environment = {
+            "PATH": f"{self.home}/bin:/usr/bin:/bin",
+            "HOSTS": str(place),
+            "HOME": str(self.home),
+            "BACKSTAY_HOST_ROOT": str(self.home),
+        }
+
+    def install(self, name: str, script: str) -> None:
+        """Give this machine and all hosts a program."""
+        (self.home / "bin" / name).write_text(f"#!/bin/sh\n{script}\n")
+        (self.home / "bin" / name).chmod(0o755)
+
+    def start(self, *words: str | Path, **variables: str) -> subprocess.Popen[str]:
+        """Begin `backstay WORDS --hosts ...`."""
+        command = [self.home / "bin/backstay", *words, f"--hosts={self.hosts}"]
+        pipe = subprocess.PIPE
+        return subprocess.Popen(
+            command, env=self.environment | variables, cwd=self.home, stdin=pipe, stdout=pipe, stderr=pipe, text=True
+        )
+
+    def run(self, *words: str | Path, typed: str = "", **variables: str) -> subprocess.CompletedProcess[str]:
+        with self.start(*words, **variables) as process:
+            try:
+                out, err = process.communicate(typed, PATIENCE_SECONDS)
+            finally:
+                process.kill()
+        sys.stdout.write(f"$ backstay {' '.join(map(str, words))}\n{err}{out}[status {process.returncode}]\n")
+        return subprocess.CompletedProcess(words, process.returncode, out, err)
+
+    def json(self, *words: str | Path, status: int = 0) -> Any:
+        done = self.run(*words, "--quiet", "-o", "json")
+        assert done.returncode == status, done.stderr or done.stdout
+        return json.loads(done.stdout)
+
+    def error(self, *words: str | Path) -> Any:
+        done = self.run(*words, "--quiet", "-o", "json")
+        assert done.returncode != 0, done.stdout
+        return json.loads(done.stderr.splitlines()[-1])
+
+    def sent_to(self, host: str) -> str:
+        return (self.place / f"{host}.sent").read_text()
