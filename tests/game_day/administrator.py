@@ -10,6 +10,7 @@ import shlex
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from tests.game_day.backups import Backups
 from tests.game_day.cluster import Cluster, Disk
 from tests.game_day.ledger import EMPTY
 from tests.game_day.program import Result
@@ -26,13 +27,15 @@ _VOTE = re.compile(r"--stand-by --for (cp\d)")
 class Administrator:
     """One visit. The first recovery is killed at its sync number `killed_at_sync`."""
 
-    def __init__(self, cluster: Cluster, shell: Shell, referee: Referee, killed_at_sync: int = 0) -> None:
-        self._cluster, self._shell, self._referee = cluster, shell, referee
+    def __init__(
+        self, cluster: Cluster, shell: Shell, backups: Backups, referee: Referee, killed_at_sync: int = 0
+    ) -> None:
+        self._cluster, self._shell, self._backups, self._referee = cluster, shell, backups, referee
         self._killed_at_sync = killed_at_sync
         self._old = {host: disk.state for host, disk in cluster.disks.items()}
         self._typed: set[tuple[Host, str, str]] = set()
         self._errors = 0
-        self.has_chosen = self.has_acted = False
+        self.has_chosen = self.has_acted = self._has_decided = False
 
     def visit(self, first: Host, *, asks_doctor: bool = True) -> None:
         """Work until the advice ends, beginning on the host `first`."""
@@ -40,7 +43,7 @@ class Administrator:
         if not asks_doctor:
             self._follow(first, "backstay recover")
         for _ in range(_MOST_ROUNDS):
-            if len(self._referee.faults) > earlier_faults:
+            if len(self._referee.faults) > earlier_faults or self._has_decided:
                 return
             hosts = sorted(self._cluster.hosts, key=lambda host: (self._is_in_service(host), host is not first))
             if not any(map(self._ask_doctor, hosts)) and not any(map(self._try_recover, hosts)):
@@ -58,6 +61,9 @@ class Administrator:
         assert report, "doctor fails"
         self._referee.check_diagnosis(host, report)
         line = report["next_command"].partition(" #")[0].strip()
+        if line == "backstay explain members-not-joined":
+            (join,) = (found["remedy"].split("`")[1] for found in report["findings"] if found["code"] in line)
+            return any(self._follow(other, join) for other in self._cluster.hosts if not self._is_in_service(other))
         return changes_something(line) and self._follow(host, line)
 
     def _try_recover(self, host: Host) -> bool:
@@ -109,8 +115,13 @@ class Administrator:
         if result.status < 0:
             self._killed_at_sync = 0
             self._typed.clear()
+            if (serving := self._cluster.serving_on(host)) is not None:  # there may never be a report
+                self._referee.check_best(serving.state)
+                self._cluster.ledger.keep_only(serving.state)
+                self._note_new_disk(host, is_backed_up=False)
         elif result.error:
             self._errors += 1
+            self._referee.require(self._errors < _MOST_ERRORS, "harm: the errors of `recover` lead in a circle")
             if self._errors < _MOST_ERRORS:
                 self._answer(host, options, result.error)
         elif "lost_nothing" in result.json:
@@ -135,6 +146,8 @@ class Administrator:
         founder = next(filter(None, map(self._host, _VOTE.findall(text))), None)
         if error["code"] == "source-unclear":
             self._choose(host, options, [command for command in printed if "--from" in command])
+        elif error["code"] == "cluster-healthy" and "hold" in text and "--from" in options:
+            self._keep_serving_data(host)
         elif "--identity" in text and "--identity" not in options and self._shell.key.exists():
             self._recover(host, [*options, "--identity", str(self._shell.key)])
         elif "--resume" in text and "--resume" not in options:
@@ -152,13 +165,26 @@ class Administrator:
     def _choose(self, host: Host, options: Sequence[str], entries: Sequence[Sequence[str]]) -> None:
         self._referee.require(len(entries) > 1, "best: a choice does not have a command for each state")
         key = ["--identity", self._shell.key] if self._shell.key.exists() else []
+        reachable = []
         for entry in entries:
-            if plan := self._shell.type(host, "recover", *entry, *key, "--plan").json:
-                self._referee.note_offer(plan["revision_before"])
+            plan = self._shell.type(host, "recover", *entry, *key, "--plan")
+            reachable += [entry] if plan.error.get("code") != "repository-missing" else []
+            if plan.json:
+                self._referee.note_offer(plan.json["revision_before"])
+            elif plan.error["code"] == "cluster-healthy" and (serving := self._cluster.serving_on(host)) is not None:
+                self._referee.note_offer(serving.revision)
         self.has_chosen = True
-        if entries:
-            entry = self._cluster.chance.choice(entries)
+        if reachable:
+            entry = self._cluster.chance.choice(reachable)
             self._recover(host, [*entry, *_without(options, "--from", "--at", "--roll-forward", *entry)])
+
+    def _keep_serving_data(self, host: Host) -> None:
+        serving = self._cluster.serving_on(host)
+        assert serving is not None, f"{host.name} is called healthy, but does not serve"
+        self._referee.check_best(serving.state)
+        self._cluster.ledger.keep_only(serving.state)
+        self._backups.accept_breaks(host)
+        self._has_decided = not self._cluster.case.has_backups  # then nothing records the decision
 
     def _collect_votes(self, founder: Host, *, stops_too: bool = False) -> list[str]:
         """Stop the other hosts; returns the options for the founder."""
@@ -166,9 +192,11 @@ class Administrator:
         if stops_too:
             self._change(founder, vote)
         options = [word for host in self._cluster.lost for word in ("--gone", host.name)]
-        for host in self._cluster.hosts:
-            if host is not founder and (report := self._change(host, vote).json):
+        waiting = [host for host in self._cluster.hosts if host is not founder]
+        for host in waiting * 2:  # a host that has voted for another one needs the line of that host
+            if host in waiting and (report := self._change(host, [*vote, *options]).json):
                 options += ["--seen", report["survivor"]]
+                waiting.remove(host)
         return options
 
 

@@ -75,6 +75,14 @@ class Backups:
             kit, label = self._shell.safe / f"recovery-{name}.txt", f"{host.name}-{self._shell.now:%j%H%M%S}"
             self._must(host, "admit", name, "--root-key", kit, "--writer", label)
 
+    def accept_breaks(self, host: Host) -> None:
+        if self.mounted:
+            self._shell.type(host, "run", "--now")
+        for name in self.mounted:
+            for hold in self.holds(name):
+                self._must(host, "hold", "remove", name, hold["id"], "--reason", "the present data is right")
+        self.refresh()
+
     def unmount_near(self) -> None:
         self.location("near").rename(self.location("unmounted"))
         self.location("near").mkdir()
@@ -95,15 +103,20 @@ class Backups:
         results = []
         for group in reversed(self._cluster.serving) if self._case.has_backups else ():
             for host in self._cluster.chance.sample(group.hosts, len(group.hosts)):
-                results.append(self._shell.type(host, "run", "--once", killed_at_sync=killed_at_sync))
+                results.append(self._run(host, killed_at_sync))
                 self._shell.jump(timedelta(minutes=5))
                 if "turn_of" in results[-1].json:  # then the timer fires again
-                    results[-1] = self._shell.type(host, "run", "--once", killed_at_sync=killed_at_sync)
+                    results[-1] = self._run(host, killed_at_sync)
         if self._case.near == "behind":
             self._mount_near()
         self._shell.jump(timedelta(minutes=10))
         self.refresh()
         return results
+
+    def _run(self, host: Host, killed_at_sync: int) -> Result:
+        """A run alerts if the archive does not run. That only matters where no alert is allowed."""
+        with contextlib.nullcontext() if self._case.accidents else self.archiving():
+            return self._shell.type(host, "run", "--once", killed_at_sync=killed_at_sync)
 
     @contextlib.contextmanager
     def archiving(self) -> Iterator[None]:

@@ -92,14 +92,18 @@ class _Game:
         cluster.note("THE ADMINISTRATOR COMES")
         referee.take_stock()
         killed_at_sync = cluster.chance.randint(1, 60) if accident.kind == "killed-recovery" else 0
-        administrator = Administrator(cluster, self._shell, referee, killed_at_sync)
+        administrator = Administrator(cluster, self._shell, self._backups, referee, killed_at_sync)
         first = cluster.chance.choice(self._victims or cluster.hosts)
         administrator.visit(first, asks_doctor=accident.kind != "zeroed-page")
         if referee.faults:
             return
         referee.check_best(cluster.main.state if cluster.main else EMPTY)
         is_whole = cluster.main is not None and len(cluster.main.hosts) == len(cluster.hosts)
-        referee.require(is_whole or not referee.lacking(EMPTY), "harm: the advice ends before every host is back")
+        # Without a set-up, an emptied host whose flags name no peer cannot know that it had any.
+        are_strangers = self._case.names_only_itself and not self._case.has_backups and len(cluster.serving) > 1
+        referee.require(
+            is_whole or are_strangers or not referee.lacking(EMPTY), "harm: the advice ends before every host is back"
+        )
         referee.require(
             not (self._is_ordinary and administrator.has_chosen), "quiet: an ordinary accident needs a choice"
         )

@@ -125,7 +125,8 @@ class Referee:
             self.require(False, f"best: {name} has {self._copies[name]}, which is neither serving nor was offered")
 
     def check_runs(self) -> None:
-        self.require(self._backups.alerts or not self.before_breaks(), "break: there was no alert")
+        is_alerted = any("lost" in alert["text"] for alert in self._backups.alerts)
+        self.require(is_alerted or not self.before_breaks(), "break: there was no alert")
         main = self._cluster.main
         if main is not None and self._backups.mounted:
             is_saved = any(backup.state.content == main.state.content for backup in self._backups.present)

@@ -14,6 +14,7 @@ from backstay.cli.options.repository import RepositoryCall, repository_command, 
 from backstay.cli.options.shared import switch_option
 from backstay.errors.suggest import OWN, suggest
 from backstay.repository.trust.documents import require_label
+from backstay.resolve.inherited_backup import inherit_last_backup
 from backstay.resolve.repositories import read_root_key, remember_trust
 
 
@@ -69,6 +70,8 @@ def admit(call: RepositoryCall, *, root_key: Path, writer: str, maintainer: bool
             put_key(opened, state, root, plan, now=call.now(), entropy=os.urandom)
             remember_trust(call.access, opened)
             state.pin(opened.description.root)
+    if not call.dry_run and not maintainer:
+        inherit_last_backup(call.location, call.access, root_key, call.clock, call.reporting, call.reporting.watch())
     word, admitted = "Would admit" if call.dry_run else "Admitted", plan.writer
     call.show(
         {"label": admitted.label, "key": None if call.dry_run else admitted.key, "changed": not call.dry_run},
