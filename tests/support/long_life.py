@@ -33,6 +33,7 @@ SystemClock.now = lambda _: datetime.datetime.fromtimestamp(time.time() + ahead,
 s3.SystemClock = lambda: types.SimpleNamespace(now=lambda: datetime.datetime.now(datetime.UTC))
 """
 _FAILS, _WORKS = "Backups of etcd fail", "Backups of etcd work again"
+_BREAK, _BREAK_ENDS = "The etcd of etcd has lost data", "The loss of data in etcd is settled"
 
 
 @dataclass(frozen=True)
@@ -180,10 +181,19 @@ class Life:
         self._good_day(host, [_WORKS])
 
     def cluster_is_restored(self, host: Installation) -> None:
+        """The only break of a life: it lasts until a person accepts it."""
         host.stop_archive()
         before = self.history.backups["near"][-3]
         host.restore_cluster(before)
-        self._good_day(host, [])
+        self.day += 1
+        host.live_until(self._noon)
+        assert host.type("status")[0] == 3
+        assert self._news() == [_BREAK]
+        for place in PLACES:
+            (hold,) = host.must("hold", "list", place)
+            host.must("hold", "remove", place, hold["id"], "--reason", "the restore was intended")
+        self.settled_on = self.day + 2
+        self._good_day(host, [_BREAK_ENDS])
         assert self.history.backups["near"][-1].id.partition("-")[0] != before.id.partition("-")[0]
 
     def state_is_lost(self, host: Installation) -> None:
@@ -252,6 +262,7 @@ class Life:
         return "/log/0" in path
 
     def _check_backups(self, host: Installation, place: str, count: int) -> None:
+        assert host.must("hold", "list", place) == [], f"day {self.day}, {place}"
         made = self.history.backups[place]
         listed = {backup["id"]: host.time_of(place, backup["id"]) for backup in host.must("list", place)}
         known = {backup.id for backup in made}
