@@ -10,7 +10,7 @@ from tools.cluster.root import INSTALLED, UPGRADE
 
 pytestmark = pytest.mark.cluster
 
-FRIDAY = "docs/guide/friday-evening.md"
+README, FRIDAY = "README.md", "docs/guide/friday-evening.md"
 OVER_A_HEALTHY_ONE = "sudo backstay recover --from /backup/etcd.db --cluster-name cp1 --yes"
 WRITES = 2000
 WRITER = """\
@@ -83,6 +83,31 @@ def test_a_full_disk_and_a_destroyed_database_lose_no_acknowledged_write(host: H
     assert acknowledged - scenario.after == set()
     assert scenario.lost == set()
     assert "Lost: nothing" in " ".join(report.out.split())
+
+
+def test_a_database_that_is_destroyed_twice_in_a_day_needs_no_key_and_loses_nothing(
+    host: Host, scenario: Scenario
+) -> None:
+    outgrow_the_first_log_file(host)  # so that the log alone is not enough
+    host.check("mkdir -p /mnt/nas; mount -t tmpfs nas /mnt/nas")
+    policy = "--schedule 02:00 --keep-daily 7 --keep-weekly 4"
+    host.type(README, f"sudo backstay config init --to /mnt/backups --to /mnt/nas {policy}")
+    host.type(README, "sudo backstay deploy systemd --start")
+    host.check("rm operator.key recovery-*.txt")
+    for outage in ("first", "second"):
+        host.guest.write("writer.py", WRITER.replace("order-", f"{outage}-"))
+        writer = host.guest.start(f"python3 writer.py >/run/{outage}")
+        host.until(f"test $(wc -l </run/{outage}) -ge 50")
+        with scenario.outage(host, outage):
+            host.destroy_database()
+            writer.result(600)
+            scenario.begin_repair()
+            report = host.check("echo y | timeout 900 script -qec 'sudo backstay recover' /dev/null")
+        assert report.count("[y/N]") == 1, "on a terminal, one answer is enough"
+        assert "Lost: nothing" in " ".join(report.split())
+        assert set(host.check(f"cat /run/{outage}").split()) - scenario.after == set()
+        assert scenario.lost == set()
+    host.type(README, "sudo backstay status")
 
 
 def test_a_deleted_data_directory_comes_back_after_a_reboot_and_the_loss_is_unknown(

@@ -143,6 +143,11 @@ class Host:
         """Delete etcd's directory, and kill etcd."""
         self.check("pkill -STOP -x etcd; rm -rf /var/lib/etcd; pkill -KILL -x etcd")
 
+    def destroy_database(self) -> None:
+        """Overwrite the beginning of etcd's database, and kill etcd."""
+        overwrite = "dd if=/dev/urandom of=/var/lib/etcd/member/snap/db bs=4096 count=400 conv=notrunc"
+        self.check(f"pkill -STOP -x etcd; {overwrite}; pkill -KILL -x etcd")
+
     def checksums(self, *paths: str) -> str:
         """Names, owners, modes and hashes of all files below `paths`."""
         places = " ".join(paths)
