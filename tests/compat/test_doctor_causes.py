@@ -73,7 +73,10 @@ def test_a_cause_is_named_and_its_next_command_loses_nothing(cause: Cause, place
         assert scene.count() == cause.keys
         if cause.is_repaired:
             scene.stop()
-            assert scene.doctor("--undo", "--yes")["outcome"]["state"] == "undone"
+            has_compacted = cause.cause == "quota-exceeded"
+            undo = scene.doctor("--undo", "--yes")["outcome"]
+            assert undo["state"] == ("not-undone" if has_compacted else "undone")
+            assert ("cannot be undone" in undo["proof"]) == has_compacted
             assert scene.files() == broken
 
 

@@ -110,8 +110,10 @@ def _steps(key: bytes, request: Message, answer: object) -> Iterator[Step]:
             yield "becomes", request.value
     elif isinstance(request, requests.Range | requests.DeleteRange) and is_within(key, request.key, request.range_end):
         if isinstance(request, requests.Range):
-            items = answer[0]  # type: ignore[index]
-            yield "is", next((item[4] for item in items if item[0] == key), None)
+            items, more = answer[:2]  # type: ignore[index]
+            value = next((item[4] for item in items if item[0] == key), None)
+            if value is not None or not more:
+                yield "is", value
         else:
             count, items = answer  # type: ignore[misc]
             if request.prev_kv:

@@ -116,8 +116,10 @@ class Replay:
         return len(keys), before_all if request.prev_kv else ()
 
     def _range(self, request: requests.Range) -> object:
-        found = tuple(self.items[key] for key in self._within(request))
-        return found, False, len(found)
+        found = [self.items[key] for key in self._within(request)]
+        if request.sort_target == requests.SortTarget.MOD:
+            found.sort(key=lambda item: item[2], reverse=True)
+        return tuple(found[: request.limit or None]), 0 < request.limit < len(found), len(found)
 
     def _delete(self, keys: Iterable[bytes], main: int) -> None:
         for key in keys:

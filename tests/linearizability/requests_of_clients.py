@@ -6,7 +6,7 @@ import random
 from collections.abc import Iterator
 
 from backstay.formats import requests
-from backstay.formats.requests import Compare, CompareTarget, Message, Operation
+from backstay.formats.requests import Compare, CompareTarget, Message, Operation, SortOrder, SortTarget
 
 KEYS = tuple(b"key/%d" % number for number in range(6))
 EVERYTHING = (b"key/", b"key0")
@@ -30,8 +30,12 @@ def _request(mark: bytes, lease: int, chosen: random.Random) -> Message:
     if kind < 0.38:
         # No key lies between a key and its end, so this deletes one key, and is unlike every other deletion.
         return requests.DeleteRange(key, key + b"\0" + mark, prev_kv=chosen.random() < 0.5)
-    if kind < 0.60:
+    if kind < 0.54:
         return requests.Range(key)
+    if kind < 0.60:
+        newest = requests.Range(*EVERYTHING, 2 if key in KEYS[:3] else 0, 0, SortOrder.DESCEND, SortTarget.MOD)
+        both = requests.Txn((), (Operation(range=newest), Operation(range=requests.Range(*EVERYTHING))))
+        return newest if kind < 0.57 else both
     if kind < 0.66:
         return requests.Range(*EVERYTHING)
     if kind < 0.70:

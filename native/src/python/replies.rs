@@ -1,10 +1,33 @@
 //! Encodes the replies to a list of calls while Python's lock is held, because Python may free them afterwards.
 
 use crate::key_value::KeyValue;
-use crate::wire::{Answer, Header, Rows, Status, framed, range_response};
+use crate::wire::{Answer, Header, PREFIX, Rows, Status, framed, prefix, range_response};
+use bytes::Bytes;
 use pyo3::exceptions::PyTypeError;
 use pyo3::prelude::*;
+use pyo3::pybacked::PyBackedBytes;
 use pyo3::types::{PyBytes, PyInt, PyList, PyTuple};
+
+/// A large response, joined without Python's lock. The store's thread can pass it on without a copy.
+#[pyclass(frozen)]
+pub struct JoinedMessage(Bytes);
+
+#[pymethods]
+impl JoinedMessage {
+    #[new]
+    #[allow(clippy::needless_pass_by_value)] // this converts the list only once
+    fn new(py: Python<'_>, parts: Vec<PyBackedBytes>) -> Self {
+        py.detach(|| {
+            let length = parts.iter().map(|part| part.len()).sum();
+            let mut whole = Vec::with_capacity(PREFIX + length);
+            whole.extend_from_slice(&prefix(length));
+            for part in &parts {
+                whole.extend_from_slice(part);
+            }
+            Self(whole.into())
+        })
+    }
+}
 
 /// Reads a reply: a revision (for a Put), the parts of a range response, a protobuf message, or an error. None if the answer
 /// comes later.
@@ -18,7 +41,10 @@ pub fn read_reply(header: &Header, reply: &Bound<'_, PyAny>) -> PyResult<Option<
     if reply.is_none() {
         return Ok(None);
     }
-    let parts = reply.cast::<PyTuple>()?;
+    let Ok(parts) = reply.cast::<PyTuple>() else {
+        let joined = reply.cast::<JoinedMessage>()?.get();
+        return Ok(Some(Answer::Message(joined.0.clone())));
+    };
     match parts.len() {
         2 => Ok(Some(Answer::Refusal(read_status(parts)?))),
         4 => {

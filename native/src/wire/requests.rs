@@ -13,6 +13,8 @@ const SORT_ORDER_SHIFT: u32 = 3;
 const SORT_TARGET_SHIFT: u32 = 5;
 const SORT_ORDERS: i32 = 3;
 const SORT_TARGETS: i32 = 5;
+const BY_KEY: i32 = 0;
+const DESCENDING: i32 = 2;
 
 const PREV_KV: u32 = 1;
 const IGNORE_VALUE: u32 = 2;
@@ -67,8 +69,9 @@ pub fn read_range(body: &Bytes, longest: i64) -> Result<Option<Range>, Malformed
         }
     }
     let is_known = (0..SORT_ORDERS).contains(&order) && (0..SORT_TARGETS).contains(&target);
+    let is_in_key_order = target == BY_KEY && order != DESCENDING;
     let is_short = range.range_end.is_empty()
-        || (1..=longest).contains(&range.limit)
+        || (is_in_key_order && (1..=longest).contains(&range.limit))
         || range.bits & COUNT_ONLY != 0;
     if has_bounds || !is_known || !is_short {
         return Ok(None);
@@ -129,6 +132,7 @@ mod tests {
         assert!(range(b"\x0a\x01a\x50\x01").is_none(), "a bound");
         assert!(range(b"\x0a\x01a\x28\x07").is_none(), "an unknown order");
         assert!(range(b"\x0a\x01a\x12\x01b").is_none(), "no limit");
+        assert!(range(b"\x12\x01b\x18\x01\x28\x02").is_none(), "sorted");
         assert!(
             range(b"\x0a\x01a\x12\x01b\x18\xe8\x07").is_some(),
             "a thousand"

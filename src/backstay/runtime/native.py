@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from backstay import _native as extension
 
-__all__ = ["IMPLEMENTATION", "SWITCH", "absent", "extension"]
+__all__ = ["IMPLEMENTATION", "SWITCH", "absent", "extension", "slowness_note"]
 
 SWITCH = "BACKSTAY_NATIVE"
 """The environment variable that turns the extension off if it is `0`, at run time or during the installation."""
@@ -44,3 +44,13 @@ absent = _load()
 """Why the Python code is used; None if the extension is available. Check it before each use of `extension`."""
 IMPLEMENTATION = "python" if absent else "native"
 """The implementation in use, `python` or `native`."""
+
+
+def slowness_note() -> str:
+    """What the missing extension costs, and how to get it. Empty if it runs, or if the user has turned it off."""
+    if absent is None or os.environ.get(SWITCH) == "0":
+        return ""
+    return (
+        "this installation has no Rust extension: backups and restores take about twice as long, and the store is about ten "
+        "times slower than etcd. To get it, install Rust 1.85 or newer (Debian 12: the package cargo-web), then reinstall backstay"
+    )

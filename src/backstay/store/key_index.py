@@ -152,6 +152,10 @@ class KeyIndex:
             return sum(1 for _ in self.live_keys(start, end, at))
         return known - self._lives.count_dead(start, end) - gained
 
+    def count_known(self, start: bytes, end: bytes | None) -> int:
+        """How many keys `keys` returns. No revision has more."""
+        return self._keys.count(start, end)
+
     def _live_keys_at(self, start: bytes, end: bytes | None, bound: int) -> Iterator[bytes]:
         for key in self.keys(start, end):
             history = self._histories[key]

@@ -53,9 +53,12 @@ class Lessor:
         """All leases, in the order in which they will expire."""
         return sorted(self._deadlines, key=self._deadlines.__getitem__)
 
-    def due(self) -> list[LeaseId]:
-        """Expired leases, at most `MAX_REVOKES_PER_SCAN`. They are returned again until `stop` is called for them."""
-        now = self._clock.monotonic()
+    def due(self, delay: float = 0.0) -> list[LeaseId]:
+        """Leases that expired at least `delay` seconds ago, at most `MAX_REVOKES_PER_SCAN`.
+
+        They are returned again until `stop` is called for them.
+        """
+        now = self._clock.monotonic() - delay
         due: list[LeaseId] = []
         looked_at: set[LeaseId] = set()
         while self._alarms and self._alarms[0][0] <= now and len(due) < MAX_REVOKES_PER_SCAN:

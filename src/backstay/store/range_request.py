@@ -33,7 +33,7 @@ class View(Protocol):
     def opened_all(self, items: list[KeyValue]) -> list[KeyValue]: ...
 
 
-_SORT_KEYS: dict[int, Callable[[KeyValue], int | bytes]] = {
+SORT_KEYS: dict[int, Callable[[KeyValue], int | bytes]] = {
     SortTarget.KEY: lambda item: item.key,
     SortTarget.VERSION: lambda item: item.version,
     SortTarget.CREATE: lambda item: item.create_revision,
@@ -52,7 +52,7 @@ def check_revision(view: View, revision: int) -> None:
 
 def read_range(view: View, request: requests.Range) -> RangeAnswer:
     """Answer `request`. Raises `Refused`."""
-    if request.sort_target not in _SORT_KEYS or request.sort_order not in SortOrder.__members__.values():
+    if request.sort_target not in SORT_KEYS or request.sort_order not in SortOrder.__members__.values():
         raise Refused(request_errors.INVALID_SORT)
     at = _asked_revision(view, request)
     within = key_range(request.key, request.range_end)
@@ -61,21 +61,19 @@ def read_range(view: View, request: requests.Range) -> RangeAnswer:
 
     in_key_order = request.sort_target == SortTarget.KEY and request.sort_order != SortOrder.DESCEND
     limit = max(request.limit, 0)
-    # With a sort target but no sort order, etcd applies the limit before it sorts.
-    cuts_first = limit and not _filters(request) and (in_key_order or request.sort_order == SortOrder.NONE)
-    if cuts_first:  # read only as many keys as the answer has
+    if stops_at_limit(request):
         wanted, total = _first(view.keys(within, at), limit), view.count(within, at)
     else:
         wanted = list(view.keys(within, at))
         total = len(wanted)
     items = view.read_all(wanted, at)
-    if _filters(request):
-        items = [item for item in items if _passes(item, request)]
+    if has_filters(request):
+        items = [item for item in items if passes_filters(item, request)]
     by_value = request.sort_target == SortTarget.VALUE
     if by_value:
         items = view.opened_all(items)
     if not in_key_order:
-        items.sort(key=_SORT_KEYS[request.sort_target], reverse=request.sort_order == SortOrder.DESCEND)
+        items.sort(key=SORT_KEYS[request.sort_target], reverse=request.sort_order == SortOrder.DESCEND)
     more = bool(limit) and len(items) > limit
     if limit:
         items = items[:limit]
@@ -108,7 +106,14 @@ def read_one_encoded(state: StoreState, key: bytes, sealing: Sealing) -> tuple[R
 def is_in_key_order(request: requests.Range) -> bool:
     """Whether the answer contains all keys of the range in order, without filters, so that it can be read in pieces."""
     by_key = request.sort_target == SortTarget.KEY and request.sort_order in (SortOrder.NONE, SortOrder.ASCEND)
-    return by_key and not request.count_only and not _filters(request)
+    return by_key and not request.count_only and not has_filters(request)
+
+
+def stops_at_limit(request: requests.Range) -> bool:
+    """Whether only the first keys of the range matter. With a sort target but no sort order, etcd limits before it sorts."""
+    if request.limit <= 0 or has_filters(request):
+        return False
+    return request.sort_order == SortOrder.NONE or is_in_key_order(request)
 
 
 def read_piece(
@@ -132,7 +137,8 @@ def _asked_revision(view: View, request: requests.Range) -> Revision | None:
     return Revision(request.revision)
 
 
-def _filters(request: requests.Range) -> bool:
+def has_filters(request: requests.Range) -> bool:
+    """Whether the request has bounds for the revisions of its keys."""
     return bool(
         request.min_mod_revision
         or request.max_mod_revision
@@ -141,7 +147,8 @@ def _filters(request: requests.Range) -> bool:
     )
 
 
-def _passes(item: KeyValue, request: requests.Range) -> bool:
+def passes_filters(item: KeyValue, request: requests.Range) -> bool:
+    """Whether `item` is within the request's bounds for revisions."""
     return (
         (not request.min_mod_revision or item.mod_revision >= request.min_mod_revision)
         and (not request.max_mod_revision or item.mod_revision <= request.max_mod_revision)

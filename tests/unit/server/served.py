@@ -11,6 +11,7 @@ from google.protobuf.message import Message
 from backstay.errors import BackstayError
 from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.formats.membership import Member
+from backstay.formats.mvcc import encode_rows
 from backstay.server.calls.contract import Call, CallId, Conn, Peer, Reply, Status, StreamId, Token
 from backstay.server.calls.methods import Op
 from backstay.server.handler import ServedMember, Sizes, StoreHandler
@@ -40,6 +41,7 @@ class NotingTransport:
         self.posted: list[Callable[[], Sequence[bytes] | None]] = []
         self.peers: dict[Conn, Peer] = {}
         self.backlog = 0
+        self.held_up = 0.0
 
     def send(self, stream: StreamId, body: bytes) -> int:
         self.sent.setdefault(stream, []).append(body)
@@ -59,6 +61,12 @@ class NotingTransport:
 
     def answer(self, call: CallId, reply: Reply) -> None:
         self.answered[call] = reply
+
+    def answer_in_parts(self, call: CallId, parts: list[bytes]) -> None:
+        self.answer(call, b"".join(parts))
+
+    def delay(self) -> float:
+        return self.held_up
 
     def peer(self, conn: Conn) -> Peer:
         return self.peers.get(conn, Peer("127.0.0.1:1"))
@@ -156,7 +164,7 @@ class HandlerWithStore:
         if op is Op.RANGE and isinstance(reply, tuple) and len(reply) == 4:
             revision, rows, more, count = reply
             rest = rpc.RangeResponse(header=self.handler.context.header(revision), more=more, count=count)
-            reply = rest.SerializeToString() + rows
+            reply = rest.SerializeToString() + (rows if isinstance(rows, bytes) else encode_rows(rows))
         assert isinstance(reply, bytes), reply
         return response.FromString(reply)
 

@@ -33,6 +33,8 @@ def version(call: Call) -> None:
         "reason": native.absent or "",
     }
     call.show(facts, lambda: _as_text(facts))
+    if note := native.slowness_note():
+        call.reporting.note(note)
 
 
 def _as_text(facts: dict[str, Plain]) -> str:

@@ -142,6 +142,14 @@ class Transport(Protocol):
         """Answer a call whose reply was None. Nothing happens if the client has cancelled it."""
         ...
 
+    def answer_in_parts(self, call: CallId, parts: list[bytes]) -> None:
+        """Like `answer`, for a response that may be so large that joining its `parts` would hold up other calls."""
+        ...
+
+    def delay(self) -> float:
+        """For how many seconds a call may have waited because the store's thread was held up; normally a few milliseconds."""
+        ...
+
     def peer(self, conn: Conn) -> Peer:
         """The client of a connection."""
         ...

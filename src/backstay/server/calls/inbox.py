@@ -21,25 +21,29 @@ import contextlib
 import logging
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import dataclass
 from functools import partial
 from itertools import count
+from time import monotonic
 from typing import Any, cast
 
 from backstay import errors
 from backstay.errors import BackstayError
 from backstay.server.calls.contract import Call, CallId, Conn, Handler, Journal, Peer, Reply, StreamId, Token
+from backstay.server.calls.delay import TICK_SECONDS, DelayMeter
 from backstay.server.calls.methods import Op
 from backstay.server.calls.options import InboxLimits
 from backstay.server.calls.send_queue import Outgoing
 from backstay.server.calls.status_codes import SERVER_STOPPED, TOO_MANY_REQUESTS
 
-TICK_SECONDS = 0.1
 LIST_LIMIT = 1024
 """The most calls in one batch, so that the event loop soon returns to its sockets."""
 WORKERS = 4
 """The number of threads that make the messages of long streams. No thread waits for a slow client, so a few are enough."""
+
+JOINED_AT_ONCE_BYTES = 4 << 20
+"""The parts of a larger response are joined by a worker."""
 
 RAW_CALL_LENGTH = 5
 """Only a `RawCall` has five elements; the last is its `CallId`."""
@@ -83,6 +87,8 @@ class Inbox:
         self._loop: asyncio.AbstractEventLoop | None = None
         self._ticking: asyncio.TimerHandle | None = None
         self._workers = ThreadPoolExecutor(WORKERS, thread_name_prefix="producer")
+        self._delay = DelayMeter()
+        self._joining: set[CallId] = set()
         self._numbers = count(1)
         self._is_stopping = False
 
@@ -230,6 +236,34 @@ class Inbox:
         if open_call is not None and open_call.deliver is not None:
             self._give(open_call.deliver, reply)
 
+    def answer_in_parts(self, call: CallId, parts: list[bytes]) -> None:
+        if sum(map(len, parts)) <= JOINED_AT_ONCE_BYTES:
+            self.answer(call, b"".join(parts))
+            return
+
+        def joined(answer: Future[Callable[[], None]]) -> None:
+            self._joining.discard(call)
+            if not answer.cancelled():
+                answer.result()()
+
+        self._joining.add(call)
+        with contextlib.suppress(RuntimeError):  # the workers have stopped, because the server is shutting down
+            joining = self._workers.submit(self._join_and_free, call, parts)
+            joining.add_done_callback(lambda answer: self.post(partial(joined, answer)))
+
+    def _join_and_free(self, call: CallId, parts: list[bytes]) -> Callable[[], None]:
+        answer = self._join(call, parts)
+        while parts:
+            parts.pop()  # one at a time, so that the store's thread can run in between
+        return answer
+
+    def _join(self, call: CallId, parts: list[bytes]) -> Callable[[], None]:
+        """Runs on a worker, without Python's lock. Returns the function that answers the call."""
+        return partial(self.answer, call, b"".join(parts))
+
+    def delay(self) -> float:
+        return self._delay.seconds(monotonic())
+
     def peer(self, conn: Conn) -> Peer:
         return self._peers.get(conn, Peer(""))
 
@@ -242,7 +276,7 @@ class Inbox:
 
     @property
     def _is_busy(self) -> bool:
-        return bool(self._calls or self._posts or self._held or self._given)
+        return bool(self._calls or self._posts or self._held or self._given or self._joining)
 
     @property
     def _is_full(self) -> bool:
@@ -308,6 +342,7 @@ class Inbox:
         self._submit(entries)
 
     def _tick(self) -> None:
+        self._delay.tick(monotonic())
         self._guarded(lambda: self._submit(self._handler.tick()))
         if self.failure is None and self._loop is not None:
             self._ticking = self._loop.call_later(TICK_SECONDS, self._tick)

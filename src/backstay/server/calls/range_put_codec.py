@@ -1,7 +1,7 @@
 """Converts Range and Put between protobuf and the tuples of `contract`.
 
 Most calls of a store are Range and Put, so a transport decodes these calls before the handler gets them. All other calls stay
-protobuf. A Range also stays protobuf if its answer may be long, or if the tuple has no place for one of its fields (bounds of
+protobuf. A Range also stays protobuf if it may read many keys, or if the tuple has no place for one of its fields (bounds of
 revisions, an unknown sort order).
 """
 
@@ -48,6 +48,7 @@ def decode_range(body: bytes, conn: Conn, token: Token) -> RangeCall | None:
     """
     request = rpc_pb2.RangeRequest.FromString(body)
     order, target = request.sort_order, request.sort_target
+    is_page = 0 < request.limit <= LONGEST_HOT_RANGE and target == request.KEY and order != request.DESCEND
     if (
         request.min_mod_revision
         or request.max_mod_revision
@@ -55,7 +56,7 @@ def decode_range(body: bytes, conn: Conn, token: Token) -> RangeCall | None:
         or request.max_create_revision
         or not 0 <= order < SORT_ORDERS
         or not 0 <= target < SORT_TARGETS
-        or (request.range_end and not 0 < request.limit <= LONGEST_HOT_RANGE and not request.count_only)
+        or (request.range_end and not is_page and not request.count_only)
     ):
         return None
     bits = order << SORT_ORDER_SHIFT | target << SORT_TARGET_SHIFT

@@ -107,7 +107,7 @@ class StoreHandler:
 
     def tick(self) -> list[bytes]:
         context = self.context
-        context.entries += context.engine.tick()
+        context.entries += context.engine.tick(context.transport.delay())
         context.hosting.tick()
         self.watching.tick()
         self._range_stream.resume()
@@ -120,7 +120,7 @@ class StoreHandler:
         event, conn, token, stream, method, body = call  # type: ignore[misc] # the operation decides the length
         if method <= _LAST_WITH_ONE_ANSWER:
             self._queue.give_up(CallId(stream))
-            self._kv.long_ranges.give_up(CallId(stream))
+            self._kv.long_reads.give_up(CallId(stream))
             return
         handled = self._streams.get(method)
         if handled is None:

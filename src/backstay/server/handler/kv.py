@@ -7,14 +7,13 @@ Simple puts, reads of one key, and Kubernetes' update transaction use faster met
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import replace
 
 from google.protobuf.message import DecodeError
 
 from backstay.errors import FormatError
 from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.formats import requests
-from backstay.formats.protowire import bytes_field, optional_int
 from backstay.formats.requests.codec import decode
 from backstay.formats.requests.kubernetes_update import Update, recogniser
 from backstay.server.calls.contract import (
@@ -36,15 +35,14 @@ from backstay.server.calls.contract import (
 )
 from backstay.server.calls.methods import Op
 from backstay.server.handler.compaction_hashes import CompactionHashes
-from backstay.server.handler.context import HandlerContext, status_of
+from backstay.server.handler.context import HandlerContext
+from backstay.server.handler.long_reads import MANY_KEYS, LongReads
 from backstay.server.handler.request_decoder import check_nesting, request_of
-from backstay.server.handler.response_encoder import delete_response, encode_txn_response, put_response, range_response
+from backstay.server.handler.response_encoder import delete_response, encode_txn_response, put_response
 from backstay.server.handler.service import Answer, StreamMethod
 from backstay.server.handler.update_replies import UpdateReplies
-from backstay.store import range_request, request_errors
+from backstay.store import range_request
 from backstay.store.apply.permissions import Login
-from backstay.store.key_ranges import KeyRange, key_range
-from backstay.store.request_errors import Refused
 from backstay.store.responses import DeleteAnswer, PutAnswer, RangeAnswer, TxnAnswer
 from backstay.text.values import Revision
 
@@ -57,7 +55,7 @@ class KvService:
         self._hashes = hashes
         self._engine = context.engine
         self._access_of = context.engine.state
-        self.long_ranges = LongRanges(context)
+        self.long_reads = LongReads(context)
         self._recognise_update = recogniser()
         self._update_replies = UpdateReplies(context)
         self._compactions: list[CallId] = []
@@ -128,20 +126,18 @@ class KvService:
         return [(revision, [item], False, 1) for item in items] if len(items) == len(keys) else None
 
     def range_raw(self, conn: Conn, token: Token, body: bytes, call: CallId) -> Reply:
-        """Range, for a call that arrives as protobuf: over many keys, with revision bounds, or with unknown options."""
+        """Range, for a call that arrives as protobuf: over many keys, sorted, with revision bounds, or with unknown options."""
         asked = request_of(requests.Range, rpc.RangeRequest.FromString(body))
         identity = self._context.identify(conn, token, asked)
+        if self.long_reads.is_long(asked):
+            self.long_reads.begin(call, asked, identity)
+            return None
         is_page = 0 < asked.limit <= MANY_KEYS
         if asked.range_end and not is_page and range_request.is_in_key_order(asked):
-            counted = requests.Range(asked.key, asked.range_end, revision=asked.revision, count_only=True)
-            total = self._engine.execute(counted, identity).answer
-            assert isinstance(total, RangeAnswer)
-            if self.long_ranges.begin(call, asked, total.total):
-                return None
             return self._engine.page(replace(asked, limit=MANY_KEYS), identity)  # the whole range fits on this page
         answer = self._engine.execute(asked, identity).answer
         assert isinstance(answer, RangeAnswer)
-        return range_response(self._context.header(answer.revision), answer).SerializeToString()
+        return answer.revision, list(answer.items), answer.more, answer.total
 
     def delete_range(self, conn: Conn, token: Token, body: bytes, _: CallId) -> Reply:
         """DeleteRange."""
@@ -150,7 +146,7 @@ class KvService:
         assert isinstance(outcome.answer, DeleteAnswer)
         return delete_response(self._context.header(outcome.revision), outcome.answer).SerializeToString()
 
-    def txn(self, conn: Conn, token: Token, body: bytes, _: CallId) -> Reply:
+    def txn(self, conn: Conn, token: Token, body: bytes, call: CallId) -> Reply:
         """Txn."""
         if not self._access_of.access.enabled:
             update = self._recognise_update(body)
@@ -161,8 +157,12 @@ class KvService:
         except DecodeError:
             return self._deep_txn(conn, token, body)
         message.DiscardUnknownFields()
+        txn = request_of(requests.Txn, message)
+        if self.long_reads.is_long(txn):
+            self.long_reads.begin(call, txn, self._context.identify(conn, token, txn))
+            return None
         # The protobuf library writes the same bytes as the log's own encoder, several times faster.
-        return self._execute(conn, token, request_of(requests.Txn, message), message.SerializeToString())
+        return self._execute(conn, token, txn, message.SerializeToString())
 
     def _deep_txn(self, conn: Conn, token: Token, body: bytes) -> Reply:
         """Decode a transaction that the protobuf library has refused. It may be valid, but nested too deep for that library."""
@@ -227,93 +227,3 @@ class KvService:
         for call in self._compactions:
             self._context.transport.answer(call, answer)
         self._compactions.clear()
-
-
-# --- long ranges ---
-#
-# Answers ranges over many keys in pieces, so that other calls do not wait long for a big list.
-#
-# All pieces are read at the same revision, and encoded immediately. The response is the header, the pieces, and the count. If a
-# compaction removes the revision before the last piece is read, the range starts again at the newest revision. But if the request
-# names a revision, the client gets an error.
-
-
-MANY_KEYS = 1_000
-"""Answers with more keys than this are made in pieces."""
-_PIECE_KEYS = 500
-
-
-@dataclass(slots=True)
-class _Reading:
-    """A range that is being read at `revision`. `newest` is the revision for the header."""
-
-    call: CallId
-    asked: requests.Range
-    revision: Revision
-    newest: Revision
-    count: int
-    left: int
-    within: KeyRange
-    pieces: list[bytes] = field(default_factory=list)
-
-
-class LongRanges:
-    """The ranges that are being read."""
-
-    def __init__(self, context: HandlerContext) -> None:
-        self._context = context
-        self._running: set[CallId] = set()
-
-    def give_up(self, call: CallId) -> None:
-        """Stop reading for a call that the client has cancelled."""
-        self._running.discard(call)
-
-    def begin(self, call: CallId, asked: requests.Range, total: int) -> bool:
-        """Start to answer `asked` in pieces; False if the caller should answer it at once.
-
-        The caller has checked permission and form. `total` is the number of keys in the range.
-        """
-        wanted = min(asked.limit, total) if asked.limit > 0 else total
-        if wanted <= MANY_KEYS or not range_request.is_in_key_order(asked):
-            return False
-        self._running.add(call)
-        self._read(self._start(call, asked, total, wanted))
-        return True
-
-    def _start(self, call: CallId, asked: requests.Range, total: int, wanted: int) -> _Reading:
-        newest = self._context.engine.state.revision
-        at = Revision(asked.revision) if asked.revision > 0 else newest
-        return _Reading(call, asked, at, newest, total, wanted, key_range(asked.key, asked.range_end))
-
-    def _read(self, range_: _Reading) -> None:
-        context, state = self._context, self._context.engine.state
-        if range_.call not in self._running:
-            return
-        try:
-            if range_.revision < state.compact_revision:
-                if range_.asked.revision > 0:
-                    raise Refused(request_errors.COMPACTED)
-                total = state.count(key_range(range_.asked.key, range_.asked.range_end))
-                limit = range_.asked.limit
-                wanted = min(limit, total) if limit > 0 else total
-                range_ = self._start(range_.call, range_.asked, total, wanted)
-            limit = min(_PIECE_KEYS, range_.left)
-            rows, further = range_request.read_piece(
-                state, range_.within, range_.revision, limit, keys_only=range_.asked.keys_only
-            )
-        except (Refused, FormatError) as problem:
-            self._running.discard(range_.call)
-            context.transport.answer(range_.call, status_of(problem))
-            return
-        range_.pieces.append(rows)
-        range_.left -= limit
-        if further is None or range_.left <= 0:
-            self._running.discard(range_.call)
-            context.transport.answer(range_.call, self._whole(range_, more=further is not None))
-            return
-        range_.within = KeyRange(further, range_.within.end)
-        context.post(lambda: self._read(range_))
-
-    def _whole(self, range_: _Reading, *, more: bool) -> bytes:
-        header = bytes_field(1, self._context.header_bytes(range_.newest))
-        return b"".join((header, *range_.pieces, optional_int(3, more), optional_int(4, range_.count)))

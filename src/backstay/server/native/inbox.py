@@ -15,6 +15,7 @@ from time import perf_counter
 from typing import TYPE_CHECKING
 
 from backstay.errors import BackstayError
+from backstay.runtime import native
 from backstay.server.calls.contract import CallId, Conn, Handler, Journal, Peer, Reply, Status, StreamId
 from backstay.server.calls.inbox import LIST_LIMIT, Inbox
 from backstay.server.calls.status_codes import OK, UNKNOWN, status_of
@@ -98,6 +99,11 @@ class WireInbox(Inbox):
             self._wire.answer(call, reply)
         else:
             super().answer(call, reply)
+
+    def _join(self, call: CallId, parts: list[bytes]) -> Callable[[], None]:
+        if call < FIRST_NUMBER:
+            return super()._join(call, parts)
+        return partial(self._wire.answer, call, native.extension.JoinedMessage(parts))
 
     def peer(self, conn: Conn) -> Peer:
         if conn < FIRST_NUMBER:

@@ -228,11 +228,14 @@ class Engine:
 
     # Leases.
 
-    def keep_alive(self, lease: LeaseId, identity: Login = NOBODY) -> int:
-        """Renew a lease; returns its TTL, or 0 if it has expired. Raises `Refused`. Call `take_raised` afterwards."""
+    def keep_alive(self, lease: LeaseId, identity: Login = NOBODY, delay: float = 0.0) -> int:
+        """Renew a lease; returns its TTL, or 0 if it has expired. Raises `Refused`. Call `take_raised` afterwards.
+
+        The renewal may have waited for `delay` seconds. It counts if the lease had not expired by then.
+        """
         granted = self.state.leases.granted.get(lease)
         check_attached(self.state, identity, lease, writes=True)
-        if granted is None or self._lessor.remaining(lease) <= 0:
+        if granted is None or self._lessor.remaining(lease) + delay <= 0:
             return 0
         self._lessor.start(granted)
         if granted.remaining_ttl and not self.options.read_only:
@@ -340,14 +343,14 @@ class Engine:
             else:
                 self._compacting = None
 
-    def tick(self) -> list[bytes]:
-        """Revoke expired leases; returns the log entries. Call it about every 100 ms."""
+    def tick(self, delay: float = 0.0) -> list[bytes]:
+        """Revoke expired leases; returns the log entries. Call it about every 100 ms. See `keep_alive` for `delay`."""
         self.drop_history()
         now = self._clock.monotonic()
         if now < self._next_scan or self.options.read_only:
             return []
         self._next_scan = now + self.options.lease_scan_interval
-        return [entry for lease in self._lessor.due() if (entry := self._expire(lease))]
+        return [entry for lease in self._lessor.due(delay) if (entry := self._expire(lease))]
 
     def progress_notes(self) -> list[Delivery]:
         """The progress notifications that are due. Send everything from `hub.collect` before them."""

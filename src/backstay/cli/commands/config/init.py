@@ -40,6 +40,7 @@ from backstay.resolve.clusters import Reached, host_root, reach
 from backstay.resolve.connection_options import ConnectionSettings
 from backstay.resolve.new_repository import Keys, has_repositories, make_repositories
 from backstay.resolve.repositories import Access
+from backstay.runtime import native
 from backstay.text.time_zones import local_zone_name
 
 PLACES = ("near", "far")
@@ -211,6 +212,8 @@ def command(
             call.reporting.note(f"{finding.sentence}; {finding.remedy}")
         else:
             call.reporting.warn(f"backups will be incomplete: {finding.sentence}; {finding.remedy}", code=finding.code)
+    if note := native.slowness_note():
+        call.reporting.note(note)
     call.show(
         {**as_data(file, text, repositories, kept, dry_run=call.dry_run), "findings": findings_plain(lacking)},
         lambda: as_text(

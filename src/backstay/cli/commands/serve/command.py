@@ -177,6 +177,8 @@ def _serve(resolved: Resolved, backup: ServedBackup | None, encryption: StoreEnc
             for notice in resolved.notices:
                 _say(notice)
             _log.info("starting an etcd server", extra=_described(settings, backup.source if backup else None))
+            if note := native.slowness_note():
+                _log.warning(note)
             keys = encryption.read() if encryption else None
             with still("opening"):
                 opened = backup.open(settings, keys) if backup else open_server(settings, keys=keys)

@@ -1,0 +1,103 @@
+"""Answers a range over many keys in slices, with the same result as `range_request.read_range`.
+
+A generator yields after each slice. The store may change in between, because every slice is read at the same revision. The caller
+must drop the generator if that revision is compacted.
+
+A sorted range first ranks its keys, and then loads only the values that belong to the answer.
+"""
+
+from __future__ import annotations
+
+import heapq
+from collections.abc import Generator, Iterator
+from itertools import chain, islice
+from operator import itemgetter
+from typing import NamedTuple
+
+from backstay.formats import requests
+from backstay.formats.mvcc import KeyValue, encode_rows
+from backstay.formats.requests import SortOrder, SortTarget
+from backstay.store.key_index import MAIN_SHIFT
+from backstay.store.key_ranges import KeyRange, key_range
+from backstay.store.range_request import SORT_KEYS, has_filters, is_in_key_order, passes_filters, stops_at_limit
+from backstay.store.state import StoreState
+from backstay.text.values import Revision
+
+SLICE_KEYS = 500
+SLICE_BYTES = 1 << 20
+"""If values are large, a slice of the answer has fewer keys, so that it has about this size."""
+
+_Ranked = tuple[int | bytes, bytes]
+"""What a key is sorted by, and the key."""
+_RANK = itemgetter(0)
+
+
+class EncodedRows(NamedTuple):
+    """The rows of an answer, and whether the limit has left some out."""
+
+    slices: list[bytes]
+    more: bool
+
+
+def read_in_slices(state: StoreState, request: requests.Range, at: Revision) -> Generator[None, None, EncodedRows]:
+    """The rows for a checked `request` at revision `at`. Raises `FormatError` and `Refused`."""
+    if request.count_only:
+        return EncodedRows([], more=False)
+    keys: Iterator[bytes] = chain.from_iterable(_key_slices(state, request, at))
+    if not is_in_key_order(request):
+        keys = yield from _sorted_keys(state, request, at)
+
+    wanted = islice(keys, request.limit if request.limit > 0 else None)
+    slices: list[bytes] = []
+    size = 1
+    while some := list(islice(wanted, size)):
+        slices.append(_encode(state, request, some, at))
+        size = min(4 * size, SLICE_KEYS, 1 + size * SLICE_BYTES // len(slices[-1]))
+        yield
+    return EncodedRows(slices, more=next(keys, None) is not None)
+
+
+def _key_slices(state: StoreState, request: requests.Range, at: Revision) -> Iterator[list[bytes]]:
+    """The keys that matter for the answer, in key order. Each slice is looked up anew, because writes change the index."""
+    start, end = key_range(request.key, request.range_end)
+    left = request.limit + 1 if stops_at_limit(request) else len(state.index)
+    while keys := list(islice(state.keys(KeyRange(start, end), at), min(SLICE_KEYS, left))):
+        yield keys
+        start, left = keys[-1] + b"\0", left - len(keys)
+
+
+def _sorted_keys(state: StoreState, request: requests.Range, at: Revision) -> Generator[None, None, Iterator[bytes]]:
+    """The keys that pass the filters, in the order of the answer. Keys of equal rank stay in key order."""
+    descends = request.sort_order == SortOrder.DESCEND
+    runs: list[list[_Ranked]] = []
+    for keys in _key_slices(state, request, at):
+        ranked = _rank(state, request, keys, at)
+        if 0 < request.limit <= SLICE_KEYS:  # keep only the best so far, and one more
+            runs = [sorted(chain(*runs, ranked), key=_RANK, reverse=descends)[: request.limit + 1]]
+        else:
+            runs.append(sorted(ranked, key=_RANK, reverse=descends))
+        yield
+    return (key for _, key in heapq.merge(*runs, key=_RANK, reverse=descends))
+
+
+def _rank(state: StoreState, request: requests.Range, keys: list[bytes], at: Revision) -> list[_Ranked]:
+    """Those of `keys` that pass the filters, with their ranks. Records are read only if the index does not know enough."""
+    target = request.sort_target
+    if target in (SortTarget.KEY, SortTarget.MOD) and not (request.min_create_revision or request.max_create_revision):
+        revisions = [packed >> MAIN_SHIFT for packed in state.index.newest_of(keys, at)]
+        if not has_filters(request):
+            return list(zip(keys if target == SortTarget.KEY else revisions, keys, strict=True))
+        items = [KeyValue(key, mod_revision=revision) for key, revision in zip(keys, revisions, strict=True)]
+    else:
+        items = state.read_all(keys, at)
+    if has_filters(request):
+        items = [item for item in items if passes_filters(item, request)]
+    if target == SortTarget.VALUE:
+        items = state.opened_all(items)
+    return [(SORT_KEYS[target](item), item.key) for item in items]
+
+
+def _encode(state: StoreState, request: requests.Range, keys: list[bytes], at: Revision) -> bytes:
+    if request.keys_only and request.sort_target == SortTarget.VALUE:  # only then does etcd show the leases
+        return encode_rows(item._replace(value=b"") for item in state.read_all(keys, at))
+    return state.encode_all(keys, at, keys_only=request.keys_only)
