@@ -7,7 +7,7 @@ import signal
 from functools import partial
 
 from backstay.cli.invocation import Invocation
-from backstay.remote import diagnosis, lock
+from backstay.remote import deployment, diagnosis, lock
 from backstay.remote.recovery import inspection, journal, preview, steps
 from backstay.remote.session import Session, serve
 from backstay.resolve.clusters import host_root
@@ -15,6 +15,7 @@ from backstay.resolve.repositories import SYSTEM_STATE
 
 FUNCTIONS = (
     diagnosis.examine_host,
+    *(deployment.plan_host, deployment.create_key, deployment.store_trust, deployment.start_backups),
     *(lock.lock_host, lock.announce),
     *(inspection.inspect_host, inspection.is_serving, inspection.list_sources),
     *(preview.preview_bootstrap, preview.preview_host, preview.read_files),

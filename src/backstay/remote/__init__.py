@@ -3,6 +3,7 @@
 ssh         the administrator's side of a connection to a host
 session     the host's side: it runs the functions that the other side calls
 hosts       connects to all hosts, and checks them first
+deployment  `deploy systemd --hosts`
 diagnosis   `doctor --hosts`
 recovery/   `recover --hosts`
 """

@@ -9,7 +9,7 @@ from pathlib import Path, PurePosixPath
 
 from backstay import errors
 from backstay.blobs.location import parse_location
-from backstay.config.model import Cluster
+from backstay.config.model import Cluster, Configuration
 from backstay.config.objectives import promise_of
 from backstay.config.parser import load
 from backstay.deploy.deployment import Deployment, minutes_between_looks, timing_of
@@ -27,6 +27,13 @@ def deployment_of(path: Path, cluster: str, *, state: str, metrics: str) -> Depl
     """The deployment of `cluster` in the file `path`, or of its only cluster. Raises `USAGE`, and the errors of `load`."""
     configuration = load(path)
     chosen = named_cluster(configuration, cluster, path)
+    return deployment_from(configuration, chosen, decode_text(path.read_bytes()), state=state, metrics=metrics)
+
+
+def deployment_from(
+    configuration: Configuration, chosen: Cluster, text: str, *, state: str, metrics: str
+) -> Deployment:
+    """The deployment of a cluster of the `configuration` with this `text`. Raises `USAGE`."""
     promise = promise_of(chosen)
     state = state or str(configuration.state_dir or repositories.SYSTEM_STATE)
     rpo, schedule = chosen.tier.rpo.length, chosen.tier.schedule
@@ -36,7 +43,7 @@ def deployment_of(path: Path, cluster: str, *, state: str, metrics: str) -> Depl
         minutes, longest = timing_of(schedule.cron)
     return Deployment(
         cluster=chosen.name,
-        configuration=decode_text(path.read_bytes()),
+        configuration=text,
         minutes=minutes,
         longest=longest,
         state=host_path(state, "--state-dir"),

@@ -10,7 +10,7 @@ from __future__ import annotations
 import os
 import signal
 import sys
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 _PLAIN = frozenset(
@@ -86,3 +86,12 @@ def _system_call(number: int, *arguments: int | None) -> int:
         code = ctypes.get_errno()
         raise OSError(code, os.strerror(code))
     return result
+
+
+def program_of(arguments: Sequence[str], python: str) -> tuple[str, ...]:
+    """The command that starts this program from systemd, which does not search PATH. `arguments` is `sys.argv`."""
+    import shutil
+
+    if arguments[0].endswith("__main__.py"):
+        return (python, "-m", "backstay")
+    return (os.path.abspath(shutil.which(arguments[0]) or arguments[0]),)

@@ -14,9 +14,10 @@ import click
 import pytest
 
 from backstay.cli.command_groups import command_of
-from backstay.cli.commands.serve.dry_run import program_of, systemd_unit
+from backstay.cli.commands.serve.dry_run import systemd_unit
 from backstay.cli.commands.serve.flags import ServeCommand, given_flags, with_two_dashes
 from backstay.cli.commands.serve.log import EtcdFormatter, logging_to
+from backstay.runtime.child_processes import program_of
 from backstay.server import sd_notify
 from backstay.server.settings import FLAGS, RENAMED, LogFormat, LogLevel, LogSettings
 from backstay.telemetry.log import fields

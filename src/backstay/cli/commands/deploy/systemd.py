@@ -8,19 +8,22 @@ from pathlib import Path, PurePosixPath
 
 import click
 
+from backstay import errors
 from backstay.cli.commands.deploy.output import deliver, directory_option
-from backstay.cli.commands.serve.dry_run import program_of
 from backstay.cli.context import Call, own_command
+from backstay.cli.options.hosts import hosts_option
 from backstay.cli.options.shared import Format, chosen_file, config_option
 from backstay.deploy.systemd import systemd_units
 from backstay.errors import ExitStatus
 from backstay.errors.suggest import ROUTINE, arguments, suggest
 from backstay.resolve.deployments import deployment_of, host_path, key_services_of
+from backstay.runtime.child_processes import program_of
 
 
 @own_command(
     examples="""
     sudo backstay deploy systemd --start
+    backstay deploy systemd --hosts cp1,cp2,cp3 --start
     backstay deploy systemd payments-fra --to units/
     backstay deploy systemd payments-fra --program /usr/bin/backstay --metrics-dir /var/lib/node_exporter
     # on the host that may read backups
@@ -66,6 +69,15 @@ from backstay.resolve.deployments import deployment_of, host_path, key_services_
     is_flag=True,
     help="Install the units on this host, make the first backup with them, and start the timer for all later ones.",
 )
+@hosts_option
+@click.option(
+    "--root-key",
+    "kit_files",
+    type=click.Path(path_type=Path),
+    multiple=True,
+    metavar="FILE",
+    help="With --hosts: a recovery kit, to admit new hosts. May be repeated. Kits beside backstay.toml are found without it.",
+)
 @directory_option
 @click.argument("cluster", required=False, default="", metavar="[CLUSTER]")
 def systemd(
@@ -79,6 +91,8 @@ def systemd(
     metrics_dir: str,
     identity: str,
     start: bool,
+    host_names: str | None,
+    kit_files: tuple[Path, ...],
     directory: Path | None,
 ) -> ExitStatus:
     """Print a systemd service and timer that back up CLUSTER of backstay.toml. With --start, install and start them.
@@ -89,7 +103,18 @@ def systemd(
 
     If /etc/backstay/backstay.toml does not exist, --start creates it as a link to your configuration, so that every command finds
     it. With --start, the exit status is 3 if the first backup has a warning, or did not reach every repository.
+
+    With --hosts, each host also gets backstay.toml and its own signing key. The recovery kits stay on this machine.
     """
+    if host_names is not None:
+        from backstay.cli.commands.deploy.systemd_hosts import start_hosts
+
+        file = chosen_file(config)
+        return start_hosts(call, host_names, file, cluster, metrics_dir=metrics_dir, kit_files=kit_files, start=start)
+    if kit_files:
+        raise errors.USAGE.error(
+            "--root-key needs --hosts", next_step="to admit only this host, run `backstay admit REPO --root-key KIT`"
+        )
     deployment = deployment_of(chosen_file(config), cluster, state=state_dir, metrics=metrics_dir)
     words = (program,) if program else program_of(sys.argv, sys.executable)
     if program:

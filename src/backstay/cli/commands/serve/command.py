@@ -144,7 +144,8 @@ def command(
     resolved = resolve(given)
     resolved = Resolved(resolved.settings, (*notices, *resolved.notices))
     if print_systemd_unit:
-        from backstay.cli.commands.serve.dry_run import program_of, systemd_unit
+        from backstay.cli.commands.serve.dry_run import systemd_unit
+        from backstay.runtime.child_processes import program_of
 
         options = [f"--{name}={text}" for name, text in flags.items()]
         program = program_of(sys.argv, sys.executable)

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import os
-import shutil
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
@@ -123,10 +121,3 @@ def systemd_unit(program: Sequence[str], arguments: Sequence[str], directory: Pa
     """The unit that runs `program` with `arguments` in `directory`. Both paths are absolute."""
     command = " \\\n    ".join(quoted(word) for word in (*program, *arguments))
     return _UNIT.format(command=command, keys=_KEYS if has_keys else "", directory=str(directory).replace("%", "%%"))
-
-
-def program_of(arguments: Sequence[str], python: str) -> tuple[str, ...]:
-    """The command that starts this program from systemd, which does not search PATH. `arguments` is `sys.argv`."""
-    if arguments[0].endswith("__main__.py"):
-        return (python, "-m", "backstay")
-    return (os.path.abspath(shutil.which(arguments[0]) or arguments[0]),)

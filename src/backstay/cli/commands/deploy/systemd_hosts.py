@@ -1,0 +1,84 @@
+"""`backstay deploy systemd --hosts`: starts the backups on all hosts of a cluster."""
+
+from __future__ import annotations
+
+import textwrap
+from collections.abc import Mapping, Sequence
+from contextlib import ExitStack
+from pathlib import Path
+from urllib.parse import urlsplit
+
+from backstay import errors
+from backstay.cli.context import Call
+from backstay.cli.options.hosts import connected_hosts, refuse_other_options
+from backstay.config.model import Cluster
+from backstay.config.parser import load
+from backstay.errors import ExitStatus
+from backstay.https.loopback import is_loopback
+from backstay.remote.deployment import HostPlan, Setup, Started, deploy_host, plan_hosts
+from backstay.resolve.repositories import read_root_key
+from backstay.resolve.repository_names import named_cluster
+from backstay.text.encoding import decode_text
+
+
+def start_hosts(
+    call: Call, host_names: str, file: Path, cluster: str, *, metrics_dir: str, kit_files: Sequence[Path], start: bool
+) -> ExitStatus:
+    """Check all hosts, and then set up one after the other. Raises the errors of `plan_hosts` and `deploy_host`."""
+    refuse_other_options(("cluster", "--config", "--metrics-dir", "--root-key", "--start"))
+    if not start and not call.dry_run:
+        raise errors.USAGE.error("--hosts needs --start", next_step="add --start, or --dry-run to see the plan")
+    chosen = named_cluster(load(file), cluster, file)
+    beside = (file.resolve().with_name(f"recovery-{name}.txt") for name in chosen.places)
+    kits = [read_root_key(kit) for kit in (*kit_files, *filter(Path.exists, beside))]
+    setup = Setup(configuration=decode_text(file.read_bytes()), cluster=chosen.name, metrics_dir=metrics_dir)
+    _warn_of_single_member(chosen, call)
+    started: dict[str, Started] = {}
+    with ExitStack() as stack:
+        progress = call.reporting.watch()
+        stack.callback(progress.finish)
+        hosts = stack.enter_context(connected_hosts(call, host_names, progress))
+        if hosts.unreachable:
+            raise next(iter(hosts.unreachable.values()))
+        plans = plan_hosts(hosts, setup, kits, call.environment)
+        if not call.dry_run:
+            for name in hosts.names:
+                started[name] = deploy_host(hosts[name], plans[name], setup, kits, call.environment, call.now())
+    call.show(
+        {
+            "changed": bool(started) and any(plan.changes_anything for plan in plans.values()),
+            "hosts": [
+                {
+                    "host": name,
+                    "files": [*plan.files],
+                    "admitted_to": [*plan.admit],
+                    "output": [*started[name].output] if started else [],
+                }
+                for name, plan in plans.items()
+            ],
+        },
+        lambda: _text(plans, started),
+    )
+    return ExitStatus.WARNINGS if any(result.has_warnings for result in started.values()) else ExitStatus.OK
+
+
+def _warn_of_single_member(cluster: Cluster, call: Call) -> None:
+    addresses = {urlsplit(f"//{url.rpartition('://')[2]}").hostname or "localhost" for url in cluster.endpoints}
+    if len(addresses) == 1 and not is_loopback(address := addresses.pop()):
+        call.reporting.warn(
+            f"all hosts read etcd at {address}, so the backups stop if that address fails; list every member in `endpoints`"
+        )
+
+
+def _text(plans: Mapping[str, HostPlan], started: Mapping[str, Started]) -> str:
+    lines = []
+    for name, plan in plans.items():
+        lines.append(f"{name}:" if plan.changes_anything else f"{name}: is up to date")
+        if plan.admit:
+            lines.append(f"  {'admitted' if started else 'would be admitted'} to {', '.join(plan.admit)}")
+        lines += [f"  {'wrote' if started else 'would write'} {file}" for file in plan.files]
+        if started:
+            lines += [textwrap.indent(line, "  ") for line in started[name].output]
+    return "\n".join(
+        (*lines, "", "From now on, these hosts take turns with the backups." if started else "Nothing was changed.")
+    )

@@ -1,0 +1,296 @@
+"""`deploy systemd --hosts`: gives each host the configuration, a signing key and the units, and starts its backups.
+
+A host creates its key itself. The administrator's machine signs the new list of trusted hosts with the recovery kit, and the host
+stores that list. So no key travels, and only the hosts need access to the storages. Every step can be repeated.
+"""
+
+from __future__ import annotations
+
+import os
+import sys
+import tempfile
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass, field, replace
+from datetime import datetime
+from pathlib import Path, PurePosixPath
+
+from backstay import errors
+from backstay.agent.journal import RunJournal
+from backstay.backup.host_state import WriterState
+from backstay.backup.signing_keys import admitted_writer, new_writer
+from backstay.blobs.local import LocalStore
+from backstay.config.model import Cluster, Configuration, Form
+from backstay.config.parser import load, read
+from backstay.config.search_path import SYSTEM
+from backstay.crypto.signatures import SEED_SIZE, SigningKey
+from backstay.deploy.deployment import Deployment, deployment_name
+from backstay.deploy.environment import needed_variables, save_variables
+from backstay.deploy.systemd import systemd_units
+from backstay.deploy.systemd_install import UNITS, changed_units, enabled_units, install, start
+from backstay.durable import rewrite
+from backstay.etcd.client import Client
+from backstay.host import systemd
+from backstay.host.discovery import systemd_syntax
+from backstay.remote.hosts import Hosts
+from backstay.remote.session import Session
+from backstay.remote.ssh import RemoteHost
+from backstay.repository import object_names
+from backstay.repository.lineage.commit import put_once
+from backstay.repository.repository import Repository, open_repository
+from backstay.repository.trust.documents import require_label
+from backstay.repository.trust.update import put_trust
+from backstay.resolve.clusters import host_root, reach
+from backstay.resolve.connection_options import resolve
+from backstay.resolve.deployments import deployment_from
+from backstay.resolve.repositories import Access, opened_repository, remember_trust, state_of
+from backstay.resolve.repository_names import connection_to, named_cluster
+from backstay.runtime.child_processes import program_of
+from backstay.text.encoding import decode_text
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Setup:
+    """What each host gets. `configuration` is the text of backstay.toml, and `variables` has the credentials."""
+
+    configuration: str
+    cluster: str = ""
+    metrics_dir: str = ""
+    variables: Mapping[str, str] = field(default_factory=dict, repr=False)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class HostPlan:
+    """What has to change on a host. `admit` has the public root keys of each repository that does not trust it yet."""
+
+    cluster_id: int
+    files: tuple[str, ...]
+    admit: Mapping[str, tuple[str, ...]]
+    key_services: tuple[str, ...]
+
+    @property
+    def changes_anything(self) -> bool:
+        return bool(self.files or self.admit)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SigningRequest:
+    """The public key of a host, with the description and the trust documents of a repository."""
+
+    key: str
+    documents: Mapping[str, bytes]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Started:
+    """What the unit has printed on a host."""
+
+    output: tuple[str, ...]
+    has_warnings: bool
+
+
+# --- on the administrator's machine ---
+
+
+def plan_hosts(
+    hosts: Hosts, setup: Setup, kits: Sequence[SigningKey], environment: Mapping[str, str]
+) -> dict[str, HostPlan]:
+    """Check all hosts that answer. Changes nothing. Raises `HOSTS_DIFFER`, `SIGNING_KEY_INVALID`, and the errors of the hosts."""
+    if (problem := hosts.clock_problem()) is not None:
+        raise problem
+    setup = _with_variables(setup, environment, ())
+    plans = hosts.run(lambda host: host.call(plan_host, setup))
+    if len({plan.cluster_id for plan in plans.values()}) > 1:
+        raise errors.HOSTS_DIFFER.error(
+            "these hosts would back up different etcd clusters under one name",
+            why=", ".join(f"{name} has the cluster {plan.cluster_id:x}" for name, plan in plans.items()),
+            next_step="name only the hosts of one cluster; a replaced host must first join it",
+        )
+    for name, plan in plans.items():
+        for repository, roots in plan.admit.items():
+            require_label(_label_of(name))
+            _kit_for(repository, roots, kits)
+    return plans
+
+
+def deploy_host(
+    host: RemoteHost,
+    plan: HostPlan,
+    setup: Setup,
+    kits: Sequence[SigningKey],
+    environment: Mapping[str, str],
+    now: datetime,
+) -> Started:
+    """Carry out the plan of one host. Take one host after the other: each changes the list of trusted hosts."""
+    setup = _with_variables(setup, environment, plan.key_services)
+    for repository, roots in plan.admit.items():
+        request = host.call(create_key, setup, repository)
+        number, document = _sign(request, _label_of(host.name), _kit_for(repository, roots, kits), now)
+        host.call(store_trust, setup, repository, number, document)
+    return host.call(start_backups, setup, plan)
+
+
+def _with_variables(setup: Setup, environment: Mapping[str, str], key_services: Sequence[str]) -> Setup:
+    deployment = _deployment(setup, setup.configuration, "", key_services)
+    return replace(setup, variables=needed_variables(deployment, environment))
+
+
+def _deployment(setup: Setup, text: str, state: str, key_services: Sequence[str]) -> Deployment:
+    configuration, cluster = _parse(text, setup.cluster)
+    deployment = deployment_from(configuration, cluster, text, state=state, metrics=setup.metrics_dir)
+    return replace(deployment, credentials=(*deployment.credentials, *key_services))
+
+
+def _parse(text: str, cluster: str) -> tuple[Configuration, Cluster]:
+    configuration = read(text.encode()).require(SYSTEM.name)
+    return configuration, named_cluster(configuration, cluster, SYSTEM)
+
+
+def _label_of(host: str) -> str:
+    return host.rpartition("@")[2]
+
+
+def _kit_for(repository: str, roots: Sequence[str], kits: Sequence[SigningKey]) -> SigningKey:
+    for kit in kits:
+        if kit.public in roots:
+            return kit
+    raise errors.SIGNING_KEY_INVALID.error(
+        f"a new host needs the recovery kit of the repository {repository}",
+        next_step="name the kit with --root-key FILE; it stays on this machine",
+    )
+
+
+def _sign(request: SigningRequest, label: str, root: SigningKey, now: datetime) -> tuple[int, bytes]:
+    """The next trust document and its number. It is built here, from verified documents, so a host can add only its own key."""
+    with tempfile.TemporaryDirectory() as directory:
+        store = LocalStore(Path(directory))
+        for name, content in request.documents.items():
+            store.put(name, content)
+        repository = open_repository(store, (), roots=(root.public,))
+        writer = new_writer(repository, request.key, label, may_number=True, is_maintainer=False)
+        number = put_trust(repository, root, now=now, writers=(*repository.trust.writers, writer)).number
+        return number, open_repository(store, ()).root_documents[object_names.trust(number)]
+
+
+# --- on each host ---
+
+
+def plan_host(session: Session, setup: Setup) -> HostPlan:
+    """Check that this host can read etcd and the repositories, and find what has to change."""
+    local = _Installation(session, setup)
+    _systemd()
+    if local.text != setup.configuration:
+        session.warn(f"{SYSTEM} stays as it is, because this host has other certificates, or further clusters")
+    admit = {}
+    key_services: set[str] = set()
+    for entry in local.cluster.repositories:
+        if entry.form is Form.REPOSITORY:
+            with local.open(entry.name, read_only=True) as (repository, state):
+                key_services.update(own.type for own in repository.trust.recipients if own.is_service)
+                if admitted_writer(repository, state) is None:
+                    admit[entry.name] = repository.description.root
+    connection = connection_to(local.cluster, resolve({}, local.access.environment))
+    with Client(reach(connection, root=local.root).options) as client:
+        cluster_id = client.maintenance.status().header.cluster_id
+    files = [f"/{UNITS}/{name}" for name in changed_units(local.units(), local.root / UNITS, local.state)]
+    if local.text != local.old_text:
+        files.insert(0, str(SYSTEM))
+    return HostPlan(cluster_id=cluster_id, files=tuple(files), admit=admit, key_services=tuple(sorted(key_services)))
+
+
+def create_key(session: Session, setup: Setup, name: str) -> SigningRequest:
+    """Create the key that this host uses as soon as the repository `name` trusts it."""
+    with _Installation(session, setup).open(name) as (repository, state):
+        key = SigningKey(os.urandom(SEED_SIZE))
+        state.prepare(key)
+        return SigningRequest(key=key.public, documents=repository.root_documents)
+
+
+def store_trust(session: Session, setup: Setup, name: str, number: int, document: bytes) -> None:
+    """Store the trust document that admits this host to the repository `name`. Raises `COMMIT_LOST`."""
+    local = _Installation(session, setup)
+    with local.open(name) as (repository, state):
+        if not put_once(repository.store, object_names.trust(number), document):
+            raise errors.COMMIT_LOST.error(
+                f"somebody else has changed the hosts of {name} at the same time", next_step="run the command again"
+            )
+        state.settle(open_repository(repository.store, ()))
+        state.pin(repository.description.root)
+        remember_trust(local.access, repository)
+
+
+def start_backups(session: Session, setup: Setup, plan: HostPlan) -> Started:
+    """Install the files, and start the units. A change is tested with a backup. Raises the errors of `start`."""
+    local = _Installation(session, setup)
+    deployment = _deployment(setup, local.text, str(local.state), plan.key_services)
+    if local.text != local.old_text:
+        if local.old_text is not None:
+            rewrite(session.disk, local.file.with_suffix(".toml.previous"), local.old_text.encode(), mode=0o600)
+        rewrite(session.disk, local.file, local.text.encode())
+    save_variables(deployment, setup.variables, local.variables_file, session)
+    units = local.units()
+    replaced = install(units, local.root / UNITS, local.state, session.disk)
+    if plan.changes_anything:
+        RunJournal(local.state, deployment.cluster, session.disk).request()
+    session.watch().begin("starting the backups", None)
+    first = start(f"{deployment.name}.service", enabled_units(units), _systemd(), replaced)
+    return Started(output=first.printed, has_warnings=first.has_warnings)
+
+
+class _Installation:
+    """A `Setup` on this host. `text` is what its backstay.toml will contain."""
+
+    def __init__(self, session: Session, setup: Setup) -> None:
+        self._session = session
+        self._setup = setup
+        self.root = host_root(session.environment)
+        self.file = self.root / SYSTEM.relative_to("/")
+        self.old_text = decode_text(self.file.read_bytes()) if self.file.exists() else None
+        self.text = self._choose_text()
+        configuration, self.cluster = _parse(self.text, setup.cluster)
+        self.variables_file = self.file.with_name(f"{deployment_name(self.cluster.name)}.env")
+        variables = setup.variables
+        if self.variables_file.exists():  # it stays, so the units will have these
+            variables = systemd_syntax.variables(self.variables_file.read_bytes())
+        self.access = Access.from_arguments((), {**session.environment, **variables}).of(configuration)
+        self.state = self.access.state_directory
+
+    def units(self) -> Mapping[str, str]:
+        deployment = _deployment(self._setup, self.text, str(self.state), ())
+        program = program_of(sys.argv, sys.executable)
+        return systemd_units(deployment, program, configuration=PurePosixPath(self.file), identity=None)
+
+    @contextmanager
+    def open(self, name: str, *, read_only: bool = False) -> Iterator[tuple[Repository, WriterState]]:
+        location = self.cluster.places[name]
+        try:
+            with opened_repository(location, self.access, self._session, read_only=read_only) as repository:
+                yield repository, state_of(self.access, repository)
+        except (errors.RepositoryMissing, errors.StorageAbsent) as problem:
+            raise problem.kind.error(
+                f"this host does not find the repository {name}",
+                where=problem.where,
+                next_step="all hosts need the same repositories: mount the share at the same path, or use a bucket",
+            ) from problem
+
+    def _choose_text(self) -> str:
+        new, cluster = _parse(self._setup.configuration, self._setup.cluster)
+        missing = [
+            file for file in (cluster.cacert, cluster.cert, cluster.key) if file is not None and not file.exists()
+        ]
+        if self.old_text is not None and (missing or load(self.file).clusters.keys() - new.clusters.keys()):
+            _parse(self.old_text, cluster.name)
+            return self.old_text
+        if missing:
+            raise errors.HOSTS_DIFFER.error(
+                f"backstay.toml names {missing[0]}, which this host does not have",
+                next_step=f"give this host its own {SYSTEM}, with its endpoint and certificates, and run the command again",
+            )
+        return self._setup.configuration
+
+
+def _systemd() -> systemd.Systemd:
+    manager = systemd.running_systemd()
+    if manager is None:
+        raise errors.HOST_REFUSED.error("systemd does not run on this host", next_step="leave this host out of --hosts")
+    return manager

@@ -1,0 +1,73 @@
+"""`config init` and `deploy systemd --hosts` set up all hosts of a cluster, and can be repeated."""
+
+from __future__ import annotations
+
+import shlex
+import shutil
+import sys
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from backstay.cli.app import run
+from backstay.resolve.repositories import read_root_key
+from backstay.testing import Etcd
+from tests.support.laptop import Laptop
+
+WITH_UNIT_RUNNER = f"""
+import os, pathlib, sys
+sys.path.append({str(Path(__file__).parents[2])!r})
+from backstay.cli.app import run
+from backstay.host import systemd
+from tests.support.unit_runner import UnitRunner
+systemd.running_systemd = lambda: UnitRunner(pathlib.Path(os.environ["BACKSTAY_HOST_ROOT"], "etc/systemd/system"))
+sys.argv[0] = "__main__.py"
+sys.exit(run(sys.argv[1:], os.environ))
+"""
+DEPLOY = ("deploy", "systemd", "--start")
+
+
+@pytest.fixture
+def laptop(tmp_path: Path, etcd: Etcd, monkeypatch: pytest.MonkeyPatch) -> Laptop:
+    laptop = Laptop(tmp_path, "cp1,cp2")
+    monkeypatch.chdir(laptop.home)
+    for name in ("cp1", "cp2"):
+        (tmp_path / name).mkdir()
+    assert (
+        run(["config", "init", "--to", "near"], {**etcd.environment, "BACKSTAY_STATE_DIR": str(tmp_path / "state")})
+        == 0
+    )
+    laptop.install("backstay", f'exec {shlex.join((sys.executable, "-c", WITH_UNIT_RUNNER))} "$@"')
+    return laptop
+
+
+def column(report: Any, key: str) -> list[Any]:
+    return [host[key] for host in report["hosts"]]
+
+
+def test_one_command_sets_up_all_hosts_adds_a_replaced_one_and_spreads_a_change(laptop: Laptop, tmp_path: Path) -> None:
+    first = laptop.json(*DEPLOY)
+    assert column(first, "admitted_to") == [["near"], ["near"]]
+    assert all("saved to 1 of 1" in "".join(output) for output in column(first, "output"))
+    kit = (laptop.home / "recovery-near.txt").rename(tmp_path / "safe.txt")
+    sent = laptop.sent_to("cp1")
+    assert read_root_key(kit).as_text() not in sent
+    assert "AGE-SECRET" not in sent
+
+    assert not laptop.json(*DEPLOY)["changed"]
+    assert len(list(laptop.home.glob("near/manifests/*/*"))) == 2
+
+    shutil.rmtree(tmp_path / "cp2")
+    (tmp_path / "cp2").mkdir()
+    file = laptop.home / "backstay.toml"
+    before = file.read_text()
+    file.write_text(before.replace("maintain = true", "maintain = false"))
+    assert "--root-key" in laptop.error(*DEPLOY)["next"]
+    assert not laptop.json(*DEPLOY, "--root-key", str(kit), "--dry-run")["changed"]
+    assert (tmp_path / "cp1/etc/backstay/backstay.toml").read_text() == before
+    assert not [path for path in (tmp_path / "cp2").rglob("*") if path.is_file()]
+
+    assert column(laptop.json(*DEPLOY, "--root-key", str(kit)), "admitted_to") == [[], ["near"]]
+    assert (tmp_path / "cp1/etc/backstay/backstay.toml").read_text() == file.read_text()
+    assert (tmp_path / "cp1/etc/backstay/backstay.toml.previous").read_text() == before
