@@ -11,17 +11,21 @@ from typing import Any
 import pytest
 
 from backstay.cli.app import run
+from backstay.remote.hosts import connect
+from backstay.remote.recovery.new_backups import start_new_backups
+from backstay.remote.ssh import Caller
 from backstay.resolve.repositories import read_root_key
+from backstay.runtime.clock import SystemClock
 from backstay.testing import Etcd
 from tests.support.laptop import Laptop
 
 WITH_UNIT_RUNNER = f"""
-import os, pathlib, sys
+import os, sys
 sys.path.append({str(Path(__file__).parents[2])!r})
 from backstay.cli.app import run
-from backstay.host import systemd
+from backstay.remote import deployment
 from tests.support.unit_runner import UnitRunner
-systemd.running_systemd = lambda: UnitRunner(pathlib.Path(os.environ["BACKSTAY_HOST_ROOT"], "etc/systemd/system"))
+deployment._systemd = lambda root: UnitRunner(root / "etc/systemd/system")
 sys.argv[0] = "__main__.py"
 sys.exit(run(sys.argv[1:], os.environ))
 """
@@ -71,3 +75,18 @@ def test_one_command_sets_up_all_hosts_adds_a_replaced_one_and_spreads_a_change(
     assert column(laptop.json(*DEPLOY, "--root-key", str(kit)), "admitted_to") == [[], ["near"]]
     assert (tmp_path / "cp1/etc/backstay/backstay.toml").read_text() == file.read_text()
     assert (tmp_path / "cp1/etc/backstay/backstay.toml.previous").read_text() == before
+
+
+def test_after_a_recovery_a_new_machine_makes_backups_if_the_kit_is_at_hand(laptop: Laptop, tmp_path: Path) -> None:
+    (tmp_path / "cp1/etc/backstay").mkdir(parents=True)
+    shutil.copy(laptop.home / "backstay.toml", tmp_path / "cp1/etc/backstay")
+    clock = SystemClock()
+    caller = Caller(environment=laptop.environment, clock=clock, password=lambda *_: None, show_phase=print, warn=print)
+    with connect(["cp1", "cp2"], caller) as hosts:
+        without_kit, with_kit = (
+            start_new_backups(hosts, ["cp2"], [(laptop.home / key).read_text()], {}, clock.now())
+            for key in ("operator.key", "recovery-near.txt")
+        )
+    assert "`backstay deploy systemd --hosts cp1,cp2 --start --root-key KIT`" in without_kit
+    assert with_kit.startswith("backups run again on cp2. ")
+    assert len(list(laptop.home.glob("near/manifests/*/*"))) == 1

@@ -15,6 +15,7 @@ from backstay.resolve.repositories import SYSTEM_STATE
 
 FUNCTIONS = (
     diagnosis.examine_host,
+    deployment.read_setup,
     *(deployment.plan_host, deployment.create_key, deployment.store_trust, deployment.start_backups),
     *(lock.lock_host, lock.announce),
     *(inspection.inspect_host, inspection.is_serving, inspection.list_sources),

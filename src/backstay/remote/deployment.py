@@ -175,10 +175,19 @@ def _sign(request: SigningRequest, label: str, root: SigningKey, now: datetime) 
 # --- on each host ---
 
 
+def read_setup(session: Session) -> Setup | None:
+    """The configuration and the credentials of this host; None if it has no backstay.toml."""
+    file = host_root(session.environment) / SYSTEM.relative_to("/")
+    if not file.exists():
+        return None
+    setup = Setup(configuration=decode_text(file.read_bytes()))
+    return replace(setup, variables=_Installation(session, setup).variables)
+
+
 def plan_host(session: Session, setup: Setup) -> HostPlan:
     """Check that this host can read etcd and the repositories, and find what has to change."""
     local = _Installation(session, setup)
-    _systemd()
+    _systemd(local.root)
     if local.text != setup.configuration:
         session.warn(f"{SYSTEM} stays as it is, because this host has other certificates, or further clusters")
     admit = {}
@@ -233,7 +242,7 @@ def start_backups(session: Session, setup: Setup, plan: HostPlan) -> Started:
     if plan.changes_anything:
         RunJournal(local.state, deployment.cluster, session.disk).request()
     session.watch().begin("starting the backups", None)
-    first = start(f"{deployment.name}.service", enabled_units(units), _systemd(), replaced)
+    first = start(f"{deployment.name}.service", enabled_units(units), _systemd(local.root), replaced)
     return Started(output=first.printed, has_warnings=first.has_warnings)
 
 
@@ -249,10 +258,10 @@ class _Installation:
         self.text = self._choose_text()
         configuration, self.cluster = _parse(self.text, setup.cluster)
         self.variables_file = self.file.with_name(f"{deployment_name(self.cluster.name)}.env")
-        variables = setup.variables
+        self.variables = setup.variables
         if self.variables_file.exists():  # it stays, so the units will have these
-            variables = systemd_syntax.variables(self.variables_file.read_bytes())
-        self.access = Access.from_arguments((), {**session.environment, **variables}).of(configuration)
+            self.variables = systemd_syntax.variables(self.variables_file.read_bytes())
+        self.access = Access.from_arguments((), {**session.environment, **self.variables}).of(configuration)
         self.state = self.access.state_directory
 
     def units(self) -> Mapping[str, str]:
@@ -289,8 +298,8 @@ class _Installation:
         return self._setup.configuration
 
 
-def _systemd() -> systemd.Systemd:
-    manager = systemd.running_systemd()
+def _systemd(root: Path) -> systemd.Systemd:
+    manager = systemd.running_systemd() if root == Path("/") else None
     if manager is None:
         raise errors.HOST_REFUSED.error("systemd does not run on this host", next_step="leave this host out of --hosts")
     return manager

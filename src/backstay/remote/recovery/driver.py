@@ -24,9 +24,11 @@ from backstay.remote.hosts import Hosts
 from backstay.remote.lock import announce, lock_host
 from backstay.remote.recovery import steps
 from backstay.remote.recovery.journal import HostProgress, read_progress, record_event, store_plan
+from backstay.remote.recovery.new_backups import start_new_backups
 from backstay.remote.recovery.plan import BEST_SOURCE, Action, ClusterPlan, PlannedHost
 from backstay.remote.recovery.preview import read_files
 from backstay.remote.recovery.request import Request
+from backstay.runtime.clock import SystemClock
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -178,6 +180,11 @@ class Driver:
                     for why in backup.problems
                 ]
         self._hosts.run(lambda host: host.call(record_event, Event.FINISH), self._parts)
+        if new := [name for name, part in self._parts.items() if part.is_new]:
+            secrets = self._request
+            notes.append(
+                start_new_backups(self._hosts, new, secrets.identities, secrets.variables, SystemClock().now())
+            )
         return tuple(backups), tuple(notes)
 
     @property

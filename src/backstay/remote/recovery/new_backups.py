@@ -1,0 +1,46 @@
+"""Starts the backups on new machines after a recovery, with the set-up that the cluster had before."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from datetime import datetime
+
+from backstay import errors
+from backstay.crypto.signatures import SigningKey, read_signing_keys
+from backstay.errors.suggest import OWN, suggest
+from backstay.remote.deployment import deploy_host, plan_hosts, read_setup
+from backstay.remote.hosts import Hosts
+
+
+def start_new_backups(
+    hosts: Hosts, new: Sequence[str], identities: Sequence[str], variables: Mapping[str, str], now: datetime
+) -> str:
+    """Set up the `new` hosts, with the recovery kits among `identities`. Returns a note, and raises nothing: the cluster works.
+
+    The hosts get the credentials of a surviving host, or else those in `variables`.
+    """
+    names = ", ".join(new)
+    command = suggest(OWN, "backstay deploy systemd {} --start --root-key KIT", hosts.option)
+    try:
+        survivors_first = sorted(hosts.connected, key=lambda name: name in new)
+        setup = next(filter(None, (hosts[name].call(read_setup) for name in survivors_first)), None)
+        if setup is None:
+            return f"no backups are set up on {names}. Where you have backstay.toml, run `{command}`"
+        kits = _kits_in(identities)
+        credentials = setup.variables or variables
+        plans = plan_hosts(replace(hosts, connected={name: hosts[name] for name in new}), setup, kits, credentials)
+        started = [deploy_host(hosts[name], plans[name], setup, kits, credentials, now) for name in new]
+    except errors.BackstayError as problem:
+        return f"backups do not run yet on {names}: {problem}. Where you have backstay.toml, run `{command}`"
+    warnings = ", but with warnings: see `backstay status`" if any(result.has_warnings for result in started) else ""
+    return f"backups run again on {names}{warnings}. Revoke the keys of the lost hosts with `backstay revoke`"
+
+
+def _kits_in(identities: Sequence[str]) -> list[SigningKey]:
+    kits: list[SigningKey] = []
+    for text in identities:
+        with contextlib.suppress(errors.SigningKeyInvalid):  # an identity that is not a kit
+            kits += read_signing_keys(text, "--identity")
+    return kits
