@@ -151,6 +151,8 @@ def test_the_key_goes_to_one_host_and_onto_no_disk(hosts: Hosts, laptop: Laptop,
     assert laptop.error(*back[:-2])["code"] == "key-unavailable"
     assert laptop.error(*back)["code"] == "cluster-healthy"
     assert laptop.json(*back, "--cluster-name", "cp2")["recovered"]["keys"] == 20
+    (hosts["cp1"].root / "unreachable").touch()
+    assert "etcd still runs on cp1" in laptop.error("recover", "--rollback", "--gone", "cp1", "--yes")["what"]
     secret = next(word for word in safe.key.read_text().split() if word.startswith("AGE-SECRET-KEY"))
     assert sum(secret in laptop.sent_to(name) for name in EVERYBODY) == 1
     files = (
@@ -180,6 +182,18 @@ def test_an_api_server_on_another_host_is_restarted(hosts: Hosts, laptop: Laptop
         assert api.kubelet.process("kube-apiserver").pid != before
 
 
+@pytest.mark.soak
+def test_a_host_of_another_cluster_is_refused(hosts: Hosts, laptop: Laptop, tmp_path: Path) -> None:
+    snapshot = save(hosts["cp1"], tmp_path / "etcd.db")
+    laptop.hosts += ",other"
+    with ControlPlane(tmp_path / "other", peers.newest(), name="other") as other:
+        other.wait_ready()
+        fill(other, 3)
+        assert (
+            laptop.error("recover", "--plan", "--from", f"cp1:{snapshot}")["what"] == "other belongs to another cluster"
+        )
+
+
 STEPS = ("cp2:join", "cp1:bootstrap", "cp3:stand_by", "cp2:store_plan", "cp3:join", "cp1:back_up", "cp3:record_event")
 STEPS_BACK = ("cp2:restore_old_state", "cp1:stop_new_member", "cp3:record_event")
 INTERRUPTIONS = list(itertools.product(("CUT", "KILL"), STEPS, ("--rollback", "--resume")))
@@ -199,7 +213,9 @@ def test_an_interrupted_recovery_ends_with_one_cluster(
         if way_out == "--rollback" and "store_plan" not in step:
             again = STEPS_BACK[STEPS.index(step) % len(STEPS_BACK)]
             assert laptop.run("recover", "--yes", way_out, **{fault: again}).returncode == interrupted.returncode
-        laptop.json("recover", "--yes", way_out)
+        if way_out == "--resume" and "store_plan" in step:
+            assert laptop.error("recover", "--yes", way_out)["code"] == "cluster-healthy", "it has taken writes since"
+        laptop.json("recover", "--yes", way_out, "--cluster-name", "cp1")
         hosts.wait_ready()
     old, new = ([write for write in ledger if (write.revision > RAISED) == is_new] for is_new in (False, True))
     if new:

@@ -9,11 +9,12 @@ Each arrow waits for all hosts. So the old and the new cluster never run at the 
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 
 from backstay import errors
+from backstay.cluster.start_timeouts import ELECTION_SECONDS
 from backstay.errors.suggest import OWN, Command, options, suggest
 from backstay.recover import JoinReport, RecoverReport
 from backstay.recover.host.plan import ID_FORMAT
@@ -23,6 +24,7 @@ from backstay.recover.votes import seconds_of
 from backstay.remote.hosts import Hosts
 from backstay.remote.lock import announce, lock_host
 from backstay.remote.recovery import steps
+from backstay.remote.recovery.inspection import is_serving
 from backstay.remote.recovery.journal import HostProgress, read_progress, record_event, store_plan
 from backstay.remote.recovery.new_backups import start_new_backups
 from backstay.remote.recovery.plan import BEST_SOURCE, Action, ClusterPlan, PlannedHost
@@ -77,8 +79,12 @@ class Driver:
         self._parts: dict[str, PlannedHost] = {}
 
     def new_plan_id(self, now: datetime) -> str:
-        """The id for a new plan. Raises `RECOVERY_UNFINISHED` while the last plan can be resumed."""
-        if self._state in (State.RUNNING, State.ROLLING_BACK) and not any(map(self._is_gone, self._last_plan.hosts)):
+        """The id for a new plan. Raises `RECOVERY_UNFINISHED` while the last plan can be rolled back instead."""
+        is_open = self._state in (State.RUNNING, State.ROLLING_BACK) and self._last_plan.source is not None
+        # Once the new cluster has served, a second accident must not force a rollback of its writes.
+        has_served = any(one.has_begun and one.own.action is Action.JOIN for one in self._progress.values())
+        is_open &= self._state is State.ROLLING_BACK or not has_served
+        if is_open and not any(map(self._is_gone, self._last_plan.hosts)):
             raise errors.RECOVERY_UNFINISHED.error(
                 f"the recovery {self._last_id} is not finished", next_step=self._way_on()
             )
@@ -92,13 +98,26 @@ class Driver:
             raise errors.RECOVERY_UNFINISHED.error(
                 f"the rollback of {self._last_id} is not finished", next_step=self._way_on()
             )
-        return self._last_plan
+        plan = self._last_plan
+        self._assign_parts(plan)
+        waiting = [name for name in self._doing(Action.BOOTSTRAP, Action.JOIN) if not self._has_begun(name)]
+        if waiting and self._state is State.FINISHED:
+            raise errors.RECOVERY_ABSENT.error(
+                f"the recovery {plan.id} is finished, and {waiting[0]} no longer has its result",
+                next_step=f"make a new plan: `{self._command(Command(''))}`",
+            )
+        serving = self._serving([name for name in waiting if not self._parts[name].is_new], patience=0.0)
+        # Members that still serve may have got writes of which nobody knew at the confirmation.
+        return replace(plan, replaces_serving=tuple(self._parts[name].member for name in serving))
 
     def plan_to_roll_back(self) -> ClusterPlan:
         """The last plan, if all its hosts can go back. Raises `RECOVERY_ABSENT` and `ROLLBACK_REFUSED`."""
         plan = self._last_plan
         self._assign_parts(plan)
-        self._hosts.run(lambda host: host.call(steps.check_rollback, self._request.public, self._gone), self._progress)
+        absent = tuple(part for part in plan.hosts if part not in self._parts.values())
+        self._hosts.run(
+            lambda host: host.call(steps.check_rollback, self._request.public, self._gone, absent), self._progress
+        )
         return plan
 
     def recover(self, plan: ClusterPlan) -> ClusterReport:
@@ -141,7 +160,7 @@ class Driver:
     def _bootstrap(self, plan: ClusterPlan, founder: str) -> steps.Founded:
         assert plan.source is not None
         votes = {}
-        if founder not in self._progress or not self._progress[founder].has_begun:
+        if not self._has_begun(founder):
             self._refuse_second_bootstrap()
             self._announce("stopping all hosts")
             self._hosts.run(lambda host: host.call(steps.stop_api_server), self._doing(Action.RESTART_API_SERVER))
@@ -169,6 +188,12 @@ class Driver:
     def _finish(self) -> tuple[tuple[str, ...], tuple[str, ...]]:
         """Returns the new backups, and a note for each one that failed."""
         self._announce("finishing")
+        members = [name for name, part in self._parts.items() if part.member]
+        if down := set(members).difference(self._serving(members, patience=ELECTION_SECONDS)):
+            raise errors.CLUSTER_UNAVAILABLE.error(
+                f"all steps are done, but etcd on {', '.join(sorted(down))} does not serve",
+                next_step=f"run `{suggest(OWN, 'backstay doctor {}', self._hosts.option)}`",
+            )
         self._hosts.run(lambda host: host.call(steps.start_api_server), self._doing(Action.RESTART_API_SERVER))
         backups, notes = list[str](), list[str]()
         for name in self._doing(Action.BOOTSTRAP, Action.JOIN):
@@ -226,6 +251,13 @@ class Driver:
             "the host with the data for this recovery is gone",
             next_step=f"make a new plan: `{self._command(Command(''))}`",
         )
+
+    def _has_begun(self, name: str) -> bool:
+        return name in self._progress and self._progress[name].has_begun
+
+    def _serving(self, names: Sequence[str], *, patience: float) -> list[str]:
+        answers = self._hosts.run(lambda host: host.call(is_serving, self._request.public, patience), names)
+        return [name for name, serves in answers.items() if serves]
 
     def _doing(self, *actions: Action) -> list[str]:
         return [name for name, part in self._parts.items() if part.action in actions]

@@ -12,6 +12,7 @@ from backstay.etcd.health import serves_reads
 from backstay.formats.membership import Member
 from backstay.history.fingerprint_file import encode_fingerprint
 from backstay.host.control_plane import is_locked
+from backstay.recover import JoinPlan
 from backstay.recover.bootstrap.old_cluster import (
     accepts,
     known_members,
@@ -62,6 +63,7 @@ class HostState:
     name: str
     line: Survivor | None = None
     serves: bool = False
+    is_joining: bool = False
     url: str = ""
     peer_urls: tuple[str, ...] = ()
     members: tuple[Member, ...] = ()
@@ -83,7 +85,9 @@ class HostState:
 def inspect_host(session: Session, request: Request) -> HostState:
     """Raises `RECOVERY_UNFINISHED`, `CLUSTER_HEALTHY` if it is unknown whether etcd serves, and as `gather_host` does."""
     here = ThisHost(session, request)
-    here.recovery.refuse_unfinished()
+    is_joining = isinstance(here.stopped, JoinPlan)
+    if not is_joining:  # a join cannot be finished once its cluster is lost
+        here.recovery.refuse_unfinished()
     if is_new(here.discovery) or external_etcd(here.discovery) is not None:
         return HostState(role=Role.NEW if is_new(here.discovery) else Role.API_SERVER, name=node_name(session.host))
     here.progress.begin("examining etcd", None)
@@ -98,6 +102,7 @@ def inspect_host(session: Session, request: Request) -> HostState:
         name=facts.cluster_name,
         line=line,
         serves=serves,
+        is_joining=is_joining,
         url=facts.join_url,
         peer_urls=own_member(facts.etcd, members).peer_urls,
         members=members,
@@ -105,9 +110,9 @@ def inspect_host(session: Session, request: Request) -> HostState:
     )
 
 
-def is_serving(session: Session, request: Request) -> bool:
-    """Whether the member serves at this moment."""
-    return _serves(session, ThisHost(session, request).facts(), 0.0)
+def is_serving(session: Session, request: Request, patience: float) -> bool:
+    """Whether the member serves, now or within these seconds."""
+    return _serves(session, ThisHost(session, request).facts(), patience)
 
 
 def list_sources(session: Session, request: Request) -> Inventory:

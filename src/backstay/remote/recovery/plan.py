@@ -55,6 +55,7 @@ class PlannedHost:
     state: str
     action: Action
     is_new: bool = False
+    peer_urls: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -13,7 +13,7 @@ from urllib.parse import urlsplit
 
 from backstay import errors
 from backstay.errors import BackstayError
-from backstay.errors.suggest import OWN, Command, options, suggest
+from backstay.errors.suggest import OWN, Command, on_host, options, suggest
 from backstay.recover import RecoverPlan
 from backstay.recover.bootstrap.old_cluster import name_of
 from backstay.recover.sources.candidate import Kind
@@ -68,7 +68,7 @@ class Planner:
     def refuse_changes(self) -> None:
         """Raise `RECOVERY_OVERTAKEN` if a member has begun to serve while somebody was reading the plan."""
         down = [name for name in self._having(Role.MEMBER) if name not in self._serving]
-        answers = self._hosts.run(lambda host: host.call(is_serving, self._request.public), down)
+        answers = self._hosts.run(lambda host: host.call(is_serving, self._request.public, 0.0), down)
         if back := [name for name, serves in answers.items() if serves]:
             raise errors.RECOVERY_OVERTAKEN.error(
                 f"etcd on {', '.join(back)} serves again, so nothing was changed",
@@ -143,6 +143,13 @@ class Planner:
 
     def _plan_joins(self, kept: str) -> ClusterPlan:
         cluster, joining = self._states[kept], self._outside_of(kept)
+        if unfinished := [name for name, state in self._states.items() if state.is_joining]:
+            resume = on_host(unfinished[0], suggest(OWN, "sudo backstay recover --resume"))
+            raise errors.RECOVERY_UNFINISHED.error(
+                f"the join of {unfinished[0]} is not finished",
+                next_step=f"run `{self._command(Command('--resume'))}`; or, if it was begun without --hosts, `{resume}`",
+            )
+        self._refuse_strangers(kept)
         replaced = {self._states[name].name for name in joining}
         down = [member for member in cluster.members if name_of(member) in (*cluster.silent, *replaced)]
         if missing := [name_of(member) for member in down if name_of(member) not in (*replaced, *self._gone)]:
@@ -175,6 +182,7 @@ class Planner:
 
     def _plan_bootstrap(self, places: Sequence[str], wanted: SourceOptions) -> ClusterPlan:
         founder, preview = self._find_founder(places, wanted)
+        self._refuse_strangers(founder, [other.url for other in preview.addresses])
         source = PlannedSource(
             options=wanted if preview.adopts_log and not wanted.at else SourceOptions.of(preview.sources[0]),
             row=preview.sources[0],
@@ -242,7 +250,6 @@ class Planner:
                 preview_host, self._request.public, files if others[host.name].is_new else (), url, plan.join_id
             )
 
-        self._refuse_strangers(first)
         return tuple(
             f"{name}: {notice}" for name, notices in self._hosts.run(preview, others).items() for notice in notices
         )
@@ -254,6 +261,7 @@ class Planner:
                 member=state.name if state.role is not Role.API_SERVER else "",
                 state=str(state),
                 action=actions.get(name, Action.KEEP),
+                peer_urls=state.peer_urls,
                 is_new=state.role is Role.NEW,
             )
             for name, state in self._states.items()
@@ -283,15 +291,17 @@ class Planner:
             if name in self._gone or self._states[name].name in self._gone:
                 raise errors.USAGE.error(f"{name} answers, so it is not gone", next_step="leave out its --gone")
 
-    def _refuse_strangers(self, first: str) -> None:
-        """A mistyped name must not cost another cluster a member."""
+    def _refuse_strangers(self, first: str, in_source: Sequence[str] = ()) -> None:
+        """A mistyped name must not cost another cluster a member. Two hosts belong together if they know a common address."""
         addresses = {
             name: {*state.peer_urls, *(url for member in state.members for url in member.peer_urls)}
             for name, state in self._states.items()
         }
+        ours = {*addresses[first], *in_source}
+        for _ in addresses:
+            ours.update(*(known for known in addresses.values() if known & ours))
         for name, state in self._states.items():
-            others = {url for other in addresses if other != name for url in addresses[other]}
-            if name != first and len(state.members) > 1 and addresses[first] and addresses[name].isdisjoint(others):
+            if state.members and not self._is_empty(name) and ours.isdisjoint(addresses[name]):
                 raise errors.HOSTS_DIFFER.error(
                     f"{name} belongs to another cluster",
                     why=f"its members are {', '.join(map(name_of, state.members))}",

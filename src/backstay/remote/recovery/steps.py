@@ -16,7 +16,7 @@ from backstay.recover import (
     plan_join,
     plan_stand_by,
 )
-from backstay.recover.bootstrap.old_cluster import name_of, stored
+from backstay.recover.bootstrap.old_cluster import accepts, name_of, stored
 from backstay.recover.bootstrap.survivors import Survivor
 from backstay.recover.journal import RecoveryJournal
 from backstay.recover.remove_member import remove
@@ -24,7 +24,7 @@ from backstay.recover.states import IN_ROLLBACK
 from backstay.recover.votes import Answers
 from backstay.remote.recovery.api_servers import ApiServerHost
 from backstay.remote.recovery.journal import current_journal
-from backstay.remote.recovery.plan import Action, PlannedSource
+from backstay.remote.recovery.plan import Action, PlannedHost, PlannedSource
 from backstay.remote.recovery.preview import join_options, planned_bootstrap, refuse_missing_members
 from backstay.remote.recovery.request import Request, ThisHost
 from backstay.remote.session import Session
@@ -115,18 +115,24 @@ def back_up(session: Session, request: Request) -> RecoveryBackup:
     return back_up_recovered(ThisHost(session, request).sources, session.host, session)
 
 
-def check_rollback(session: Session, request: Request, gone: tuple[str, ...]) -> None:
+def check_rollback(session: Session, request: Request, gone: tuple[str, ...], absent: tuple[PlannedHost, ...]) -> None:
     """Raise `ROLLBACK_REFUSED` or `SOURCE_NOT_FOUND` if this host cannot go back. Changes nothing."""
     journal = current_journal(session)
     recoveries = journal.recoveries(session)
     if len(recoveries) > 1 or (recoveries and journal.own.action is Action.KEEP):
         raise _overtaken(recoveries[-1])
+    has_changed_members = any(own.has_begun("remove") or own.has_begun("add") for own in recoveries)
+    if journal.plan.source is None and (has_changed_members or journal.plan.removed):
+        raise errors.ROLLBACK_REFUSED.error(
+            "a join cannot be undone, because the cluster never accepts a removed member again",
+            next_step="use --resume with the same --hosts, or make a new plan. The old data is kept",
+        )
+    if running := [host.host for host in absent if any(map(accepts, host.peer_urls))]:
+        raise errors.ROLLBACK_REFUSED.error(
+            f"etcd still runs on {', '.join(running)}, so there might be two clusters after a rollback",
+            next_step="power that host off, or repair ssh to it and leave out its --gone",
+        )
     for own in recoveries:
-        if journal.plan.source is None and (own.has_begun("remove") or own.has_begun("add")):
-            raise errors.ROLLBACK_REFUSED.error(
-                "a join cannot be undone, because the cluster no longer accepts the old data of this host",
-                next_step="if the join is not finished, use --resume with the same --hosts. The old data is kept",
-            )
         ThisHost(session, request).recovery.require_undoable(own)
         is_exchanged = own.result("exchange") is not None and own.state not in IN_ROLLBACK
         members = stored(own.plan.data_directory).members if is_exchanged else ()

@@ -80,7 +80,8 @@ def rollback_plan_text(plan: ClusterPlan) -> str:
 def rollback_text(report: ClusterRollback) -> str:
     """The report of a rollback."""
     kept = [("Kept", f"{path} on {host}") for host, paths in report.kept.items() for path in paths]
-    return pairs([("Rolled back", f"{report.id} on {', '.join(report.kept)}"), *kept])
+    state = ("State", "as before the recovery: a host whose data was damaged or missing does not serve")
+    return pairs([("Rolled back", f"{report.id} on {', '.join(report.kept)}"), *kept, state])
 
 
 def _loss_in_plan(source: PlannedSource) -> str:

@@ -78,7 +78,7 @@ def recover_hosts(call: Call, options: ClusterOptions, *, resume: bool, rollback
         plan = planner.plan(wanted, partial(ask_for_source, call, progress)) if planner else driver.plan_to_resume()
         if not show_plan(call, progress, plan, lambda: texts.plan_text(plan)):
             return
-        if planner is not None:
+        if planner is not None or plan.replaces_serving:
             _confirm(call, plan, options.cluster_name)
         with outliving_the_terminal():
             if planner is not None:
