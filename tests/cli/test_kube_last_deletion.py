@@ -2,23 +2,31 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
+import re
 from collections.abc import Iterator
 from datetime import timedelta
 from pathlib import Path
 from typing import Any
+from unittest import mock
 
 import pytest
 
 from backstay.blobs.local import LocalStore
 from backstay.cli.app import run
 from backstay.etcd import Client, ConnectionOptions
+from backstay.resolve import last_whole_state
 from tests.support import peers
 from tests.support.etcd_process import EtcdProcess
 from tests.support.followed_cluster import BatchWriter
 from tests.support.sample_repository import Cluster, SampleRepository
 from tests.support.sampling import few
 from tests.support.small_api_server import small_api_server
+
+
+class Unclear(Exception):
+    """The command has asked for one of the states in `args`."""
 
 
 class History:
@@ -39,12 +47,27 @@ class History:
         self.wait(days=1)
         self.back_up()
 
-    def put(self, name: str, **metadata: str) -> None:
+    def put(self, name: str, **metadata: Any) -> None:
         namespace, _, own = name.rpartition("/")
         metadata |= {"name": own, "uid": name, **({"namespace": namespace} if namespace else {})}
         whole = {"apiVersion": "v1", "kind": "ConfigMap" if namespace else "Namespace", "metadata": metadata}
         self.cluster.put(key_of(name), json.dumps(whole).encode())
         self.wait(seconds=1)
+
+    def edit(self, name: str, value: str, manager: str = "kubectl") -> None:
+        entry = {"manager": manager, "operation": "Update", "time": self._repo.now.isoformat()}
+        self.put(name, labels={"value": value}, managedFields=[entry], generation=self.cluster.revision)
+
+    def value(self, name: str) -> str:
+        """Of the running etcd."""
+        with Client(ConnectionOptions.of([self._etcd.endpoint])) as client:
+            return str(json.loads(client.kv.range(key_of(name)).items[0].value)["metadata"]["labels"]["value"])
+
+    def days_pass(self, count: int) -> None:
+        for _ in range(count):
+            self.wait(days=1)
+            self.put("other/c")
+            self.back_up()
 
     def delete(self, *names: str) -> None:
         for name in names:
@@ -84,6 +107,8 @@ class History:
         environment = {"BACKSTAY_STATE_DIR": str(self._directory / "state")}
         status = run(["kube", *words, str(self._directory / "near"), *after, "-o", "json"], environment)
         out, self.said = self._capsys.readouterr()
+        if "source-unclear" in self.said:
+            raise Unclear(*re.findall(r"\(--at (\S+)\)", self.said))
         assert status in (0, 3), self.said
         return json.loads(out)
 
@@ -139,3 +164,56 @@ def test_the_last_accident_among_the_chosen_objects_counts_and_at_changes_nothin
     assert history.lost("--at", "latest") == {"a", "b", "c"}
     assert "the last state before" not in history.said
     assert history.restore("configmap", "old", "c") == {"old", "c"}
+
+
+@pytest.mark.parametrize("kept_in", ["nothing", "backup", "history", "archive"])
+def test_an_overwritten_object_gets_its_state_before_the_last_edit_by_a_person(kept_in: str, history: History) -> None:
+    history.edit("shop/a", "ancient")
+    history.days_pass(1)
+    history.edit("shop/a", "good")
+    history.days_pass(1 if kept_in in ("nothing", "backup") else 0)
+    history.edit("shop/a", "bad")
+    if kept_in == "archive":
+        history.archive()
+    elif kept_in != "nothing":
+        history.back_up(compacts=kept_in == "backup")
+        history.days_pass(3)
+        history.edit("shop/a", "adjusted", "kube-controller-manager")
+    history.start()
+    assert history.restore("-n", "shop", "--overwrite", "cm/a") == {"a"}
+    assert history.value("shop/a") == "good"
+    with contextlib.suppress(Unclear):
+        history.restore("-n", "shop", "--overwrite", "cm/a")
+    assert history.value("shop/a") == "good", "a second run neither undoes the first one, nor goes further back"
+
+
+def test_newer_backups_are_passed_over_only_for_a_named_object_or_after_a_question(history: History) -> None:
+    history.days_pass(4)
+    history.start()
+    with pytest.raises(Unclear) as asked:
+        history.restore("-n", "shop")
+    newest, before = asked.value.args
+    assert history.restore("-n", "shop", "--at", newest) == set()
+    assert history.restore("-n", "shop", "--at", before) == {"old"}
+    history.start()
+    assert history.restore("-n", "shop", "cm/old") == {"old"}
+
+
+def test_an_edit_is_not_undone_together_with_a_later_deletion_without_a_question(history: History) -> None:
+    for value in ("good", "bad"):
+        history.edit("shop/a", value)
+        history.days_pass(1)
+    history.delete("shop/b")
+    history.days_pass(1)
+    history.start()
+    with pytest.raises(Unclear):
+        history.restore("-n", "shop", "--overwrite", "cm/a")
+    assert history.restore("-n", "shop", "cm/a", "--overwrite", "cm/a") == {"a"}
+
+
+def test_a_quiet_namespace_is_searched_without_opening_each_backup(history: History) -> None:
+    history.days_pass(20)
+    history.start()
+    with mock.patch.object(last_whole_state, "open_state", wraps=last_whole_state.open_state) as opened:
+        assert history.lost("-n", "other") == set()
+    assert opened.call_count == 3

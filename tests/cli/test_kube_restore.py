@@ -5,7 +5,10 @@
 
 from __future__ import annotations
 
+import base64
+import gzip
 import json
+import shlex
 import signal
 import subprocess
 import sys
@@ -16,6 +19,7 @@ from typing import Any
 
 import pytest
 
+from backstay import connect
 from backstay.cli.app import run
 from tests.support import peers
 from tests.support.etcd_process import EtcdProcess
@@ -29,6 +33,7 @@ PLACES = {
     "PersistentVolume": "persistentvolumes", "PersistentVolumeClaim": "persistentvolumeclaims",
     "StatefulSet": "statefulsets", "Pod": "pods", "Node": "minions", "ClusterRoleBinding": "clusterrolebindings",
     "Deployment": "deployments", "ReplicaSet": "replicasets", "PriorityClass": "priorityclasses", "Order": f"{GROUP}/orders",
+    "RoleBinding": "rolebindings", "Ingress": "ingress",
     "CustomResourceDefinition": "apiextensions.k8s.io/customresourcedefinitions",
 }  # fmt: skip
 
@@ -100,7 +105,10 @@ def backup(tmp_path: Path, *objects: Json) -> Path:
 
 
 def restore(server: SmallApiServer, source: Path, *words: str) -> int:
-    return run(["kube", "restore", str(source), "--kubeconfig", str(server.kubeconfig), "--wait", "0s", *words], {})
+    return run(
+        ["kube", "restore", str(source), "--kubeconfig", str(server.kubeconfig), "--wait", "0s", *words],
+        {"BACKSTAY_STATE_DIR": str(source.parent / "state")},
+    )
 
 
 def actions(capsys: pytest.CaptureFixture[str]) -> dict[str, str]:
@@ -537,3 +545,144 @@ def test_an_object_that_is_being_deleted_is_a_loss_with_its_finalizers(
     assert words in capsys.readouterr().out
     assert restore(server, source, "-y") == 75
     assert words in capsys.readouterr().out
+
+
+RBAC = "rbac.authorization.k8s.io/v1"
+BUILT_IN = {"labels": {"kubernetes.io/bootstrapping": "rbac-defaults"}}
+OF_HELM = {"annotations": {"meta.helm.sh/release-name": "app", "meta.helm.sh/release-namespace": "shop"}}
+
+
+def put_all(etcd: EtcdProcess, *objects: Json) -> None:
+    with connect(etcd.endpoint) as client:
+        for each in objects:
+            client.put(key_of(each), json.dumps(each))
+
+
+@pytest.mark.parametrize(
+    ("before", "change", "path"),
+    [
+        (made("Service", "x", spec={"clusterIP": "10.0.0.1"}), {"spec": {"clusterIP": "10.0.0.2"}}, "spec.clusterIP"),
+        (
+            made("PersistentVolumeClaim", "x", spec={"volumeName": "a"}),
+            {"spec": {"volumeName": "b"}},
+            "spec.volumeName",
+        ),
+        (made("ClusterRoleBinding", "x", RBAC, metadata=BUILT_IN), {"subjects": [{"name": "all"}]}, "subjects"),
+    ],
+    ids=["address", "volume", "built-in"],
+)
+def test_lost_diff_and_restore_agree_about_an_object_that_was_created_again(
+    before: Json,
+    change: Json,
+    path: str,
+    server: SmallApiServer,
+    etcd: EtcdProcess,
+    tmp_path: Path,
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    source, kind = backup(tmp_path, ROOT, SHOP, before), before["kind"].lower()
+    put_all(etcd, SHOP, before | change | {"metadata": before["metadata"] | {"uid": "new"}})
+    assert restore(server, source, "--dry-run") == 3
+    assert path in capsys.readouterr().out
+    for words in (["lost", "--from", str(source)], ["diff", str(source), "live"]):
+        command = ["kube", *words, "--endpoints", etcd.endpoint]
+        run([*command, f"{kind}/x"], {})
+        assert path in capsys.readouterr().out
+        assert run([*command, f"{kind}/typo"], {}) != 0
+        assert "object-not-found" in capsys.readouterr().err
+
+
+def test_added_objects_are_listed_pruned_only_within_the_selection_and_can_be_put_back(
+    server: SmallApiServer, etcd: EtcdProcess, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    source = backup(tmp_path, ROOT, SHOP, CONFIG)
+    database = made("StatefulSet", "db", "apps/v1")
+    claims = [made("PersistentVolumeClaim", "new"), made("PersistentVolumeClaim", "db-0", metadata=owned_by(database))]
+    tracked = made("Secret", "added", metadata={"labels": {"kustomize.toolkit.fluxcd.io/name": "apps"}})
+    put_all(etcd, SHOP, CONFIG, tracked, database, *claims, made("Secret", "added", namespace="other"))
+    assert restore(server, source, "-n", "shop", "-y") == 3
+    assert "secrets/added -n shop" in capsys.readouterr().out
+    assert restore(server, source, "-n", "shop", "-y", "--prune", "configmaps") == 0
+    assert restore(server, source, "-n", "shop", "-y", "--prune", "-l", "app=none") == 0
+    put_all(etcd, CONFIG | {"data": {"a": "2"}})
+    words = ("-n", "shop", "--prune", "--overwrite", "cm/app")
+    assert restore(server, source, *words, "--dry-run") == 3
+    plan = capsys.readouterr()
+    assert "data.a: 2 -> 1" in plan.out and "Flux manages secrets/added" in plan.err
+    assert server.writes == [] and not (tmp_path / "state").exists()
+
+    assert restore(server, source, *words, "-y", "-o", "json") == 3
+    report = json.loads(capsys.readouterr().out)
+    assert {each["name"]: each["deleted"] for each in report["added"]} == {"added": True, "new": False, "db": False}
+    assert [path for method, path in server.writes if method == "DELETE"] == ["/api/v1/namespaces/shop/secrets/added"]
+    _, _, _, saved, *undo = shlex.split(report["undo"])
+    assert Path(saved).stat().st_mode & 0o777 == 0o600
+    assert restore(server, Path(saved), "--prune", "-y") == 2
+    assert restore(server, Path(saved), *undo, "-y") == 0
+    assert server.find("secret", "added", "shop") and (server.find("cm", "app", "shop") or {})["data"] == {"a": "2"}
+
+    assert restore(server, source, "-n", "shop", "--prune", "-y", "pvc/typo") != 0
+    assert restore(server, source, "-n", "shop", "--prune", "-y", "pvc/new") == 0
+    assert server.find("pvc", "new", "shop") is None and server.find("pvc", "db-0", "shop")
+    assert restore(server, backup(tmp_path, SHOP), "-n", "shop", "--prune", "-y") == 2, "not a whole cluster"
+
+
+def helm_record(revision: int, status: str, *objects: Json) -> Json:
+    release = json.dumps({"manifest": "\n---\n".join(map(json.dumps, objects)), "status": status})
+    packed = base64.b64encode(base64.b64encode(gzip.compress(release.encode()))).decode()
+    labels = {"owner": "helm", "name": "app", "version": str(revision), "status": status}
+    return made("Secret", f"sh.helm.release.v1.app.v{revision}", data={"release": packed}, metadata={"labels": labels})
+
+
+def test_a_helm_release_goes_back_whole_or_not_at_all(
+    server: SmallApiServer, etcd: EtcdProcess, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    good, bad = (made("ConfigMap", "settings", data={"v": value}, metadata=OF_HELM) for value in ("good", "bad"))
+    added = made("Service", "debug", metadata=OF_HELM)
+    source = backup(tmp_path, ROOT, SHOP, good, helm_record(1, "deployed", good))
+    put_all(etcd, SHOP, added, helm_record(2, "deployed", bad, added), helm_record(1, "superseded", good), bad)
+    both = ("--overwrite", "secrets,configmaps")
+    for part in (both, ("--prune",), ("--prune", "--overwrite", "cm"), ("--prune", *both, "secrets,configmaps")):
+        assert restore(server, source, "-n", "shop", "-y", *part) == 3
+        assert "helm rollback app 1 -n shop" in capsys.readouterr().err
+    assert server.writes == []
+    assert restore(server, source, "-n", "shop", "-y", "--prune", *both) == 0
+    assert server.find("secret", "sh.helm.release.v1.app.v2", "shop") is server.find("svc", "debug", "shop") is None
+
+
+def test_a_copy_takes_nothing_of_the_original_and_names_what_points_there(
+    server: SmallApiServer, etcd: EtcdProcess, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    spec = {
+        "type": "NodePort",
+        "clusterIP": "10.0.0.1",
+        "externalIPs": ["192.0.2.1"],
+        "ports": [{"port": 80, "nodePort": 30080}],
+    }
+    original = [
+        SHOP,
+        made("Service", "web", spec=spec),
+        made("PersistentVolume", "disk"),
+        made("PersistentVolumeClaim", "data", spec={"volumeName": "disk"}),
+        made("Secret", "db", data={"url": base64.b64encode(b"postgres://db.shop.svc/orders").decode()}),
+        made("RoleBinding", "read", RBAC, subjects=[{"kind": "ServiceAccount", "name": "web", "namespace": "shop"}]),
+        made("Ingress", "web", "networking.k8s.io/v1"),
+        helm_record(1, "deployed"),
+    ]
+    put_all(etcd, *original)
+    source = backup(tmp_path, ROOT, *original)
+    for wrong in (("copy",), ("shop", "-n", "shop"), ("Copy!", "-n", "shop"), ("copy", "-n", "shop", "--prune")):
+        assert restore(server, source, "-y", "--to-namespace", *wrong) == 2
+    for _ in range(2):
+        assert restore(server, source, "-n", "shop", "--to-namespace", "copy", "-y") == 0
+    said = capsys.readouterr().err
+    assert "secrets/db -n copy still points to shop in data.url" in said and "postgres" not in said
+    assert "Ingress shop/web is not copied" in said and "EMPTY" in said
+    assert not any("shop" in path or "disk" in path for _, path in server.writes)
+    copies = [
+        server.find(each["kind"].lower(), each["metadata"]["name"], "copy")
+        for each in original[1:]
+        if "namespace" in each["metadata"]
+    ]
+    assert [each["kind"] for each in copies if each] == ["Service", "PersistentVolumeClaim", "Secret", "RoleBinding"]
+    assert not any(word in json.dumps(copies) for word in ('"10.0.0.1"', "192.0.2.1", ": 30080", "disk", "shop"))

@@ -20,6 +20,9 @@ from tests.support.peers import Peer, Tool
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.timeout(1800)]
 
+AS_IT_WAS = ("--missing-in", "live", "--keep-addresses")
+"""A Service with another address would count as changed."""
+
 
 def test_a_deleted_namespace_comes_back_and_nothing_is_lost(
     newest_peer: Peer, kubernetes: Tool, tmp_path: Path
@@ -37,7 +40,7 @@ def test_a_deleted_namespace_comes_back_and_nothing_is_lost(
         assert gone["counts"]["deleted"] >= 250
 
         begun = time.monotonic()
-        said = cli.bring_back(snapshot, "-n", NAMESPACE, "--missing-in", "live")
+        said = cli.bring_back(snapshot, "-n", NAMESPACE, *AS_IT_WAS)
         seconds = time.monotonic() - begun
         kept = cli.wait_until_nothing_is_lost(snapshot, "-n", NAMESPACE)
         cli.wait_for(lambda: cli.count("pods") >= 30, "the controllers make no pods again")
@@ -49,9 +52,9 @@ def test_a_deleted_namespace_comes_back_and_nothing_is_lost(
         )
 
     with cluster(tmp_path / "second", newest_peer, kubernetes) as cli:
-        cli.bring_back(snapshot, "--missing-in", "live", fails=True)  # what has no definition yet is refused
+        cli.bring_back(snapshot, *AS_IT_WAS, fails=True)  # what has no definition yet is refused
         cli.wait_for(lambda: cli.kubectl("get", "cars", "-A", fails=True).returncode == 0, "the kind is not served")
-        said = cli.bring_back(snapshot, "--missing-in", "live")
+        said = cli.bring_back(snapshot, *AS_IT_WAS)
         kept = cli.wait_until_nothing_is_lost(snapshot)
         report(f"into an empty cluster: {kept['restored']} restored", said)
 

@@ -59,7 +59,14 @@ class Cluster(ClusterCli):
 
     def restore(self, source: Path | str, *words: str, status: int = 0) -> subprocess.CompletedProcess[str]:
         """Restore, and check the exit status."""
-        known = ["--kubeconfig", str(self.kubeconfig), "-y", "--wait", "60s"]
+        known = [
+            "--kubeconfig",
+            str(self.kubeconfig),
+            "-y",
+            "--wait",
+            "60s",
+            f"--state-dir={self.kubeconfig.parent}/state",
+        ]
         ended = self.backstay("kube", "restore", str(source), *known, *words, fails=True)
         assert ended.returncode == status, f"{ended.returncode}: {ended.stdout}{ended.stderr}"
         return ended

@@ -2,6 +2,8 @@
 
 A case deletes a namespace, a kind, a definition, an owner or any object, with one of the propagation policies. The comparison
 with the state before shares no code with backstay. All cases use one cluster, so each also works on the results of the others.
+
+A second kind of case edits and adds objects, or upgrades a Helm release, and lets backstay find the state in a repository.
 """
 
 from __future__ import annotations
@@ -10,33 +12,50 @@ import contextlib
 import copy
 import json
 import random
+import shlex
+import subprocess
 import sys
 from collections import Counter
 from collections.abc import Iterator
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any, NamedTuple
+from unittest import mock
 
 import pytest
 
 from backstay.cli.app import run
+from backstay.runtime.clock import SystemClock
 from tests.support import peers
 from tests.support.kubelet import PKI
 from tests.support.kubernetes_api import KubernetesApi, Refused
 from tests.support.kubernetes_cases import differences
 from tests.support.kubernetes_cli import ClusterCli
-from tests.support.operator_cluster import FastControlPlane, Json, Name, OperatorCluster, wait_for
+from tests.support.operator_cluster import GITOPS, SHOP, FastControlPlane, Json, Name, OperatorCluster, wait_for
 from tests.support.peers import Tool
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.timeout(900)]
 
 State = dict[Name, Json]
-CASES = 200
+CASES, CHANGES = 200, 100
 DEFINITIONS = "customresourcedefinitions.apiextensions.k8s.io"
 SPARED = ("apiservices", "ipaddresses", "servicecidrs", "flowschemas", "prioritylevelconfigurations")
 """The API server needs these to answer the test itself."""
 PASSING = ("foregroundDeletion", "orphan", "customresourcecleanup.apiextensions.k8s.io", "kubernetes.io/pvc-protection",
            "batch.kubernetes.io/job-tracking")  # fmt: skip
 """Finalizers that Kubernetes removes by itself in this cluster."""
+ADDED: dict[str, Json] = {
+    "configmaps": {},
+    "networkpolicies.networking.k8s.io": {
+        "apiVersion": "networking.k8s.io/v1",
+        "kind": "NetworkPolicy",
+        "spec": {"podSelector": {}},
+    },
+    "cars.example.test": {"apiVersion": "example.test/v1", "kind": "Car", "spec": {}},
+    "persistentvolumeclaims": {
+        "spec": {"accessModes": ["ReadWriteMany"], "resources": {"requests": {"storage": "1Gi"}}}
+    },
+}
 
 
 class Site(NamedTuple):
@@ -130,6 +149,150 @@ def test_an_aggregated_role_that_its_controller_created_again_is_completed(site:
         status = run(restore, {})
         assert ("aggregationRule" in cluster.api.read(f"{roles}/edit")) is (manager == controller)
     assert status == 0 and not compare(before, cluster.wait_until_quiet())
+
+
+@pytest.mark.parametrize("seed", range(CHANGES))
+def test_a_bad_change_is_undone_or_is_named(
+    seed: int, site: Site, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    chance, cluster, near = random.Random(seed), site.cluster, tmp_path / "near"
+    environment = {"BACKSTAY_STATE_DIR": str(tmp_path / "state")}
+
+    def backstay(*words: object) -> tuple[int, Any, str]:
+        capsys.readouterr()
+        status = run([*map(str, words), "-o", "json"], environment)
+        said = capsys.readouterr()
+        return status, json.loads(said.out or "{}"), said.err
+
+    def back_up() -> str:
+        status, made, said = backstay("backup", near, *site.connection)
+        assert status == 0, said
+        return str(made["id"])
+
+    def restore(*words: str) -> tuple[int, Any, str]:
+        return backstay(
+            "kube", "restore", near, "-n", SHOP, "--kubeconfig", site.kubeconfig, "--wait", "60s", "-y", *words
+        )
+
+    assert backstay("init", near, "--new-identity", tmp_path / "key", "--recovery-kit", tmp_path / "kit")[0] == 0
+    environment["BACKSTAY_IDENTITY"] = str(tmp_path / "key")
+    sorts = chance.sample(["edit", "addition", "helm", "deletion"], chance.randint(1, 3))
+    if "helm" in sorts:
+        helm_upgrade(site, tmp_path, f"good-{seed}")
+    retired = add_object(cluster, ("configmaps", SHOP, "retired"))
+    back_up()
+    cluster.api.delete(cluster.path(retired))
+    before = cluster.wait_until_quiet()
+    back_up()
+    with mock.patch.object(SystemClock, "now", lambda _: datetime.now(UTC) + timedelta(minutes=2)):
+        good = back_up()  # the deliberate deletion is now older than any accident
+
+        overwritten = []
+        if "edit" in sorts:
+            for victim in chance.sample(sorted(name for name, each in before.items() if is_editable(name, each)), 2):
+                cluster.change(victim, spoil)
+                overwritten.append(chance.choice([victim[0], f"{victim[0]}/{victim[2]}"]))
+        if "addition" in sorts:
+            add_object(cluster, (chance.choice(list(ADDED)), SHOP, "added"))
+        if "deletion" in sorts:
+            cluster.api.delete(cluster.path(("configmaps", SHOP, "of-web")))
+        if "helm" in sorts:
+            helm_upgrade(site, tmp_path, "bad")
+            overwritten += ["configmaps", "secrets"]
+        bystander = add_object(cluster, ("configmaps", GITOPS, f"bystander-{seed}"))
+        spoiled = cluster.wait_until_quiet()
+        if chance.random() < 0.5:
+            back_up()
+
+    options = [*(f"--overwrite={word}" for word in overwritten), "--prune"]
+    drawn = [option for option in options if chance.random() < 0.75]
+    status, report, said = restore(*drawn)
+    if "source-unclear" in said:
+        status, report, said = restore(*drawn, "--at", good)
+    assert report, said
+    after = cluster.wait_until_quiet()
+    with capsys.disabled():
+        sys.stdout.write(f" {seed}: {'+'.join(sorts)} {' '.join(drawn)}, status {status}\n")
+    entries = [each for each in report["objects"] if each["outcome"] in ("failed", "different")]
+    entries += [each for each in report["added"] if not each["deleted"]]
+    named = {(each["resource"], each["namespace"], each["name"]) for each in entries}
+    assert changed_in_shop(before, after) <= (named if status else set()), said
+    assert retired not in after
+    outside = [{name: each for name, each in state.items() if name[1] != SHOP} for state in (spoiled, after)]
+    assert outside[0] == outside[1]
+    records = [each["metadata"].get("labels", {}) for each in after.values()]
+    assert "helm" not in sorts or sum(labels.get("status") == "deployed" for labels in records) == 1
+
+    if report["undo"] and chance.random() < 0.4:
+        status, _, said = backstay(*shlex.split(report["undo"])[1:], "-y")
+        assert status == 0, said
+        assert changed_in_shop(spoiled, cluster.wait_until_quiet()) <= before.keys() - spoiled.keys()
+    if ("persistentvolumeclaims", SHOP, "added") in spoiled:
+        assert restore("--at", good, "--prune", "pvc/added")[0] == 0
+    status, _, said = restore("--at", good, *options)
+    assert status == 0 and not changed_in_shop(before, cluster.wait_until_quiet()), said
+    cluster.api.delete(cluster.path(bystander))
+
+
+def test_a_copy_of_the_shop_leaves_the_original_alone(site: Site, tmp_path: Path) -> None:
+    cluster, backup = site.cluster, tmp_path / "backup.db"
+    before = cluster.wait_until_quiet()
+    assert run(["snapshot", "save", str(backup), *site.connection], {"HOME": str(tmp_path)}) == 0
+    words = ["-n", SHOP, "--to-namespace", "copy", "--kubeconfig", str(site.kubeconfig), "--wait", "60s", "-y"]
+    assert [run(["kube", "restore", str(backup), *words], {}) for _ in range(2)] == [0, 0]
+    after = cluster.wait_until_quiet()
+    assert {name: after[name] for name in before} == before
+    kinds = [{resource for resource, place, _ in after if place == namespace} for namespace in (SHOP, "copy")]
+    assert kinds[0] - kinds[1] <= {"ingresses.networking.k8s.io"}
+    cluster.api.delete(cluster.path(("namespaces", "", "copy")))
+    wait_for(lambda: ("namespaces", "", "copy") not in cluster.state(), "the copy is not deleted")
+
+
+def add_object(cluster: OperatorCluster, name: Name) -> Name:
+    cluster.api.create(cluster.path(name).rpartition("/")[0], {"metadata": {"name": name[2]}, **ADDED[name[0]]})
+    return name
+
+
+def is_editable(name: Name, each: Json) -> bool:
+    """Whether the object is one that people maintain by hand."""
+    is_made = name[0].startswith(("endpoint", "jobs")) or name[2].startswith(("kube-root", "sh.helm"))
+    return name[1] == SHOP and not is_made and "ownerReferences" not in each["metadata"]
+
+
+def spoil(found: Json) -> None:
+    if found["kind"] == "Role":
+        found["rules"] = []
+    elif found["kind"] == "ConfigMap":
+        found["data"] = {"spoiled": "yes"}
+    elif found["kind"] == "Deployment":
+        found["spec"]["minReadySeconds"] = 500
+    else:
+        found["metadata"].setdefault("labels", {})["spoiled"] = "yes"
+
+
+def helm_upgrade(site: Site, directory: Path, value: str) -> None:
+    """Install or upgrade the release `app`. The value `bad` also adds a NetworkPolicy."""
+    chart = directory / "chart"
+    (chart / "templates").mkdir(parents=True, exist_ok=True)
+    (chart / "Chart.yaml").write_text("{apiVersion: v2, name: app, version: 1.0.0}")
+    objects = [{"apiVersion": "v1", "kind": "ConfigMap", "data": {"value": value}}]
+    objects += [ADDED["networkpolicies.networking.k8s.io"]] if value == "bad" else []
+    for each in objects:
+        (chart / f"templates/{each['kind']}.yaml").write_text(
+            json.dumps({**each, "metadata": {"name": "of-helm"}}, indent=1)
+        )
+    words = ["upgrade", "--install", "--force-conflicts", "app", chart, "-n", SHOP, "--kubeconfig", site.kubeconfig]
+    subprocess.run(
+        [peers.tool("helm").program, *words], env={"HOME": str(directory)}, check=True, stdout=subprocess.DEVNULL
+    )
+
+
+def changed_in_shop(before: State, after: State) -> set[Name]:
+    added = {name for name in after.keys() - before.keys() if "ownerReferences" not in after[name]["metadata"]}
+    followers = ("endpoints", "replicasets")  # controllers copy the labels and settings of others into them
+    return {
+        name for name in added.union(compare(before, after)) if name[1] == SHOP and not name[0].startswith(followers)
+    }
 
 
 def accident(chance: random.Random, state: State) -> Accident:

@@ -42,6 +42,8 @@ _INSTALLATIONS = (  # each adds something, and leaves alone what exists
 _DOCUMENTED = (
     # Kubernetes: installing manifests, removing a node, encrypting the Secrets that exist, and admitting a privileged pod
     r"kubectl (apply|delete node|replace -f -|label namespace .* pod-security.kubernetes.io/enforce=)",
+    # Helm: returning to a revision, which it records as a new one
+    r"helm rollback",
     # kubeadm: managing certificates, the phases of `init`, and pulling its images
     r"kubeadm (certs renew|init phase|config images pull)",
     # k3s and RKE2, restoring a snapshot: without the line `server:`, and without the old `db` on the other servers

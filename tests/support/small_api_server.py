@@ -67,7 +67,7 @@ def small_api_server(endpoint: str, kubeconfig: Path) -> Iterator[SmallApiServer
                 self.end_headers()
                 self.wfile.write(text)
 
-            do_POST = do_PUT = do_PATCH = do_GET
+            do_POST = do_PUT = do_PATCH = do_DELETE = do_GET
 
             def log_message(self, format: str, *arguments: Any) -> None:
                 pass

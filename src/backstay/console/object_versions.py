@@ -11,7 +11,7 @@ from backstay.console.text_diff import parts
 from backstay.console.text_format import moment, read_stamp
 from backstay.console.value_format import Value
 from backstay.kube.compare import MISSING, FieldChange, compare_objects
-from backstay.kube.history.revisions import Chapter, Event
+from backstay.kube.history.revisions import Event, ObjectRevision
 from backstay.kube.objects.revision_times import Moments
 from backstay.kube.printers.json_text import compact_json
 from backstay.text.values import Revision
@@ -59,16 +59,16 @@ class Version(NamedTuple):
 
 
 def versions_of(
-    chapters: Sequence[Chapter],
+    revisions: Sequence[ObjectRevision],
     deleted: Mapping[Revision, Moments],
     here: int,
     link: Link,
 ) -> list[Version]:
-    """The versions in `chapters`, which are oldest first. `here` is the revision that the page shows."""
-    shown = max((chapter.revision for chapter in chapters if chapter.revision <= here), default=0)
+    """The versions in `revisions`, which are oldest first. `here` is the revision that the page shows."""
+    shown = max((entry.revision for entry in revisions if entry.revision <= here), default=0)
     found = [
-        _version(chapter, before, deleted, chapter.revision == shown, link)
-        for before, chapter in zip((None, *chapters), chapters, strict=False)
+        _version(entry, before, deleted, entry.revision == shown, link)
+        for before, entry in zip((None, *revisions), revisions, strict=False)
     ]
     grouped: list[Version] = []
     for version in reversed(found):
@@ -81,27 +81,27 @@ def versions_of(
 
 
 def _version(
-    chapter: Chapter,
-    before: Chapter | None,
+    entry: ObjectRevision,
+    before: ObjectRevision | None,
     deleted: Mapping[Revision, Moments],
     is_here: bool,
     link: Link,
 ) -> Version:
-    estimate = deleted.get(chapter.revision)
-    time = read_stamp(chapter.time or (estimate.before or estimate.after if estimate is not None else ""))
-    authors = ", ".join(dict.fromkeys(author.manager for author in chapter.authors))
-    is_quiet = chapter.event is Event.CHANGED and all(field.path.startswith(_QUIET) for field in chapter.fields)
-    fields, more = first_fields(chapter.fields)
-    has_older = before is not None and before.object is not None and chapter.object is not None
+    estimate = deleted.get(entry.revision)
+    time = read_stamp(entry.time or (estimate.before or estimate.after if estimate is not None else ""))
+    authors = ", ".join(dict.fromkeys(author.manager for author in entry.authors))
+    is_quiet = entry.event is Event.CHANGED and all(field.path.startswith(_QUIET) for field in entry.fields)
+    fields, more = first_fields(entry.fields)
+    has_older = before is not None and before.object is not None and entry.object is not None
     return Version(
-        chapter.revision,
-        chapter.event.value,
+        entry.revision,
+        entry.event.value,
         moment(time) if time is not None else "",
         authors,
         fields,
         more,
-        link(chapter.revision, 0, False) if chapter.object is not None else "",
-        link(chapter.revision, before.revision, is_quiet) if has_older and before is not None else "",
+        link(entry.revision, 0, False) if entry.object is not None else "",
+        link(entry.revision, before.revision, is_quiet) if has_older and before is not None else "",
         is_here,
         is_quiet,
     )

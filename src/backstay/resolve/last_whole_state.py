@@ -1,7 +1,7 @@
-"""Finds the last state of a repository in which some objects were whole: the answer to "what was just deleted?".
+"""Finds the last state of a repository in which some objects were whole: the answer to "what was just deleted or changed?".
 
-The search goes back from the running cluster, through the archive and the backups, to the newest loss among these objects, and
-then to the beginning of that accident (`kube.history.losses`).
+The search goes back from the running cluster, through the archive and the backups, and groups the losses of these objects into
+accidents (`kube.history.accidents`).
 
 A loss counts even if the object is back by now. So a second run of a restore chooses the same state, and not an older accident.
 """
@@ -9,120 +9,206 @@ A loss counts even if the object is back by now. So a second run of a restore ch
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass
 from datetime import datetime
+from itertools import cycle, pairwise
 from pathlib import Path
-from typing import NamedTuple
 from weakref import WeakKeyDictionary
 
-from backstay.kube.history.losses import Loss, Losses, Scope, beginning
+from backstay.kube.history.accidents import Accident, accidents
+from backstay.kube.history.losses import Loss, Losses, Present, Scope
 from backstay.kube.objects import Objects, Settings, open_objects
-from backstay.kube.values import Identity, KubernetesObject
 from backstay.repository.archive.timeline import State, Timeline
 from backstay.repository.lineage.catalogue import read_catalogue
+from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.points.selection import LATEST, choose_point
+from backstay.repository.repository import Repository
+from backstay.repository.retention.pins import explaining_sweeps, reserved
+from backstay.resolve.breaks import warn_of_breaks
 from backstay.resolve.repositories import opened_repository
 from backstay.resolve.sources import Sources, find_repository
 from backstay.resolve.store_keys import decrypted
 from backstay.sources.repository.open import open_state
+from backstay.sources.repository.replaced_versions import ReplacedVersions
 from backstay.telemetry import Reporter
 from backstay.text.values import Revision
 
-IsWhole = Callable[[KubernetesObject], bool]
-"""Whether the running cluster has this very object, and is not deleting it."""
+_MOST_LISTED = 5
 
 
-class WholeState(NamedTuple):
-    """A state. `at` is its name for --at. `lost` is the first object that was deleted after it; None if nothing was."""
+@dataclass(frozen=True, slots=True, kw_only=True)
+class WholeState:
+    """A state. `at` is its name for --at. `accident` says what happened after it, and is empty for the newest state."""
 
     at: str
     time: datetime | None
     backup_time: datetime
-    lost: Identity | None = None
+    accident: str = ""
 
 
-def last_whole_state(
-    sources: Sources,
-    source: str,
-    settings: Settings,
-    scope: Scope,
-    is_whole: IsWhole,
-    reporter: Reporter,
-    keys: Sequence[Path] = (),
-) -> WholeState | None:
-    """The state; None if `source` is not a repository, or if the user has chosen a state. Raises the errors of `Sources.open`."""
+@dataclass(frozen=True, slots=True, kw_only=True)
+class StateChoice:
+    """`alternatives` is empty if the user can only mean `likely`. Otherwise it has all states to choose from, newest first."""
+
+    likely: WholeState
+    alternatives: tuple[WholeState, ...] = ()
+
+
+class StateSearch:
+    """Searches one repository. Raises the errors of reading."""
+
+    def __init__(
+        self, repository: Repository, timeline: Timeline, newest: State, read: Callable[[State], Objects]
+    ) -> None:
+        self._repository, self._timeline, self._newest, self._read = repository, timeline, newest, read
+        self._ends: WeakKeyDictionary[Losses, State] = WeakKeyDictionary()
+
+    def newest(self) -> WholeState:
+        """The newest state of the repository."""
+        newest = self._newest
+        return WholeState(at=self._name(newest, newest.revision), time=newest.time, backup_time=newest.point.time)
+
+    def choose(self, scope: Scope, present: Present) -> StateChoice:
+        """The state before the last accident of the overwritten objects, or else before the last one in `scope`."""
+        found = accidents(self._losses(scope, present))
+        passed: list[Accident] = []
+        for accident in found:
+            if accident.has_overwritten or not scope.overwritten:
+                break
+            passed = [*passed, accident][:_MOST_LISTED]
+        else:
+            if not passed:
+                return StateChoice(likely=self.newest())
+            accident, passed = passed[0], []
+        undone = (
+            next((earlier for earlier in found if earlier.has_overwritten), None) if accident.may_be_restore else None
+        )
+        if undone is not None and accident.undoes(undone):
+            listed = [self._before(each) for each in (*passed, accident, undone)]
+        elif self._passes_over_backups(accident) and (passed or not accident.is_named):
+            listed = [self.newest(), *(self._before(each) for each in (*passed, accident))]
+        else:
+            listed = []
+        return StateChoice(
+            likely=self._before(accident), alternatives=tuple({state.at: state for state in listed}.values())
+        )
+
+    def _passes_over_backups(self, accident: Accident) -> bool:
+        last = self._timeline.points[-1]
+        is_after_last = self._ends[accident.first.losses].point.id == last.id
+        return not is_after_last or accident.first.revision < self._timeline.facts(last).revision
+
+    def _before(self, accident: Accident) -> WholeState:
+        first = accident.first
+        end = self._ends[first.losses]
+        time = first.time if end.window is not None and first.revision > end.window.start else None
+        return WholeState(
+            at=self._name(end, first.revision), time=time, backup_time=end.point.time, accident=str(accident)
+        )
+
+    def _name(self, end: State, revision: int | None) -> str:
+        is_backup = revision in (None, self._timeline.facts(end.point).revision)
+        return end.point.id if is_backup else f"{end.point.id}@{revision}"
+
+    def _losses(self, scope: Scope, present: Present) -> Iterator[Loss]:
+        """All losses, newest first. The history in a backup has no times."""
+        histories = self._timeline.histories
+        losses = self._open(self._newest, scope)
+        yield from _at_end(losses.since_end(present), self._newest)
+        for end, older in self._intervals(losses, scope):
+            if self._ends[losses] != end:
+                losses = self._open(end, scope)
+            first = self._first_own(end, losses.objects, older)
+            for loss in losses.after(first):
+                time = State.within(end.window, loss.revision + 1).time if end.window is not None else None
+                yield loss._replace(time=time)
+            if older is not None:
+                later, losses = losses.objects, self._open(older, scope)
+                if histories[older.point.id] != histories[end.point.id] or first > losses.objects.revision:
+                    yield from _at_end(losses.until(later.at(first)), older)
+
+    def _open(self, state: State, scope: Scope) -> Losses:
+        losses = Losses(self._read(state), scope)
+        self._ends[losses] = state
+        return losses
+
+    def _intervals(self, newest: Losses, scope: Scope) -> Iterator[tuple[State, State | None]]:
+        """Pairs of a state and the one before it, newest first: the backups, and the ends of the archive's windows between them.
+
+        Opening a state takes long, so backups between which nothing happened in `scope` are left out.
+        """
+        timeline = self._timeline
+        if self._newest.window is not None:
+            yield self._newest, State(timeline.points[-1])
+        versions = ReplacedVersions(self._repository, newest.concerns)
+        was_quiet = False
+        for newer, older in pairwise(reversed(timeline.points)):
+            is_quiet = (
+                bool(scope.namespace or scope.requests)
+                and timeline.histories[older.id] == timeline.histories[newer.id]
+                and not any(newest.may_be_loss(*pair) for pair in versions.between(older, newer))
+                and (self._has_all_changes(older, newer) or not self._window_ends(older))
+            )
+            if not (is_quiet and was_quiet):  # an accident may have begun outside the scope, just before the backup
+                yield from pairwise((State(newer), *self._window_ends(older), State(older)))
+            was_quiet = is_quiet
+        yield State(timeline.points[0]), None
+
+    def _has_all_changes(self, older: Manifest, newer: Manifest) -> bool:
+        facts = self._timeline.facts
+        return not newer.is_state_only and facts(newer).compact_revision <= facts(older).revision
+
+    def _window_ends(self, point: Manifest) -> list[State]:
+        windows = self._timeline.after(point) if self._timeline.has_archive else ()
+        newest_first = sorted(windows, key=lambda window: window.end, reverse=True)
+        return [State.within(window, window.end) for window in newest_first if window.end > window.start]
+
+    def _first_own(self, end: State, objects: Objects, older: State | None) -> Revision:
+        """The oldest revision of `objects` to search. The changes up to this revision are found from the state `older`."""
+        if end.window is not None:
+            return Revision(end.window.start)
+        timeline = self._timeline
+        first = objects.revision if end.point.is_state_only else max(1, objects.source.compact_revision)
+        if older is not None and timeline.histories[older.point.id] == timeline.histories[end.point.id]:
+            first = max(first, min(objects.revision, older.revision or timeline.facts(older.point).revision))
+        return Revision(first)
+
+
+@contextmanager
+def state_search(
+    sources: Sources, source: str, settings: Settings, reporter: Reporter, keys: Sequence[Path] = ()
+) -> Iterator[StateSearch | None]:
+    """None if `source` is not a repository, or if the user has chosen a state. Raises the errors of `Sources.open`."""
     named = find_repository(source, sources.access)
     if named is None or named[1] or sources.at or settings.at:
-        return None
+        yield None
+        return
     location, _, access = named
+    cache = sources.cache_directory(access)
     with opened_repository(
-        location, access, reporter, read_only=True, cache=sources.cache_directory(access)
+        location, access, reporter, read_only=True, may_pin=sources.may_pin, cache=cache
     ) as repository:
         catalogue = read_catalogue(repository)
         catalogue.require_sound()
         points = catalogue.of_cluster(sources.cluster)
         choose_point(repository, points, LATEST)  # refuses an empty repository, and several clusters
+        warn_of_breaks(repository, access, sources.cluster, reporter)
         timeline = Timeline(repository, points)
         newest, problem = timeline.newest()
         if problem is not None:
             reporter.warn(f"the newest changes in the archive cannot be read: {problem}")
+        with explaining_sweeps(repository), ExitStack() as one, ExitStack() as other:
+            slots = cycle((one, other))  # the search reads two states at a time
 
-        ends: WeakKeyDictionary[Losses, State] = WeakKeyDictionary()
+            def read(state: State) -> Objects:
+                pins = next(slots)
+                pins.close()
+                pins.enter_context(reserved(repository, state.point, since=catalogue.last_of(state.point.lineage)))
+                return open_objects(decrypted(open_state(repository, state), keys), settings)
 
-        def opened(state: State) -> Losses:
-            losses = Losses(open_objects(decrypted(open_state(repository, state), keys), settings), scope)
-            ends[losses] = state
-            return losses
-
-        first = beginning(_losses(timeline, newest, opened, is_whole))
-        if first is None:
-            return WholeState(_name(timeline, newest, newest.revision), newest.time, newest.point.time)
-        end = ends[first.losses]
-        time = first.time if end.window is not None and first.revision > end.window.start else None
-        return WholeState(_name(timeline, end, first.revision), time, end.point.time, first.object.identity)
+            yield StateSearch(repository, timeline, newest, read)
 
 
-def _losses(timeline: Timeline, newest: State, opened: Callable[[State], Losses], is_whole: IsWhole) -> Iterator[Loss]:
-    """All losses, newest first. The history in a backup has no times."""
-    ends = _ends(timeline, newest)
-    end: State | None = next(ends)
-    later: Objects | None = None
-    later_history = None
-    while end is not None:
-        losses, older = opened(end), next(ends, None)
-        history = timeline.histories[end.point.id]
-        if later is None or history != later_history or later.revision > losses.objects.revision:
-            for loss in losses.since_end(is_whole) if later is None else losses.until(later):
-                yield loss._replace(time=end.time or end.point.time)
-        first = _first_own(timeline, end, losses.objects, older)
-        for loss in losses.after(first):
-            yield loss._replace(
-                time=State.within(end.window, loss.revision + 1).time if end.window is not None else None
-            )
-        later, later_history, end = losses.objects.at(first), history, older
-
-
-def _first_own(timeline: Timeline, end: State, objects: Objects, older: State | None) -> Revision:
-    """The oldest revision of `objects` to search. The changes up to this revision are found from the state `older`."""
-    if end.window is not None:
-        return Revision(end.window.start)
-    first = objects.revision if end.point.is_state_only else max(1, objects.source.compact_revision)
-    if older is not None and timeline.histories[older.point.id] == timeline.histories[end.point.id]:
-        first = max(first, min(objects.revision, older.revision or timeline.facts(older.point).revision))
-    return Revision(first)
-
-
-def _ends(timeline: Timeline, newest: State) -> Iterator[State]:
-    """The backups, and the ends of the archive's windows between them, newest first."""
-    if newest.window is not None:
-        yield newest
-    for point in reversed(timeline.points):
-        windows = timeline.after(point) if point is not timeline.points[-1] and timeline.has_archive else ()
-        for window in sorted(windows, key=lambda window: window.end, reverse=True):
-            if window.end > window.start:
-                yield State.within(window, window.end)
-        yield State(point)
-
-
-def _name(timeline: Timeline, end: State, revision: int | None) -> str:
-    is_backup = revision in (None, timeline.facts(end.point).revision)
-    return end.point.id if is_backup else f"{end.point.id}@{revision}"
+def _at_end(found: Iterator[Loss], end: State) -> Iterator[Loss]:
+    return (loss._replace(time=end.time or end.point.time) for loss in found)

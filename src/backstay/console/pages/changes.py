@@ -25,8 +25,9 @@ from backstay.kube.export.deletion_times import deletions
 from backstay.kube.export.lost import Fate, Volume, lost
 from backstay.kube.export.short_lived import short_lived
 from backstay.kube.finalizers import unfinished_deletion
-from backstay.kube.history.losses import Losses, Scope, beginning
-from backstay.kube.history.revisions import chapters
+from backstay.kube.history.accidents import accidents
+from backstay.kube.history.losses import Losses, Scope
+from backstay.kube.history.revisions import revisions_of
 from backstay.kube.objects.revision_times import Moments
 from backstay.kube.safe_access import text
 from backstay.kube.values import Identity
@@ -221,7 +222,7 @@ def _difference(change: ObjectChange) -> Difference:
 def _last_write(change: ObjectChange) -> str:
     """The time and the writers of the last write, as far as the object has them."""
     states = [(obj.mod_revision, obj) for obj in (change.before, change.after) if obj is not None]
-    told = list(chapters(states[-1:] if change.change is Change.RECREATED else states))[-1]
+    told = list(revisions_of(states[-1:] if change.change is Change.RECREATED else states))[-1]
     time, who = read_stamp(told.time), ", ".join(dict.fromkeys(author.manager for author in told.authors))
     return " ".join(filter(None, (moment(time) if time is not None else "", f"by {who}" if who else "")))
 
@@ -248,8 +249,8 @@ def _moments(visit: Visit) -> tuple[Moment, Moment]:
         oldest, newest = max(1, source.compact_revision), source.revision
         if visit.dataset.has_objects:
             scope = Scope(namespace=visit.given("ns") or None, with_other_keys=not visit.given("ns"))
-            loss = beginning(Losses(state.objects, scope).after(Revision(oldest)))
-            oldest = max(oldest, state.index.revision_before(_MOST_COMPARED) if loss is None else loss.revision)
+            last = next(accidents(Losses(state.objects, scope).after(Revision(oldest))), None)
+            oldest = max(oldest, state.index.revision_before(_MOST_COMPARED) if last is None else last.first.revision)
         else:
             oldest = changed_keys.before_last_deletions(source, visit.given("prefix"))
     raise RedirectRequired(visit.here(**{"from": oldest, "to": visit.revision("rev") or newest, "rev": None}))

@@ -20,7 +20,7 @@ from backstay.console.time_scale import ruler_of
 from backstay.console.value_format import decoded_data
 from backstay.kube.compare import compare_objects
 from backstay.kube.history.managed_fields import line_writers
-from backstay.kube.history.revisions import Event, chapters
+from backstay.kube.history.revisions import Event, revisions_of
 from backstay.kube.objects import Past
 from backstay.kube.objects.revision_times import Moments, moments_around
 from backstay.kube.printers.objects import without_managed_fields
@@ -67,9 +67,9 @@ def page(visit: Visit) -> Answer:
         identity = Identity(resource.group, "", resource.resource, resource.kind, namespace, name)
         key, past = _past(state, resource, namespace, name)
         found = list(
-            chapters(((version.revision, version.object) for version in past), show_secrets=state.show_secrets)
+            revisions_of(((version.revision, version.object) for version in past), show_secrets=state.show_secrets)
         )
-        deleted = moments_around(state.objects, (chapter.revision for chapter in found if chapter.object is None))
+        deleted = moments_around(state.objects, (entry.revision for entry in found if entry.object is None))
         resources = state.objects.resources
         compacted = state.objects.source.compact_revision
         holding = functools.partial(visit.moment_holding, [version.revision for version in past], compacted)
@@ -190,13 +190,13 @@ def _difference(
         )
     with_status = bool(visit.given("status"))
     between = [one for one in past if first < one.revision <= obj.mod_revision and one.object is not None]
-    told = list(chapters([(older.mod_revision, older), *((one.revision, one.object) for one in between)]))[1:]
+    told = list(revisions_of([(older.mod_revision, older), *((one.revision, one.object) for one in between)]))[1:]
     authors = list(
         dict.fromkeys(
             str(author.manager)
-            for chapter in told
-            if chapter.event is Event.CHANGED and any(not field.path.startswith("status") for field in chapter.fields)
-            for author in chapter.authors
+            for entry in told
+            if entry.event is Event.CHANGED and any(not field.path.startswith("status") for field in entry.fields)
+            for author in entry.authors
         )
     )
     before, after = (_compared(visit.shown(one).json or {}, with_status=with_status) for one in (older, obj))

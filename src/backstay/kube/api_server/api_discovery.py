@@ -8,6 +8,7 @@ Only the API versions that are needed are read, so an unrelated API that is brok
 from __future__ import annotations
 
 import functools
+from collections.abc import Iterable
 from typing import Any, NamedTuple
 from urllib.parse import quote
 
@@ -24,6 +25,8 @@ class Endpoint(NamedTuple):
     namespaced: bool
     has_status: bool
     """Whether the type has the subresource `status`, so that the status of an object needs a request of its own."""
+    is_stored: bool = True
+    """Whether objects can be listed, created and deleted. Reviews and metrics cannot."""
 
     @property
     def group(self) -> str:
@@ -70,6 +73,15 @@ class Served:
         types = (endpoint for version in self._versions_of(group) for endpoint in self._types(version).values())
         return next((endpoint for endpoint in types if endpoint.resource == resource), None)
 
+    def groups(self) -> list[str]:
+        """The names of all API groups; that of the core group is empty."""
+        return ["", *(group["name"] for group in (self._api.get("/apis") or {}).get("groups") or ())]
+
+    def stored_types(self, group: str) -> Iterable[tuple[str, Endpoint]]:
+        """The kinds of a group that have stored objects, each in the version that the server prefers."""
+        types = (entry for version in reversed(self._versions_of(group)) for entry in self._types(version).items())
+        return {kind: endpoint for kind, endpoint in types if endpoint.is_stored}.items()
+
     def forget(self) -> None:
         """Forget all types that are known, so that the next call asks the server again."""
         self._known.clear()
@@ -99,7 +111,11 @@ def _endpoints(listed: dict[str, Any] | None, api_version: str) -> dict[str, End
     with_status = {resource["name"].partition("/")[0] for resource in resources if resource["name"].endswith("/status")}
     return {
         resource["kind"]: Endpoint(
-            api_version, resource["name"], bool(resource.get("namespaced")), resource["name"] in with_status
+            api_version=api_version,
+            resource=resource["name"],
+            namespaced=bool(resource.get("namespaced")),
+            has_status=resource["name"] in with_status,
+            is_stored={"list", "create", "delete"} <= set(resource.get("verbs") or ()),
         )
         for resource in resources
         if "/" not in resource["name"]

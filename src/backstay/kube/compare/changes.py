@@ -29,6 +29,7 @@ def changes(
     *,
     resources: Sequence[Resource] = (),
     namespace: str | None = None,
+    names: Sequence[str] = (),
     noise: Noise | None = None,
 ) -> Iterator[ObjectChange]:
     """The objects that differ between `before` and `after`, sorted by key.
@@ -37,12 +38,17 @@ def changes(
     object are included too, unless `resources` or `namespace` is given. If Kubernetes was upgraded between the two states, the
     objects of both states are compared in the form in which the newer release returns them. Raises the errors of reading the
     sources.
+
+    `names` has one name for each of `resources`; an empty name means all its objects.
     """
     for side in (before, after):
         side.learn(resources)  # a resource that only one side defines gets its name on the other side too
     pairs = differing(before, after, _selection(before, after, resources))
     if resources or namespace is not None:
-        wanted = {(resource.group, resource.resource) for resource in resources}
+        wanted = {
+            (resource.group_resource, name)
+            for resource, name in zip(resources, names or [""] * len(resources), strict=True)
+        }
         pairs = (pair for pair in pairs if _fits(after, pair.key, wanted, namespace))
     release = max(before.release, after.release)
     old, new = (objects if objects.release == release else objects.as_in(release) for objects in (before, after))
@@ -98,7 +104,7 @@ def _fits(objects: Objects, key: bytes, wanted: set[tuple[str, str]], namespace:
     identity = objects.layout.identify(key)
     if identity is None:
         return False
-    if wanted and (identity.group, identity.resource) not in wanted:
+    if wanted and wanted.isdisjoint((identity.group_resource, name) for name in ("", identity.name)):
         return False
     if namespace is None or identity.namespace == namespace:
         return True

@@ -1,8 +1,8 @@
 """What was lost between two states of a cluster: the result of `changes`, without objects that came back or will come back.
 
     deleted    the object is gone or is being deleted, and nobody creates it again
-    recreated  it exists under a new uid and differs from before in fields that a person writes
-    changed    it differs in fields that a person writes
+    recreated  it exists under a new uid and differs from before in fields that matter (`drift`)
+    changed    it differs in fields that matter
     created    it did not exist before
 
     volumes    the PersistentVolumes of deleted claims, and whether their reclaim policy may have deleted the data
@@ -17,11 +17,12 @@ from dataclasses import dataclass, field, replace
 from enum import Enum
 from typing import NamedTuple
 
-from backstay.kube.compare import Change, FieldChange, ObjectChange, compare_objects
+from backstay.kube.compare import Change, FieldChange, ObjectChange
 from backstay.kube.compare.changes import changes
 from backstay.kube.compare.noise import STANDARD
-from backstay.kube.export import ExportContext, Left, applicable, left_out
+from backstay.kube.export import ExportContext, Left, left_out
 from backstay.kube.export.creators import Creator, creator_of
+from backstay.kube.export.drift import drift, is_authored
 from backstay.kube.export.facts import look_up, selects_pods
 from backstay.kube.export.references import Reference, deleted_with
 from backstay.kube.finalizers import is_terminating
@@ -69,10 +70,17 @@ class Lost:
     volumes: list[Volume] = field(default_factory=list)
 
 
-def lost(before: Objects, after: Objects, *, resources: Sequence[Resource] = (), namespace: str | None = None) -> Lost:
+def lost(
+    before: Objects,
+    after: Objects,
+    *,
+    resources: Sequence[Resource] = (),
+    namespace: str | None = None,
+    names: Sequence[str] = (),
+) -> Lost:
     """The changes from `before` to `after`, without objects that came back or will come back."""
     answer = Lost(iter(()))
-    found = changes(before, after, resources=resources, namespace=namespace, noise=STANDARD)
+    found = changes(before, after, resources=resources, namespace=namespace, names=names, noise=STANDARD)
     is_listed = not resources and all(isinstance(objects.source, StoredSource) for objects in (before, after))
     answer.changes = _judged(answer, found, before, after, by_key=is_listed)
     return answer
@@ -92,12 +100,13 @@ def _judged(
         elif change.change is Change.CREATED:
             is_own = _comes_by_itself(change.after, at_last)
         else:
-            is_own = _comes_by_itself(change.before, at_first) and _comes_by_itself(change.after, at_last)
+            versions = ((change.before, at_first), (change.after, at_last))
+            is_own = not any(obj and is_authored(obj.identity, obj.json, context) for obj, context in versions)
         if is_own:
             answer.by_itself += 1
             continue
         if change.change in (Change.RECREATED, Change.CHANGED):
-            fields = _written_fields(change, at_first, at_last)
+            fields = _drift(change, at_first)
             if not fields:
                 answer.restored += change.change is Change.RECREATED
                 answer.by_itself += change.change is Change.CHANGED
@@ -135,13 +144,11 @@ def _state(objects: Objects, reference: Reference) -> tuple[object, ...]:
     return text(found.json, "metadata", "uid"), mapping(found.json, "metadata").get("generation")
 
 
-def _written_fields(change: ObjectChange, at_first: ExportContext, at_last: ExportContext) -> tuple[FieldChange, ...]:
+def _drift(change: ObjectChange, context: ExportContext) -> tuple[FieldChange, ...]:
     before, after = change.before, change.after
     if before is None or after is None or before.json is None or after.json is None:
         return change.fields
-    return compare_objects(
-        applicable(before.identity, before.json, at_first), applicable(after.identity, after.json, at_last), STANDARD
-    )
+    return drift(before.identity, before.json, after.json, context)
 
 
 def _note_volume(answer: Lost, change: ObjectChange, before: Objects, after: Objects) -> None:

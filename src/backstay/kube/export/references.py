@@ -34,6 +34,10 @@ class Reference(NamedTuple):
         return f"{self.kind} {self.namespace}/{self.name}" if self.namespace else f"{self.kind} {self.name}"
 
 
+FIRST_NAMESPACE = Reference("", "Namespace", "", "kube-system")
+"""Every cluster has this namespace from the start, so the uid of the namespace identifies the cluster."""
+
+
 def needs(identity: Identity, json: JsonObject) -> Iterator[Reference]:
     """The Namespace, the CustomResourceDefinition, the classes and the role that an object needs."""
     spec = mapping(json, "spec")

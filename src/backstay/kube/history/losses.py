@@ -1,7 +1,7 @@
 """The losses in the history of a cluster: the revisions at which objects stopped being whole.
 
 An object is whole until its deletion begins, which may be long before its key is removed. Objects that come and go by themselves,
-such as the Pods of a Deployment, are no loss.
+such as the Pods of a Deployment, are no loss. For the objects that the user wants to overwrite, an edit is a loss too.
 """
 
 from __future__ import annotations
@@ -9,28 +9,38 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from datetime import datetime, timedelta
+from functools import lru_cache
 from typing import NamedTuple
 
 from backstay import errors
 from backstay.formats import deletion_timestamp
+from backstay.formats.mvcc import KeyValue
+from backstay.kube.compare import Change
 from backstay.kube.compare.changes import differing
 from backstay.kube.export import ExportContext, left_out
 from backstay.kube.export.creators import Creator, creator_of
+from backstay.kube.export.drift import drift
 from backstay.kube.export.exclusions import is_record
 from backstay.kube.export.facts import look_up, selects_pods
 from backstay.kube.export.references import Reference, deleted_with, needs
-from backstay.kube.finalizers import is_terminating
+from backstay.kube.finalizers import is_same_and_whole, is_terminating
+from backstay.kube.helm import release_of
+from backstay.kube.history.edits import is_edit
 from backstay.kube.objects.cluster import Choice, Objects
 from backstay.kube.printers.label_selectors import LabelSelector
 from backstay.kube.resources import Resource
 from backstay.kube.safe_access import mapping
-from backstay.kube.values import Identity, KubernetesObject
+from backstay.kube.values import Identity, JsonObject, KubernetesObject
 from backstay.sources.selection import Selection
 from backstay.text.values import Revision
 
-_CONTAINERS = ("Namespace", "CustomResourceDefinition")
+CONTAINERS = ("Namespace", "CustomResourceDefinition")
 _NEAR, _NEAR_WRITES = timedelta(minutes=1), 100
 """The longest pause within one accident: in time, or in writes if the times are unknown."""
+
+Present = Callable[[KubernetesObject], JsonObject | None]
+"""The running cluster's object of the same name: None if it has none, and empty if it cannot be read."""
+_Requests = list[tuple[tuple[Resource, ...], str]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,6 +53,10 @@ class Scope:
     labels: LabelSelector | None = None
     with_other_keys: bool = False
     """Whether keys that are not objects of Kubernetes count too."""
+    overwritten: tuple[tuple[str, str], ...] = ()
+    """Like `requests`: the objects whose edits count."""
+    prunes: bool = False
+    """Whether the creation of an object can be a part of an accident."""
 
 
 class Loss(NamedTuple):
@@ -52,38 +66,16 @@ class Loss(NamedTuple):
     revision: Revision
     losses: Losses
     time: datetime | None = None
+    change: Change = Change.DELETED
+    """For `CREATED`, `object` is the new object, and `revision` the last one without it."""
+    after: JsonObject | None = None
+    """For `CHANGED`: the next version."""
 
     def follows(self, earlier: Loss) -> bool:
         """Whether both losses are close enough to be one accident."""
         if self.time is None or earlier.time is None:
             return self.losses is earlier.losses and self.revision - earlier.revision <= _NEAR_WRITES
         return self.time - earlier.time <= _NEAR
-
-
-def beginning(found: Iterable[Loss]) -> Loss | None:
-    """The first loss of the last accident; None if the scope has no loss. `found` are all losses, newest first.
-
-    An accident deletes many objects, one after the other. So the search goes on from the newest loss:
-
-    * while there is another loss shortly before, and the lost objects already existed then,
-    * while the namespace, the definition or the owner of a lost object was already being deleted,
-    * while an object that the user has named is missing.
-    """
-    first: Loss | None = None
-    causes: set[Reference] = set()
-    has_named, created = True, 0
-    for loss in found:
-        reference = Reference.to(loss.object.identity)
-        is_near = first is None or (first.follows(loss) and loss.revision >= created)
-        if not is_near:
-            # An owner that was missing for long is no cause. A namespace may be Terminating for any time.
-            causes = {cause for cause in causes if cause.kind in _CONTAINERS}
-            if has_named and not causes:
-                break
-        if reference in causes or ((is_near or not has_named) and loss.losses.includes(loss.object)):
-            first, causes = loss, (causes - {reference}) | loss.losses.causes(loss)
-            has_named, created = loss.losses.has_named(loss.revision), max(created, loss.object.create_revision)
-    return first
 
 
 class Losses:
@@ -95,6 +87,10 @@ class Losses:
         self._requests = [(self._resources(word), name) for word, name in scope.requests]
         if self._requests[1:] and not all(resources or name for resources, name in self._requests[1:]):
             self._requests = [(self._requests[0][0], word) for word, _ in scope.requests[1:]]  # `configmap app web`
+        self._overwritten = [(self._resources(word), name) for word, name in scope.overwritten]
+        if any(name for _, name in self._requests):
+            self._requests += [request for request in self._overwritten if request[1]]
+        self._at = lru_cache(maxsize=1)(objects.at)
         self._context = ExportContext(
             exists=lambda *_: True, has_selector=selects_pods(objects), release=objects.release
         )
@@ -109,15 +105,46 @@ class Losses:
         ):
             return False
         creator = creator_of(identity, obj.json or {}, left_out(identity, obj.json, self._context), self._context)
-        return creator in (Creator.NOBODY, Creator.STARTING_SERVER) or bool(self._requests)
+        return creator in (Creator.NOBODY, Creator.STARTING_SERVER) or bool(self._requests) or self.is_named(identity)
 
-    def since_end(self, is_whole: Callable[[KubernetesObject], bool]) -> Iterator[Loss]:
-        """The first object of the scope that the source has, and that is not whole in the running cluster."""
+    def is_named(self, identity: Identity) -> bool:
+        """Whether the user has named this very object, as TYPE/NAME or as the namespace."""
+        is_namespace = (identity.group_resource, identity.name) == ("namespaces", self._scope.namespace)
+        named = [request for request in (*self._requests, *self._overwritten) if request[1]]
+        return is_namespace or _is_requested(identity, named)
+
+    def is_overwritten(self, identity: Identity) -> bool:
+        """Whether the edits of the object count."""
+        return _is_requested(identity, self._overwritten) and self._fits(identity)
+
+    def differs(self, obj: KubernetesObject, other: JsonObject | None) -> bool:
+        """Whether `other` is a version of `obj` with other content."""
+        return bool(drift(obj.identity, obj.json or {}, other or {}, self._context))
+
+    def concerns(self, key: bytes) -> bool:
+        """Whether the key has an object of the scope, or a namespace or definition whose deletion may take such an object."""
+        identity = self.objects.layout.identify(key)
+        if identity is None:
+            return False
+        if identity.group_resource == "namespaces":
+            return self._scope.namespace in (None, identity.name)
+        return identity.kind in CONTAINERS or self._fits(identity)
+
+    def may_be_loss(self, old: KeyValue, new: KeyValue | None) -> bool:
+        """Whether the scope may have had a loss between two versions of a key. They can be from any backup of the cluster."""
+        is_same = new is not None and new.create_revision == old.create_revision
+        if new is not None and is_same and not self._is_terminating(new):
+            return self._is_overwritten_key(old.key) and any(
+                self._loss(self.objects.decode(old), self.objects.decode(new).json or {}, self.objects.revision)
+            )
+        obj = self.objects.decode(old)
+        return obj.identity.kind in CONTAINERS or self.includes(obj)
+
+    def since_end(self, present: Present) -> Iterator[Loss]:
+        """The losses of the scope between the end of the source and the running cluster."""
         keys = {head.key for head in self.objects.heads() if self._fits(head.identity)}
-        for obj in self.objects.objects(only=keys):
-            if not is_terminating(obj.json) and self.includes(obj) and not is_whole(obj):
-                yield Loss(obj, self.objects.revision, self)
-                return
+        for obj in filter(self.includes, self.objects.objects(only=keys)):
+            yield from self._loss(obj, present(obj), self.objects.revision)
 
     def until(self, later: Objects) -> Iterator[Loss]:
         """The losses between the end of the source and a later state, of any scope."""
@@ -126,6 +153,11 @@ class Losses:
             if before is None or not self._may_matter(key):
                 continue
             is_same = after is not None and after.create_revision == before.create_revision
+            if after is not None and is_same and self._is_overwritten_key(key):
+                yield from self._loss(
+                    self.objects.decode(before), later.decode(after).json or {}, self.objects.revision
+                )
+                continue
             if after is not None and is_same and deletion_timestamp.is_terminating(after) is False:
                 continue
             obj = self.objects.decode(before)
@@ -137,29 +169,56 @@ class Losses:
     def after(self, first: Revision) -> Iterator[Loss]:
         """The losses in the history since the revision `first`, of any scope, newest first."""
         source, _ = self.objects.source, self.objects.resources
-        endings = [
-            (revision.main, item.key)
-            for revision, item in source.records(Selection(), Revision(first + 1))
-            if revision.main <= self.objects.revision
-            and self._may_matter(item.key)
-            and (
-                revision.tombstone
-                or (
-                    deletion_timestamp.is_terminating(item) is not False
-                    and is_terminating(self.objects.decode(item).json)
-                )
-            )
+        writes = [
+            (Revision(record.revision.main), record.item.key, is_ending)
+            for record in source.records(Selection(), Revision(first + 1))
+            if record.revision.main <= self.objects.revision and self._may_matter(record.item.key)
+            if (is_ending := record.revision.tombstone or self._is_terminating(record.item))
+            or self._counts(record.item)
         ]
-        for main, key in reversed(endings):
-            item = source.get(key, Revision(main - 1))
-            if item is not None and not is_terminating((obj := self.objects.decode(item)).json):
-                yield Loss(obj, Revision(main - 1), self)
+        for main, key, is_ending in reversed(writes):
+            before = Revision(main - 1)
+            old, new = source.get(key, before), None if is_ending else source.get(key, main)
+            if old is not None:
+                after = None if new is None else self.objects.decode(new).json or {}
+                yield from self._loss(self.objects.decode(old), after, before)
+            elif new is not None:
+                yield Loss(self.objects.decode(new), before, self, change=Change.CREATED)
+
+    def _loss(self, obj: KubernetesObject, after: JsonObject | None, revision: Revision) -> Iterator[Loss]:
+        """The loss, if it is one that `obj` has become `after`."""
+        if is_terminating(obj.json) or after == {}:
+            return
+        if not is_same_and_whole(obj.json, after):
+            yield Loss(obj, revision, self)
+        elif (
+            obj.json
+            and after
+            and self.is_overwritten(obj.identity)
+            and is_edit(obj.identity, obj.json, after, self._context)
+        ):
+            yield Loss(obj, revision, self, change=Change.CHANGED, after=after)
+
+    def _counts(self, item: KeyValue) -> bool:
+        """Whether a put may be a part of an accident. A Helm upgrade begins by creating objects."""
+        if item.version > 1:
+            return self._is_overwritten_key(item.key)
+        if not (self._scope.prunes or self._overwritten) or not self.concerns(item.key):
+            return False
+        return self._scope.prunes or release_of(self.objects.decode(item).json) is not None
+
+    def _is_terminating(self, item: KeyValue) -> bool:
+        return deletion_timestamp.is_terminating(item) is not False and is_terminating(self.objects.decode(item).json)
+
+    def _is_overwritten_key(self, key: bytes) -> bool:
+        identity = self.objects.layout.identify(key) if self._overwritten else None
+        return identity is not None and self.is_overwritten(identity)
 
     def causes(self, loss: Loss) -> set[Reference]:
         """The owners, the namespace and the definition of a lost object whose own deletion had begun before."""
         identity, json = loss.object.identity, loss.object.json or {}
-        then = self.objects.at(loss.revision)
-        containers = (reference for reference in needs(identity, json) if reference.kind in _CONTAINERS)
+        then = self._at(loss.revision)
+        containers = (reference for reference in needs(identity, json) if reference.kind in CONTAINERS)
         return {reference for reference in containers if is_terminating(_json(then, reference))} | {
             reference
             for reference in deleted_with(identity, json)
@@ -168,10 +227,9 @@ class Losses:
         }
 
     def has_named(self, revision: Revision) -> bool:
-        """Whether every object that the user has named is whole at `revision`."""
-        then = self.objects.at(revision) if any(name for _, name in self._requests) else self.objects
-        return all(
-            any(not is_terminating(obj.json) for obj in self._named(then, resources, name))
+        """Whether every object that the user has named is whole at `revision`. An object to prune need not exist."""
+        return self._scope.prunes or all(
+            any(not is_terminating(obj.json) for obj in self._named(self._at(revision), resources, name))
             for resources, name in self._requests
             if name
         )
@@ -199,11 +257,15 @@ class Losses:
         place = identity.name if identity.group_resource == "namespaces" else identity.namespace
         if wanted is not None and place != wanted and (place or not self._requests):
             return False
-        return not self._requests or any(
-            resource.group_resource == identity.group_resource and name in ("", identity.name)
-            for resources, name in self._requests
-            for resource in resources
-        )
+        return not self._requests or _is_requested(identity, self._requests)
+
+
+def _is_requested(identity: Identity, requests: _Requests) -> bool:
+    return any(
+        resource.group_resource == identity.group_resource and name in ("", identity.name)
+        for resources, name in requests
+        for resource in resources
+    )
 
 
 def _json(objects: Objects, reference: Reference) -> dict[str, object] | None:

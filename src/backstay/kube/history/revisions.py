@@ -44,7 +44,7 @@ class Author(NamedTuple):
         return f"{self.manager} ({self.subresource})" if self.subresource else self.manager
 
 
-class Chapter(NamedTuple):
+class ObjectRevision(NamedTuple):
     """What one revision did to an object."""
 
     revision: Revision
@@ -56,25 +56,27 @@ class Chapter(NamedTuple):
     object: KubernetesObject | None
 
 
-def chapters(
+def revisions_of(
     past: Iterable[tuple[Revision, KubernetesObject | None]], *, show_secrets: bool = False
-) -> Iterator[Chapter]:
-    """The chapters of an object, oldest first. Values of Secrets are hidden unless `show_secrets` is set."""
+) -> Iterator[ObjectRevision]:
+    """The revisions of an object, oldest first. Values of Secrets are hidden unless `show_secrets` is set."""
     before: KubernetesObject | None = None
     for revision, after in past:
         if after is None:
-            yield Chapter(revision, Event.DELETED, "", (), (), None)
+            yield ObjectRevision(revision, Event.DELETED, "", (), (), None)
         elif before is None:
             is_first = after.create_revision == after.mod_revision
             event = Event.CREATED if is_first else Event.FOUND
             time = text(after.json, "metadata", "creationTimestamp") if is_first else ""
-            yield Chapter(revision, event, time, authors(None, after.json), (), after)
+            yield ObjectRevision(revision, event, time, authors(None, after.json), (), after)
         else:
             yield _changed(revision, before, after, show_secrets=show_secrets)
         before = after
 
 
-def _changed(revision: Revision, before: KubernetesObject, after: KubernetesObject, *, show_secrets: bool) -> Chapter:
+def _changed(
+    revision: Revision, before: KubernetesObject, after: KubernetesObject, *, show_secrets: bool
+) -> ObjectRevision:
     fields = tuple(
         change for change in compare_objects(before.json, after.json) if not change.path.startswith(_LEFT_OUT)
     )
@@ -83,7 +85,7 @@ def _changed(revision: Revision, before: KubernetesObject, after: KubernetesObje
         fields = tuple(hidden_field(field, values) for field in fields)
     wrote = authors(before.json, after.json) or _owner(after.json, fields)
     times = [text(entry, "time") for entry in items(after.json, "metadata", "managedFields") if _author(entry) in wrote]
-    return Chapter(revision, Event.CHANGED, max(times, default=""), wrote, fields, after)
+    return ObjectRevision(revision, Event.CHANGED, max(times, default=""), wrote, fields, after)
 
 
 def authors(before: JsonObject | None, after: JsonObject | None) -> tuple[Author, ...]:

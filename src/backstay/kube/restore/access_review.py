@@ -56,6 +56,8 @@ def _missing(api: ApiServer, everywhere: Right, rights: list[Right]) -> list[Rig
 
 
 def _needed(plan: Plan) -> Iterator[Right]:
+    for identity in (addition.identity for addition in plan.pruned):
+        yield Right("delete", identity.group, identity.resource, identity.namespace)
     for step in plan.writing:
         identity = step.identity
         for verb in _VERBS[step.action]:

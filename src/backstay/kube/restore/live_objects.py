@@ -11,10 +11,10 @@ from collections.abc import Iterable
 from backstay import errors
 from backstay.kube.api_server import ApiServer, Endpoint, Served
 from backstay.kube.export.references import Reference
-from backstay.kube.finalizers import is_same_and_whole
-from backstay.kube.restore.steps import Step
+from backstay.kube.resources import Resource
+from backstay.kube.restore.steps import Action, Step
 from backstay.kube.safe_access import text
-from backstay.kube.values import JsonObject, KubernetesObject
+from backstay.kube.values import Identity, JsonObject, KubernetesObject
 
 _Name = tuple[str, str]
 
@@ -77,10 +77,27 @@ class Living:
         except errors.ApiForbidden:
             return {}
 
-    def has_whole(self, obj: KubernetesObject) -> bool:
-        """Whether the cluster has this very object, and is not deleting it. What the user may not read counts as whole."""
-        found = self.referred(Reference.to(obj.identity))
-        return found == {} or is_same_and_whole(obj.json, found)
+    def present(self, obj: KubernetesObject) -> JsonObject | None:
+        """The cluster's object with the name of `obj`, in the same API version; empty if the user may not read it."""
+        try:
+            return self.of(Step(obj.identity, Action.LEAVE, stored=obj.json or {}))
+        except errors.ApiForbidden:
+            return {}
+
+    def has(self, resource: Resource, namespace: str, name: str) -> bool:
+        """Whether the cluster has an object of this name that the user may read."""
+        return bool(self.referred(Reference(resource.group, resource.kind, namespace, name)))
+
+    def in_namespace(self, endpoint: Endpoint, kind: str) -> list[JsonObject]:
+        """All objects of a type. If one namespace is restored, those of other namespaces are left out."""
+        return list(self._listed(endpoint, kind).values())
+
+    def of_kind(self, kind: str, namespace: str) -> list[JsonObject]:
+        """All objects of a kind of the core group in any one namespace."""
+        step = Step(
+            Identity(group="", version="v1", resource="", kind=kind, namespace=namespace, name=""), Action.LEAVE
+        )
+        return [{"kind": kind, **obj} for obj in self.beside(step)]
 
     def forget(self) -> None:
         """Clear the cache, so that every object is read again."""

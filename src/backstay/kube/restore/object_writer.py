@@ -16,10 +16,11 @@ from collections.abc import Callable, Iterable, Mapping
 from backstay.kube.api_server import Answer, ApiServer, Endpoint, Served
 from backstay.kube.api_server.client import JSON_PATCH, MERGE_PATCH
 from backstay.kube.export.creators import Creator
+from backstay.kube.export.drift import status_for
 from backstay.kube.export.references import Reference
 from backstay.kube.finalizers import is_terminating, pending_deletion
 from backstay.kube.resources import is_of_kubernetes
-from backstay.kube.restore.conflicts import UNFINISHED, Verdict, is_unfinished, status_for
+from backstay.kube.restore.conflicts import UNFINISHED, Verdict, is_unfinished
 from backstay.kube.restore.live_objects import Living
 from backstay.kube.restore.request_bodies import MANAGER, managers, missing_parts, replacement
 from backstay.kube.restore.service_addresses import without

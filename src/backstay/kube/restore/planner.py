@@ -8,13 +8,13 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterable, Iterator, Set
-from dataclasses import replace
 
 from backstay import errors
 from backstay.kube.api_server import Endpoint, Served
 from backstay.kube.compare import FieldChange, compare_objects
 from backstay.kube.export import ExportContext, Left, left_out
 from backstay.kube.export.creators import Creator, controller_of, creator_of
+from backstay.kube.export.drift import is_authored, status_for, written_fields
 from backstay.kube.export.facts import look_up, selects_pods, status_is_data
 from backstay.kube.export.references import Reference, deleted_with, needs, owners, uses
 from backstay.kube.export.strip_by_kind import LAST_APPLIED
@@ -22,7 +22,7 @@ from backstay.kube.finalizers import is_terminating, pending_deletion
 from backstay.kube.objects.cluster import Choice, Objects
 from backstay.kube.objects.existence import Names
 from backstay.kube.resources import is_of_kubernetes
-from backstay.kube.restore.conflicts import Verdict, differences, has_lost_aggregation, is_unfinished, judge, status_for
+from backstay.kube.restore.conflicts import Verdict, has_lost_aggregation, is_unfinished, judge
 from backstay.kube.restore.links import claim_of, link_patch
 from backstay.kube.restore.live_objects import Living
 from backstay.kube.restore.order import rank
@@ -66,7 +66,6 @@ class Planner:
             status_is_data=status_is_data(objects),
             release=served.release,
         )
-        self._compared = replace(self.context, keeps_addresses=False)
         self._wanted = Wanted()
         self._steps: dict[Reference, Step] = {}
         self._referred: dict[Reference, None] = {}
@@ -99,16 +98,21 @@ class Planner:
                 plan.volumes[f"{step.identity.namespace}/{step.identity.name}"] = self._volumes.fate(
                     volume, step.identity.namespace, step.identity.name
                 )
-            elif step.why == str(Left.DATA) and step.was_missing and not self._gets_other_volume(step.stored):
+            elif (
+                step.left is Left.DATA
+                and step.action is Action.LEAVE
+                and step.was_missing
+                and not self._gets_other_volume(step.stored)
+            ):
                 step.problem = "its policy is Delete and its claim is gone, so the storage has deleted the data"
         note_former_uids(plan.of(Action.CREATE))
         return plan
 
     def judge(self, step: Step, living: JsonObject) -> Verdict:
         """What to do about an object that somebody created since the plan was made."""
-        if step.creator is not Creator.NOBODY and not has_lost_aggregation(step.stored, living):
+        if not self._is_authored(step, living):
             return Verdict(Action.KEEP)
-        return judge(step.identity, step.stored, living, self._compared)
+        return judge(step.identity, step.stored, living, self.context)
 
     def take_over(self, step: Step) -> None:
         """Turn a step into a creation: its object has vanished since the plan, or its controller does not create it."""
@@ -122,9 +126,9 @@ class Planner:
     def remaining(self, step: Step) -> tuple[FieldChange, ...]:
         """The fields in which a written object differs from the source. Contents that others keep up to date are not compared."""
         living = step.living or {}
-        if step.creator is not Creator.NOBODY or step.lacks_only_links:
+        if (step.creator is not Creator.NOBODY and step.action is not Action.OVERWRITE) or step.lacks_only_links:
             return ()
-        fields = differences(step.identity, step.stored, living, self.context)
+        fields = written_fields(step.identity, step.stored, living, self.context)
         if step.action is Action.FINISH and not self.judge(step, living).fields:
             fields = ()  # somebody else created it, with additions of their own
         if is_of_kubernetes(step.identity.group) or "status" not in step.stored:
@@ -162,9 +166,9 @@ class Planner:
         elif why is None or (creator is Creator.NOBODY and why is not Left.DATA):
             self._compare(step, may_overwrite=obj.key in self._overwrite)
         else:
-            step.why = str(why)
+            step.left, step.why = why, str(why)
             try:
-                self._leave(step, why)
+                self._leave(step, why, may_overwrite=obj.key in self._overwrite)
             except errors.ApiForbidden:
                 step.is_expected = False
                 if creator is not Creator.NOT_NEEDED:
@@ -193,8 +197,8 @@ class Planner:
         if not self._make_body(step):
             return
         living = step.living = self._living.of(step)
-        step.action, step.why, step.fields = judge(identity, stored, living, self._compared)
-        if step.creator is not Creator.NOBODY and step.action is Action.CONFLICT:
+        step.action, step.why, step.fields = judge(identity, stored, living, self.context)
+        if step.action is Action.CONFLICT and not self._is_authored(step, living):
             step.action, step.why, step.fields = Verdict(Action.KEEP)
         if (deletion := pending_deletion(living)) is not None:
             step.held = str(deletion)
@@ -214,13 +218,15 @@ class Planner:
             self._settle_addresses(step)
         step.is_expected = step.action is not Action.CONFLICT
 
-    def _leave(self, step: Step, why: Left) -> None:
+    def _leave(self, step: Step, why: Left, *, may_overwrite: bool) -> None:
         """Plan an object that an export leaves out. Whether somebody else creates it is checked, here or after the writes."""
         identity, creator = step.identity, step.creator
         living = step.living = self._living.of(step)
         step.was_missing = _is_gone(living)
         step.owners = tuple(self._owners(identity, step.stored))
-        if why is Left.DATA:
+        if self._was_edited(step):
+            self._compare(step, may_overwrite=may_overwrite)
+        elif why is Left.DATA:
             # While its claim exists, nobody has told the storage to delete the data.
             claim = claim_of(step.stored, self._living.referred)
             step.is_expected = False
@@ -249,16 +255,29 @@ class Planner:
                     dict.fromkeys((*needs(identity, step.stored), *deleted_with(identity, step.stored)))
                 )
 
+    def _was_edited(self, step: Step) -> bool:
+        """Whether somebody has changed an object that Kubernetes creates, such as a built-in role."""
+        if step.was_missing or self.is_other_cluster or step.creator is Creator.NOT_NEEDED:
+            return False
+        return self.judge(step, step.living or {}).action is Action.CONFLICT
+
+    def _is_authored(self, step: Step, living: JsonObject | None) -> bool:
+        if step.creator is Creator.NOBODY:
+            return True
+        if controller_of(step.stored):  # also if it is an orphan now
+            return False
+        return any(is_authored(step.identity, version, self.context) for version in (step.stored, living))
+
     def _why_not_needed(self, step: Step) -> str:
         """Why the cluster is whole without an object that an export leaves out; empty if it is not."""
         identity = step.identity
         if step.creator is Creator.NOT_NEEDED:
-            is_run = step.why == str(Left.OWNED) and identity.resource == "jobs"
+            is_run = step.left is Left.OWNED and identity.resource == "jobs"
             return "it is one run of a CronJob, and the next run starts on schedule" if is_run else step.why
         is_of_cluster = (
             not identity.namespace or step.creator is Creator.STARTING_SERVER or identity.namespace == "kube-system"
         )
-        if self.is_other_cluster and is_of_cluster and step.why == str(Left.MADE) and identity.resource != "namespaces":
+        if self.is_other_cluster and is_of_cluster and step.left is Left.MADE and identity.resource != "namespaces":
             return "every cluster has its own"
         parents = [parent for parent in deleted_with(identity, step.stored) if self.stored(parent) is not None]
         if parents and all(map(self._drops_children, parents)):
@@ -272,7 +291,7 @@ class Planner:
             obj = self.stored(reference)
             assert obj is not None
             why, creator = self._origin(obj)
-            step = Step(obj.identity, Action.LEAVE, str(why), stored=obj.json or {}, creator=creator)
+            step = Step(obj.identity, Action.LEAVE, str(why), stored=obj.json or {}, creator=creator, left=why)
             living = self._living.referred(reference)
             if why in _IMPOSSIBLE:
                 drops = False

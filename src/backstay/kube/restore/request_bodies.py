@@ -13,9 +13,10 @@ from collections.abc import Iterable, Mapping
 
 from backstay.kube.compare import FieldChange
 from backstay.kube.export import ExportContext, applicable
+from backstay.kube.export.drift import status_for
 from backstay.kube.export.strip_by_kind import LAST_APPLIED
 from backstay.kube.finalizers import is_terminating
-from backstay.kube.restore.conflicts import UNFINISHED, status_for
+from backstay.kube.restore.conflicts import UNFINISHED
 from backstay.kube.safe_access import mapping, mappings, text
 from backstay.kube.values import Identity, JsonObject
 

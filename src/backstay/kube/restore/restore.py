@@ -4,27 +4,31 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Sequence, Set
+from pathlib import Path
 
 from backstay import errors
+from backstay.durable import LocalDisk
 from backstay.errors.suggest import READ_ONLY, fragment, suggest
 from backstay.kube.api_server import ApiServer, Served
-from backstay.kube.export.references import Reference
+from backstay.kube.export.references import FIRST_NAMESPACE
 from backstay.kube.objects.cluster import Objects
+from backstay.kube.objects.excerpt import is_excerpt
 from backstay.kube.restore.access_review import require_rights
+from backstay.kube.restore.additions import Additions, prune
 from backstay.kube.restore.executor import carry_out
+from backstay.kube.restore.helm_releases import keep_releases_whole
 from backstay.kube.restore.live_objects import Living
 from backstay.kube.restore.object_writer import STILL_THERE, Writer
 from backstay.kube.restore.planner import Planner
 from backstay.kube.restore.request_bodies import fixed_fields
 from backstay.kube.restore.selection import Wanted
-from backstay.kube.restore.steps import Action, Plan, Step
+from backstay.kube.restore.steps import Action, Addition, Plan, Step
 from backstay.kube.restore.terminating_namespaces import ending_namespaces, wait_until_gone, webhook_remedy
+from backstay.kube.restore.undo_file import save_replaced
 from backstay.kube.restore.verification import Verification
 from backstay.kube.safe_access import text
 from backstay.text.plural import counted
 
-_FIRST_NAMESPACE = Reference("", "Namespace", "", "kube-system")
-"""Every cluster has this namespace from the start, so the uid of the namespace identifies the cluster."""
 _MOST_NAMED = 10
 _UNCHANGEABLE = re.compile(r"immutable|may not change|updates to .* are forbidden")
 """The server's words about fields that are fixed when the object is created."""
@@ -37,7 +41,7 @@ _LOST_BY_DELETION = {
 
 
 class Restore:
-    """Call `wait_for_namespaces`, `plan`, `run` and `require_success` in this order; a dry run only plans."""
+    """Call `wait_for_namespaces`, `plan`, `prepare`, `run` and `require_success` in this order; a dry run only plans."""
 
     def __init__(
         self,
@@ -48,7 +52,12 @@ class Restore:
         overwrite: Set[bytes] = frozenset(),
         wait_seconds: float,
         is_other_cluster: bool = False,
+        is_copy: bool = False,
+        prunes: bool = False,
     ) -> None:
+        """`is_copy`: `objects` come from `copy_namespace`."""
+        self._objects = objects
+        self._prunes = prunes
         self._api = api
         self._wanted = wanted
         self._wait_seconds = wait_seconds
@@ -60,7 +69,7 @@ class Restore:
             self._living,
             self._served,
             overwrite=overwrite,
-            is_other_cluster=is_other_cluster,
+            is_other_cluster=is_other_cluster or is_copy,
         )
         self._planner = self._new_planner()
         self._may_work_later = False
@@ -83,7 +92,24 @@ class Restore:
         """The plan. Raises `OTHER_CLUSTER`, and `API_FORBIDDEN` if the user may not read the objects to compare."""
         if not self._is_other_cluster:
             self._require_same_cluster()
-        return self._planner.plan(self._wanted)
+        plan = self._planner.plan(self._wanted)
+        # Otherwise objects would count as added only because the source is incomplete, or is not from Kubernetes at all.
+        if is_excerpt(self._objects) or self._planner.stored(FIRST_NAMESPACE) is None:
+            if self._prunes:
+                raise errors.USAGE.error(
+                    "--prune needs a backup of the whole cluster, but SOURCE has only some objects"
+                )
+            return plan
+        if not self._is_other_cluster and self._wanted.missing_in is None:
+            Additions(self._objects, self._wanted, self._living, self._served).find(plan, prunes=self._prunes)
+        keep_releases_whole(plan, self._objects, self._living)
+        return plan
+
+    def prepare(self, plan: Plan, undo_file: Path) -> None:
+        """Check the user's rights, and save what `plan` replaces. Raises `ApiForbidden`, and the errors of writing."""
+        require_rights(self._api, plan)
+        if plan.replaced:
+            save_replaced(plan, self._objects, self._living, undo_file, LocalDisk())
 
     def abandoned_plan(self) -> Plan:
         """The plan, for a restore that cannot begin: every object that is missing has a `problem`."""
@@ -97,9 +123,9 @@ class Restore:
     def run(self, plan: Plan) -> int:
         """Carry out `plan`, and verify the result.
 
-        Returns how many of the written objects are the same as in the source. Raises `API_FORBIDDEN` before anything is written.
+        Returns how many of the written objects are the same as in the source.
         """
-        require_rights(self._api, plan)
+        prune(self._api, plan.pruned, self._wait_seconds)  # first, because a new quota or webhook may refuse the writes
         writer = Writer(self._api, self._served, self._living, self._planner.judge)
 
         def write(steps: list[Step]) -> None:
@@ -135,7 +161,8 @@ class Restore:
             raise errors.RESTORE_CONFLICT.error(
                 f"existing objects differ from the backup, and were not replaced ({len(conflicts)} in all)",
                 why=f"{names}{more}",
-                next_step=f"--dry-run shows the differences; add {fragment('--overwrite {}', first)} to replace {first}"
+                next_step="\n".join(plan.helm_advice)
+                or f"--dry-run shows the differences; add {fragment('--overwrite {}', first)} to replace {first}"
                 + (all_of_kind if len(conflicts) > 1 else ""),
             )
         if altered := [step for step in plan.steps if step.lasting_differences]:
@@ -145,6 +172,22 @@ class Restore:
                     f"{_name(step)}: {', '.join(step.lasting_differences)}" for step in altered[:_MOST_NAMED]
                 ),
                 next_step="the API server, a webhook or a controller has changed these fields; check that the new values are right",
+            )
+        self._require_nothing_added(plan)
+
+    def _require_nothing_added(self, plan: Plan) -> None:
+        if left := [addition for addition in plan.added if not addition.is_gone]:
+            way = "the report says why each one stays" if self._prunes else "keep them, or delete them with --prune"
+            raise errors.RestoreConflict(
+                f"{counted(len(left), 'object was', 'objects were')} added since the backup",
+                why=", ".join(map(_name, left[:_MOST_NAMED])),
+                next_step="\n".join(plan.helm_advice) or way,
+            )
+        if self._prunes and plan.unlisted:
+            raise errors.RestoreConflict(
+                "some types could not be searched for added objects",
+                why=", ".join(plan.unlisted[:_MOST_NAMED]),
+                next_step="name the types to restore, or use a kubeconfig that may list all types",
             )
 
     def _remedy(self, step: Step) -> str:
@@ -161,7 +204,7 @@ class Restore:
 
     def _require_same_cluster(self) -> None:
         """Compare the uids of the namespace kube-system. A user who may not read it is trusted to have chosen the right context."""
-        stored, living = self._planner.stored(_FIRST_NAMESPACE), self._living.referred(_FIRST_NAMESPACE)
+        stored, living = self._planner.stored(FIRST_NAMESPACE), self._living.referred(FIRST_NAMESPACE)
         uids = [text(obj, "metadata", "uid") for obj in (stored.json if stored is not None else None, living)]
         if all(uids) and uids[0] != uids[1]:
             raise errors.OTHER_CLUSTER.error(
@@ -175,7 +218,7 @@ def _reasons(steps: Sequence[Step]) -> str:
     return "\n".join(lines + [f"and {len(steps) - _MOST_NAMED} more"] * (len(steps) > _MOST_NAMED))
 
 
-def _name(step: Step) -> str:
+def _name(step: Step | Addition) -> str:
     return f"{step.identity.group_resource}/{step.identity.name}"
 
 

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from enum import Enum
 
 from backstay.kube.compare import FieldChange
+from backstay.kube.export import Left
 from backstay.kube.export.creators import Creator
 from backstay.kube.export.references import Reference
 from backstay.kube.restore.volumes import Fate
@@ -70,6 +71,8 @@ class Step:
     is_done: bool = False
     """Whether the restore has written the object."""
     creator: Creator = Creator.NOBODY
+    left: Left | None = None
+    """Why an export would leave the object out."""
     is_expected: bool = True
     """Whether the cluster must have the object, or a successor, in the end."""
     was_missing: bool = False
@@ -110,6 +113,20 @@ class Step:
         return Reference.to(self.identity)
 
 
+@dataclass(slots=True, kw_only=True)
+class Addition:
+    """An object of the selection that the cluster has at `path`, and the source lacks."""
+
+    identity: Identity
+    living: JsonObject
+    path: str
+    is_pruned: bool = False
+    """Whether the plan deletes it."""
+    is_gone: bool = False
+    why: str = ""
+    """Why --prune leaves it."""
+
+
 @dataclass(slots=True)
 class Plan:
     """All steps, in the order in which they are carried out."""
@@ -117,6 +134,11 @@ class Plan:
     steps: list[Step]
     volumes: dict[str, Fate] = field(default_factory=dict)
     """What happens to the data of each claim that is created, by `NAMESPACE/NAME`."""
+    added: list[Addition] = field(default_factory=list)
+    unlisted: list[str] = field(default_factory=list)
+    """The types that could not be searched for added objects."""
+    helm_advice: list[str] = field(default_factory=list)
+    """What to do about each Helm release that the plan does not take back."""
 
     def of(self, *actions: Action) -> Iterator[Step]:
         """The steps with one of these actions."""
@@ -126,3 +148,14 @@ class Plan:
     def writing(self) -> list[Step]:
         """The steps that change the cluster."""
         return [step for step in self.steps if step.action.writes]
+
+    @property
+    def pruned(self) -> list[Addition]:
+        """The objects that are deleted."""
+        return [addition for addition in self.added if addition.is_pruned]
+
+    @property
+    def replaced(self) -> list[tuple[Identity, JsonObject]]:
+        """The objects of the cluster that are overwritten or deleted."""
+        overwritten = [(step.identity, step.living or {}) for step in self.of(Action.OVERWRITE)]
+        return overwritten + [(addition.identity, addition.living) for addition in self.pruned]

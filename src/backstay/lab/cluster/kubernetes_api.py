@@ -1,4 +1,4 @@
-"""The Kubernetes API over the objects in the lab's etcd: discovery, list, get, create, update and patch.
+"""The Kubernetes API over the objects in the lab's etcd: discovery, list, get, create, update, patch and delete.
 
 `tools/api_server.py` serves it. Clients such as `backstay kube restore` notice no difference, but there is no admission
 control and no default values. `controllers` creates the children of a new object, and a PersistentVolumeClaim is bound to the
@@ -25,6 +25,7 @@ from backstay.lab.cluster.object_store import ObjectStore, Refused
 Reply = tuple[int, JsonObject]
 _STATUSES = {"AlreadyExists": 409, "NotFound": 404, "Conflict": 409}
 _REASON = re.compile(r"Error from server \((\w+)\): (.*)", re.DOTALL)
+_VERBS = ("create", "delete", "get", "list", "patch", "update")
 _VERSIONS = ("v2", "v1")
 
 
@@ -73,6 +74,9 @@ class KubernetesApi:
         served = [
             (resource, version) for resource in self._store.objects.resources for version in self._versions(resource)
         ]
+        if words == ["apis"]:
+            groups = sorted({resource.group for resource, _ in served if resource.group})
+            return {"kind": "APIGroupList", "groups": [{"name": group} for group in groups]}
         if words[0] == "apis" and len(words) == 2:
             versions = dict.fromkeys(version for resource, version in served if resource.group == words[1])
             if not versions:
@@ -89,7 +93,7 @@ class KubernetesApi:
             if (f"{served_resource.group}/{version}" if served_resource.group else version) == group_version:
                 kind = {"kind": served_resource.kind, "namespaced": served_resource.namespaced}
                 resources += [
-                    {"name": served_resource.resource, **kind},
+                    {"name": served_resource.resource, "verbs": list(_VERBS), **kind},
                     {"name": f"{served_resource.resource}/status", **kind},
                 ]
         return {"kind": "APIResourceList", "groupVersion": group_version, "resources": resources}
@@ -151,6 +155,9 @@ class KubernetesApi:
                 create_children(self._store, created)
             return 201, created
         there = self._one(target, resource)
+        if method == "DELETE":
+            self._store.delete(resource, target.name, target.namespace)
+            return 200, there
         changed = _patched(there, body) if content_type.startswith("application/json-patch") else _merged(there, body)
         if method == "PUT":
             changed = body

@@ -164,7 +164,7 @@ def handler(store: Store, objects: Objects | None) -> type[http.server.BaseHTTPR
                 )
             self._send(status, body, "application/json")
 
-        do_POST = do_PUT = do_PATCH = _answer_with_objects
+        do_POST = do_PUT = do_PATCH = do_DELETE = _answer_with_objects
 
         def _send(self, status: int, body: bytes, content_type: str) -> None:
             self.send_response(status)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from contextlib import contextmanager
 from enum import Enum
 from typing import TYPE_CHECKING
@@ -13,7 +13,7 @@ import click
 from backstay import errors
 from backstay.cli.commands.kube.options import KubeSettings, kube_options
 from backstay.cli.commands.kube.progress import awaited
-from backstay.cli.commands.kube.resource_arguments import find_in_either, warn_if_absent
+from backstay.cli.commands.kube.resource_arguments import compared, warn_if_absent
 from backstay.cli.context import Call, own_command
 from backstay.cli.output.reporter import Reporting
 from backstay.cli.output.terminal import wants_colours
@@ -24,7 +24,6 @@ if TYPE_CHECKING:
     from backstay.cli.output.json_yaml import Plain
     from backstay.kube.compare import Change, ObjectChange
     from backstay.kube.objects import Objects
-    from backstay.kube.resources import Resource
 
 
 class DiffFormat(Enum):
@@ -114,28 +113,14 @@ def diff(
         )
     types = words[1 if is_one else 2 :]
     with _both(words, kube, call.reporting, at_a, at_b, first, last) as (before, after):
-        resources = [find_in_either(type_name.partition("/")[0], before, after) for type_name in types]
-        found = changes(
-            before, after, resources=resources, namespace=namespace, noise=STANDARD if ignore_noise else None
-        )
-        if any("/" in type_name for type_name in types):
-            found = _named(found, resources, [type_name.partition("/")[2] for type_name in types])
+        resources, names = compared(types, before, after, namespace)
+        noise = STANDARD if ignore_noise else None
+        found = changes(before, after, resources=resources, namespace=namespace, names=names, noise=noise)
         found = awaited(found, call.reporting, "comparing")
         counts = _print(found if show_secrets else map(shown, found), DiffFormat(output))
         if not counts and warn_if_absent((before, after), resources, namespace, call.reporting):
             return ExitStatus.WARNINGS
     return 1 if exit_code and counts.total() else None
-
-
-def _named(
-    found: Iterator[ObjectChange], resources: Sequence[Resource], names: Sequence[str]
-) -> Iterator[ObjectChange]:
-    """The changes of the named objects. Each name belongs to the resource at the same position; an empty name means all objects."""
-    wanted = {(resource.group_resource, name) for resource, name in zip(resources, names, strict=True)}
-    for change in found:
-        kind = change.identity.group_resource
-        if (kind, change.identity.name) in wanted or (kind, "") in wanted:
-            yield change
 
 
 @contextmanager

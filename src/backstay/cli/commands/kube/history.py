@@ -15,7 +15,7 @@ from backstay.cli.options.shared import Format
 from backstay.cli.output.terminal import painted, wants_colours
 
 if TYPE_CHECKING:
-    from backstay.kube.history.revisions import Chapter
+    from backstay.kube.history.revisions import ObjectRevision
     from backstay.kube.objects import Objects
     from backstay.kube.objects.revision_times import Moments
     from backstay.text.values import Revision
@@ -56,22 +56,22 @@ def history(
     from the timestamps of Leases and Events at nearby revisions. If compaction has removed the first revision, the first line
     says `found` instead of `created`. You can also name a deleted object.
     """
-    from backstay.kube.history.revisions import chapters
+    from backstay.kube.history.revisions import revisions_of
     from backstay.kube.objects.revision_times import moments_around
 
     with kube.open(source, call.reporting) as objects, call.reporting.waiting("reading"):
         key = _key(words, objects, namespace)
         past = ((version.revision, version.object) for version in objects.versions(key))
-        found = list(chapters(past, show_secrets=show_secrets))
+        found = list(revisions_of(past, show_secrets=show_secrets))
         if not found:
             what, where = f"{' '.join(words)} has no stored revision", f"revision {objects.revision}"
             raise errors.OBJECT_NOT_FOUND.error(what, where=where)
         found = found[-limit:] if limit else found
-        deleted = moments_around(objects, (chapter.revision for chapter in found if chapter.object is None))
+        deleted = moments_around(objects, (entry.revision for entry in found if entry.object is None))
     if call.output is Format.TABLE:  # `show` would escape the colours
         click.echo(_text(found, deleted, most=None if all_fields else _SHOWN_FIELDS), color=wants_colours())
     else:
-        call.show([_plain(chapter, deleted.get(chapter.revision)) for chapter in found], lambda: "")
+        call.show([_plain(entry, deleted.get(entry.revision)) for entry in found], lambda: "")
 
 
 def _key(words: tuple[str, ...], objects: Objects, namespace: str | None) -> bytes:
@@ -94,46 +94,46 @@ def _key(words: tuple[str, ...], objects: Objects, namespace: str | None) -> byt
     return next((key for key in keys if next(objects.versions(key), None) is not None), keys[0])
 
 
-def _text(found: list[Chapter], deleted: Mapping[Revision, Moments], *, most: int | None) -> str:
+def _text(found: list[ObjectRevision], deleted: Mapping[Revision, Moments], *, most: int | None) -> str:
     from backstay.cli.output.object_changes import value_text
     from backstay.cli.output.tables import printable
 
     colours = wants_colours()
     lines = []
-    for chapter in found:
-        who = ", ".join(str(author) for author in chapter.authors)
+    for entry in found:
+        who = ", ".join(str(author) for author in entry.authors)
         facts = [
-            f"revision {chapter.revision}",
-            chapter.event.value,
-            chapter.time or str(deleted.get(chapter.revision, "")),
+            f"revision {entry.revision}",
+            entry.event.value,
+            entry.time or str(deleted.get(entry.revision, "")),
             f"by {who}" if who else "",
         ]
         sentence = printable("  ".join(fact for fact in facts if fact))
-        lines.append(painted(sentence, _COLOURS.get(chapter.event.value, ""), colours))
-        for field in chapter.fields[:most]:
+        lines.append(painted(sentence, _COLOURS.get(entry.event.value, ""), colours))
+        for field in entry.fields[:most]:
             before, after = value_text(field.before), value_text(field.after)
             changed = f"{painted(before, 'red', colours)} -> {painted(after, 'green', colours)}"
             lines.append(f"    {printable(field.path)}: {changed}")
-        if most is not None and len(chapter.fields) > most:
-            lines.append(f"    ... and {len(chapter.fields) - most} more; --all-fields shows all")
+        if most is not None and len(entry.fields) > most:
+            lines.append(f"    ... and {len(entry.fields) - most} more; --all-fields shows all")
     return "\n".join(lines)
 
 
-def _plain(chapter: Chapter, moments: Moments | None) -> dict[str, Any]:
+def _plain(entry: ObjectRevision, moments: Moments | None) -> dict[str, Any]:
     from backstay.kube.compare import MISSING
 
     return {
-        "revision": chapter.revision,
-        "event": chapter.event.value,
-        "time": chapter.time or None,
+        "revision": entry.revision,
+        "event": entry.event.value,
+        "time": entry.time or None,
         **({} if moments is None else {"after": moments.after or None, "before": moments.before or None}),
-        "authors": [author._asdict() for author in chapter.authors],
+        "authors": [author._asdict() for author in entry.authors],
         "fields": [
             {
                 "path": field.path,
                 **({} if field.before is MISSING else {"before": field.before}),
                 **({} if field.after is MISSING else {"after": field.after}),
             }
-            for field in chapter.fields
+            for field in entry.fields
         ],
     }

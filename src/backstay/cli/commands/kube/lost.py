@@ -10,7 +10,7 @@ import click
 
 from backstay.cli.commands.kube.options import KubeSettings, kube_options
 from backstay.cli.commands.kube.progress import awaited
-from backstay.cli.commands.kube.resource_arguments import find_in_either, warn_if_absent
+from backstay.cli.commands.kube.resource_arguments import compared, requests_of, warn_if_absent
 from backstay.cli.context import Call, own_command
 from backstay.cli.options.shared import Format
 from backstay.cli.output.reporter import Reporting
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from backstay.kube.compare import Change
     from backstay.kube.export.lost import Lost
     from backstay.kube.history.losses import Scope
-    from backstay.kube.values import KubernetesObject
+    from backstay.kube.values import JsonObject, KubernetesObject
 
 
 _LIVE = "live"
@@ -45,7 +45,7 @@ _LIVE = "live"
 @click.option("--to-revision", type=click.IntRange(min=1), help="Read the source of --to at this revision.")
 @click.option("--namespace", "-n", help="Only objects of this namespace.")
 @click.option("--show-secrets", is_flag=True, help="Print the values of Secrets too.")
-@click.argument("types", metavar="[TYPE]...", nargs=-1)
+@click.argument("types", metavar="[TYPE[/NAME]]...", nargs=-1)
 def lost(
     call: Call,
     *,
@@ -60,7 +60,9 @@ def lost(
     """Show objects that were deleted, changed or created between --from and --to, and the volumes of deleted claims.
 
     A Terminating object counts as deleted. If --from is a repository and --to is `live`, the old state is the one before the latest
-    deletion of objects. --at chooses another old state. The exit status is 3 if objects were deleted, changed, or created again
+    deletion of objects, or before the latest change of an object that you name. --at chooses another old state.
+
+    The exit status is 3 if objects were deleted, changed, or created again
     with different content; new objects alone do not cause it. The exit status is 2 if no object in either source matches the given
     types and namespace. `backstay kube restore` brings objects back.
 
@@ -77,10 +79,14 @@ def lost(
     deleted: set[bytes] = set()
     found: list[tuple[bytes, list[str], dict[str, Plain]]] = []
     if last == _LIVE and to_revision is None and find_repository(first, kube.sources.access) is not None:
-        kube = _before_loss(kube, first, Scope(tuple((word, "") for word in types), namespace), call.reporting)
+        requests = requests_of(types)
+        named = tuple((word, name) for word, name in requests if name)
+        kube = _before_loss(
+            kube, first, Scope(requests=requests, namespace=namespace, overwritten=named), call.reporting
+        )
     with kube.both(first, last, call.reporting, at_second=str(to_revision) if to_revision else None) as (before, after):
-        resources = [find_in_either(type_name, before, after) for type_name in types]
-        answer = lost(before, after, resources=resources, namespace=namespace)
+        resources, names = compared(types, before, after, namespace)
+        answer = lost(before, after, resources=resources, namespace=namespace, names=names)
         for change in awaited(answer.changes, call.reporting, "comparing"):
             counts[change.change] += 1
             if change.change is Change.DELETED:
@@ -123,16 +129,21 @@ def lost(
 
 
 def _before_loss(kube: KubeSettings, repository: str, scope: Scope, reporting: Reporting) -> KubeSettings:
-    from backstay.kube.finalizers import is_same_and_whole
+    from backstay.cli.commands.kube.state_choice import use_state
 
-    with replace(kube, sources=replace(kube.sources, cluster="")).open(_LIVE, reporting, at="") as live:
-        versions = {head.key: head.mod_revision for head in live.heads()}
+    with kube.state_search(repository, reporting) as search:
+        if search is None:
+            return kube
+        with replace(kube, sources=replace(kube.sources, cluster="")).open(_LIVE, reporting, at="") as live:
+            versions = {head.key: head.mod_revision for head in live.heads()}
 
-        def is_whole(obj: KubernetesObject) -> bool:
-            now = obj if versions.get(obj.key) == obj.mod_revision else live.read(obj.key)
-            return now is not None and (now.json is None or is_same_and_whole(obj.json, now.json))
+            def present(obj: KubernetesObject) -> JsonObject | None:
+                now = obj if versions.get(obj.key) == obj.mod_revision else live.read(obj.key)
+                return None if now is None else now.json or {}
 
-        return kube.before_loss(repository, scope, is_whole, reporting)
+            with reporting.waiting("looking for the last accident"):
+                choice = search.choose(scope, present)
+    return use_state(kube, choice.likely, reporting)
 
 
 def _restoring(first: str, last: str, namespace: str | None, kube: KubeSettings) -> Command:

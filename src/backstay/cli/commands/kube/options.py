@@ -12,7 +12,7 @@ for other sources, the revision.
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -21,8 +21,6 @@ from backstay.cli.command_groups import Option
 from backstay.cli.options.option_groups import CommandBody, Family, attach
 from backstay.cli.options.sources import source_options
 from backstay.cli.output.reporter import Reporting
-from backstay.cli.output.tables import printable
-from backstay.errors.suggest import fragment
 from backstay.resolve.decryption_keys import decryption_of, read_text
 from backstay.resolve.sources import Sources, find_repository
 from backstay.resolve.store_keys import is_configuration
@@ -31,9 +29,8 @@ from backstay.text.values import Revision
 
 if TYPE_CHECKING:
     from backstay.kube.encryption import Decryption
-    from backstay.kube.history.losses import Scope
     from backstay.kube.objects import Objects, Settings
-    from backstay.resolve.last_whole_state import IsWhole
+    from backstay.resolve.last_whole_state import StateSearch
 
 KUBERNETES = "Kubernetes"
 
@@ -64,29 +61,11 @@ class KubeSettings:
         with opened_objects(self.sources, source, settings, reporting, at=wanted, keys=self.store_keys) as objects:
             yield objects
 
-    def before_loss(self, source: str, scope: Scope, is_whole: IsWhole, reporting: Reporting) -> KubeSettings:
-        """These settings, with --at set to the last state of a repository in which the objects of `scope` were whole.
+    def state_search(self, source: str, reporting: Reporting) -> AbstractContextManager[StateSearch | None]:
+        """The search for a state; None if `source` is not a repository, or if the user has chosen a state."""
+        from backstay.resolve.last_whole_state import state_search
 
-        Tells the user which state that is. Nothing changes for other sources, or if the user has chosen a state.
-        """
-        from backstay.resolve.last_whole_state import last_whole_state
-
-        with reporting.waiting("looking for the last deletion"):
-            found = last_whole_state(
-                self.sources, source, self._settings(self.revision), scope, is_whole, reporting, self.store_keys
-            )
-        if found is None:
-            return self
-        state = f"the backup of {found.backup_time:%Y-%m-%d %H:%M:%S}Z"
-        if found.time is not None:
-            state = f"the archive at {found.time:%Y-%m-%d %H:%M:%S}Z"
-        elif "@" in found.at:
-            state = f"the history in {state}"
-        why = "the newest state; the repository shows no deletion of such objects"
-        if found.lost is not None:
-            why = f"the last state before {found.lost} was deleted"
-        reporting.note(printable(f"using {state} ({fragment('--at {}', found.at)}): {why}"))
-        return replace(self, sources=replace(self.sources, at=found.at))
+        return state_search(self.sources, source, self._settings(self.revision), reporting, self.store_keys)
 
     def _settings(self, revision: int) -> Settings:
         from backstay.kube.objects import Settings

@@ -7,7 +7,7 @@ unless the user chooses another namespace, or all namespaces. If nothing is foun
 from __future__ import annotations
 
 import difflib
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
 from backstay import errors
@@ -150,6 +150,10 @@ def _hint(resource: Resource, name: str, namespace: str | None, objects: Objects
     return f"did you mean {near[0]}?" if near else ""
 
 
+IsAdded = Callable[["Resource", str, str], bool]
+"""Whether the running cluster has the object of this resource, namespace and name, which the source lacks."""
+
+
 class Wanted(NamedTuple):
     """All objects of `resources`, or only those with `keys`."""
 
@@ -157,7 +161,7 @@ class Wanted(NamedTuple):
     keys: frozenset[bytes] = frozenset()
 
 
-def chosen(words: Sequence[str], objects: Objects, namespace: str | None) -> Wanted:
+def chosen(words: Sequence[str], objects: Objects, namespace: str | None, is_added: IsAdded | None = None) -> Wanted:
     """Parse the words of `kube export`: whole types, or single objects in any namespace.
 
     Raises `RESOURCE_UNKNOWN`, `OBJECT_NOT_FOUND`, and `USAGE` if several namespaces have an object with that name.
@@ -170,9 +174,9 @@ def chosen(words: Sequence[str], objects: Objects, namespace: str | None) -> Wan
                 "one command cannot have both types (pods) and single objects (pods/web)",
                 next_step="run the command twice: once with the types, and once with the objects",
             )
-        named = [_one(word, objects, namespace) for word in words]
+        named = [_one(word, objects, namespace, is_added) for word in words]
     elif len(words) > 1 and not all(_is_type(word, objects) for word in words[1:]):
-        named = [_one(f"{words[0]}/{word}", objects, namespace) for word in words[1:]]
+        named = [_one(f"{words[0]}/{word}", objects, namespace, is_added) for word in words[1:]]
     else:
         return Wanted(tuple(dict.fromkeys(resource for word in words for resource in _meant(word, objects))))
     return Wanted(tuple(dict.fromkeys(resource for resource, _ in named)), frozenset(key for _, key in named))
@@ -239,7 +243,7 @@ def _is_type(word: str, objects: Objects) -> bool:
     return True
 
 
-def _one(word: str, objects: Objects, namespace: str | None) -> tuple[Resource, bytes]:
+def _one(word: str, objects: Objects, namespace: str | None, is_added: IsAdded | None) -> tuple[Resource, bytes]:
     from backstay.kube.objects import Choice
 
     kind, _, name = word.partition("/")
@@ -248,6 +252,9 @@ def _one(word: str, objects: Objects, namespace: str | None) -> tuple[Resource, 
         return objects.find(found.identity.group_resource), found.key
     resource = objects.find(kind)
     heads = list(objects.heads(Choice(resource, namespace if resource.namespaced else None, name)))
+    place = namespace if namespace and resource.namespaced else ""
+    if not heads and is_added is not None and is_added(resource, place, name):
+        return resource, objects.layout.key(resource, name, place)
     if not heads:
         raise not_found(resource, name, namespace if resource.namespaced else None, objects)
     if len(heads) > 1:
@@ -264,6 +271,21 @@ def _some(names: Sequence[str]) -> str:
     """The first names, and the number of the other names."""
     more = f" and {len(names) - _MOST_NAMED} more" if len(names) > _MOST_NAMED else ""
     return ", ".join(names[:_MOST_NAMED]) + more
+
+
+def compared(
+    words: Sequence[str], before: Objects, after: Objects, namespace: str | None
+) -> tuple[list[Resource], list[str]]:
+    """The resource and the name for each TYPE or TYPE/NAME. Raises `ObjectNotFound` for a name that neither source has."""
+    from backstay.kube.objects import Choice
+
+    resources = [find_in_either(word.partition("/")[0], before, after) for word in words]
+    names = [word.partition("/")[2] for word in words]
+    for resource, name in zip(resources, names, strict=True):
+        choice = Choice(resource, namespace if resource.namespaced else None, name)
+        if name and not any(any(objects.heads(choice)) for objects in (before, after)):
+            raise not_found(resource, name, choice.namespace, before)
+    return resources, names
 
 
 def find_in_either(text: str, before: Objects, after: Objects) -> Resource:

@@ -1,7 +1,8 @@
-"""`backstay kube restore`: put deleted objects of a backup back into the running cluster, through its API server."""
+"""`backstay kube restore`: put deleted or changed objects of a backup back into the running cluster, through its API server."""
 
 from __future__ import annotations
 
+import re
 from contextlib import ExitStack
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -14,15 +15,17 @@ from backstay.cli.commands.kube.resource_arguments import chosen, replaced, requ
 from backstay.cli.context import Call, own_command
 from backstay.cli.options.shared import Duration
 from backstay.errors import ExitStatus
+from backstay.errors.suggest import OWN, options, suggest
 from backstay.text.plural import counted
 from backstay.text.values import duration_seconds
 
 if TYPE_CHECKING:
     from backstay.cli.output.json_yaml import Plain
-    from backstay.kube.api_server import Access
-    from backstay.kube.objects import Objects
+    from backstay.kube.history.losses import Present, Scope
     from backstay.kube.restore.steps import Plan
 
+_UNDO = "kube-restore"
+_NAMESPACE = re.compile(r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?")
 _CLAIMS = "persistentvolumeclaims"
 
 
@@ -31,6 +34,8 @@ _CLAIMS = "persistentvolumeclaims"
     backstay kube restore monday.db -n production --dry-run
     backstay kube restore monday.db -n production
     backstay kube restore /mnt/backups deployment/web secret/web -n shop
+    backstay kube restore /mnt/backups -n shop --overwrite configmap/settings --prune
+    backstay kube restore /mnt/backups -n shop --to-namespace shop-copy
     backstay kube restore live --revision 81234 -n shop
     backstay kube restore /mnt/backups@monday --missing-in /mnt/backups@tuesday
     """,
@@ -49,6 +54,12 @@ _CLAIMS = "persistentvolumeclaims"
     metavar="TYPE/NAME",
     help="Replace this object, or all objects of a TYPE, if they differ from the backup; may be repeated.",
 )
+@click.option(
+    "--prune",
+    is_flag=True,
+    help="Delete the selected objects that the backup lacks; claims, volumes, namespaces and definitions only as TYPE/NAME.",
+)
+@click.option("--to-namespace", metavar="NEW", help="With -n: restore a copy into this namespace, beside the original.")
 @click.option(
     "--kubeconfig",
     type=click.Path(path_type=Path, dir_okay=False),
@@ -74,28 +85,35 @@ def command(
     selector: str,
     missing_in: str | None,
     overwrite: tuple[str, ...],
+    prune: bool,
+    to_namespace: str | None,
     kubeconfig: Path | None,
     context: str,
     wait: str,
     into_other_cluster: bool,
     kube: KubeSettings,
 ) -> int | None:
-    """Restore deleted objects from SOURCE into the running cluster, through its API server.
+    """Restore deleted or changed objects from SOURCE into the running cluster, through its API server.
 
     Objects keep their owners, Service addresses and field managers; custom objects also keep their status. Claims get their volumes
     back if these still exist. The exit status is 0 only if all objects exist in the end, including those that controllers must
     create again. An existing object that differs from the backup is not replaced, and the exit status is 3; to replace it, name it
-    with --overwrite. In a repository, the command finds the latest deletion of objects that you ask for, and reads the state before
-    it. --at chooses another state. You can rerun an interrupted restore.
+    with --overwrite. Objects that were added since are listed, also with the exit status 3; --prune deletes them. What is replaced
+    or deleted is saved first, in the state directory.
+
+    In a repository, the command reads the state before the latest deletion of objects that you ask for, or before the latest change
+    of those to overwrite. If that passes over newer backups because of objects that you did not name, it asks. --at chooses a
+    state. You can rerun an interrupted restore.
 
     If the API server is down, use `backstay recover`; for keys without Kubernetes, `backstay restore-keys`.
     """
-    from backstay.cli.commands.kube.restore_report import plan_text, result_text
+    from backstay.cli.commands.kube.restore_report import plan_text, result_text, warnings_of
     from backstay.cli.output.tables import printable
     from backstay.kube.api_server import ApiServer, Served, read_access
     from backstay.kube.history.losses import Scope
     from backstay.kube.printers.label_selectors import read_label_selector
     from backstay.kube.restore.live_objects import Living
+    from backstay.kube.restore.namespace_copy import copy_namespace
     from backstay.kube.restore.restore import Restore
     from backstay.kube.restore.selection import Wanted
     from backstay.kube.restore.steps import Action
@@ -104,19 +122,44 @@ def command(
         labels = read_label_selector(selector) if selector else None
     except errors.FormatError as problem:
         raise errors.USAGE.error(problem.what, where="--selector", why=problem.why) from problem
+    _refuse_contradictions(namespace, to_namespace, missing_in, prunes=prune, is_other_cluster=into_other_cluster)
     access = read_access(call.environment, file=kubeconfig, context=context)
     with ExitStack() as opened:
         api = opened.enter_context(ApiServer(access, call.environment))
+        living = Living(api, Served(api), namespace)
         if missing_in is None:
-            scope = Scope(requests_of(words), namespace, labels)
-            kube = kube.before_loss(source, scope, Living(api, Served(api), namespace).has_whole, call.reporting)
+            scope = Scope(
+                requests=requests_of(words),
+                namespace=namespace,
+                labels=labels,
+                overwritten=requests_of(overwrite),
+                prunes=prune,
+            )
+            is_elsewhere = into_other_cluster or to_namespace is not None
+            kube = _with_state(kube, source, None if is_elsewhere else scope, living.present, call)
         objects, later = opened.enter_context(kube.with_other(source, missing_in, call.reporting))
-        named = chosen(words, objects, namespace)
+        heading = f"{source}, revision {objects.revision}  ->  {access.server} ({access.context})"
+        head: dict[str, Plain] = {
+            "revision": int(objects.revision),
+            "at": kube.sources.at,
+            "server": access.server,
+            "context": access.context,
+            "warnings": [],
+            "undo": "",
+        }
+        copy = None
+        if namespace is not None and to_namespace is not None:
+            if warn_if_absent([objects], (), namespace, call.reporting):
+                return ExitStatus.WARNINGS
+            with call.reporting.waiting("reading the namespace"):
+                copy = copy_namespace(objects, namespace, to_namespace)
+            objects, namespace = copy.objects, to_namespace
+        named = chosen(words, objects, namespace, living.has if prune else None)
         single, whole_types = replaced(overwrite, objects, namespace)
         wanted = Wanted(named.resources, named.keys | single if named.keys else named.keys, namespace, labels, later)
         restore = Restore(
             api, objects, wanted, overwrite=single | whole_types, wait_seconds=duration_seconds(wait),
-            is_other_cluster=into_other_cluster,
+            is_other_cluster=into_other_cluster, is_copy=copy is not None, prunes=prune,
         )  # fmt: skip
         if not call.dry_run:
             try:
@@ -124,11 +167,11 @@ def command(
                     restore.wait_for_namespaces()
             except errors.NamespaceEnding:
                 stuck = restore.abandoned_plan()
-                call.show(_plain(stuck, objects, access, kube, is_verified=True), lambda: result_text(stuck, 0))
+                call.show(_plain(stuck, head, is_verified=True), lambda: result_text(stuck, 0))
                 raise
         with call.reporting.waiting("comparing with the cluster"):
             plan = restore.plan()
-        if not plan.steps and warn_if_absent([objects], named.resources, namespace, call.reporting):
+        if not plan.steps and not plan.added and warn_if_absent([objects], named.resources, namespace, call.reporting):
             call.reporting.note(
                 "another backup of this cluster may have the missing objects: run the same command with that backup as SOURCE"
             )
@@ -138,39 +181,96 @@ def command(
                 "the PersistentVolumeClaim already exists. A backup of etcd does not contain the volume's files: restore them "
                 "from a backup of your storage"
             )
-        heading = f"{source}, revision {objects.revision}  ->  {access.server} ({access.context})"
+        warnings = list(warnings_of(plan, copy))
+        head["warnings"] = [*warnings]
+        for warning in warnings:
+            call.reporting.warn(printable(warning))
         if call.dry_run:
             call.show(
-                _plain(plan, objects, access, kube, is_verified=False),
+                _plain(plan, head, is_verified=False),
                 lambda: f"{printable(heading)}\n\n{plan_text(plan)}",
             )
             is_whole = not any(step.problem or step.held or step.action is Action.CONFLICT for step in plan.steps)
-            return None if is_whole else ExitStatus.WARNINGS
+            return None if is_whole and plan.added == plan.pruned else ExitStatus.WARNINGS
         count = len(plan.writing)
-        if count:
+        if count or plan.pruned:
             click.echo(f"{printable(heading)}\n\n{plan_text(plan)}\n", err=True)
-            call.confirm(f"Restore {counted(count, 'object')}?")
+            deletion = f", and delete {len(plan.pruned)}" if plan.pruned else ""
+            call.confirm(f"Restore {counted(count, 'object')}{deletion}?")
+        undo_file = kube.sources.access.state_directory / _UNDO / f"{call.clock.now():%Y%m%dT%H%M%S.%fZ}.db"
+        restore.prepare(plan, undo_file)
+        head["undo"] = undo = _undo_command(plan, undo_file, kubeconfig, context)
+        if undo:
+            call.reporting.note(
+                f"the objects that are replaced or deleted are saved in {undo_file}, without encryption"
+            )
         try:
             with call.reporting.waiting(f"restoring {count} objects"):
                 whole = restore.run(plan)
         except KeyboardInterrupt:
+            state = f", with{options('--at', [kube.sources.at])}," if kube.sources.at else ""
             raise errors.INTERRUPTED.error(
                 "the restore was interrupted",
                 why="some objects are not restored yet",
-                next_step="run the same command again to restore the others",
+                next_step=f"run the same command again{state} to restore the others",
             ) from None
-        call.show(_plain(plan, objects, access, kube, is_verified=True), lambda: result_text(plan, whole))
+        way_back = f"\n\nTo put back what was replaced or deleted:\n  {undo}" if undo else ""
+        call.show(_plain(plan, head, is_verified=True), lambda: result_text(plan, whole) + way_back)
         restore.require_success(plan)
     return None
 
 
-def _plain(plan: Plan, objects: Objects, access: Access, kube: KubeSettings, *, is_verified: bool) -> dict[str, Plain]:
-    from backstay.cli.commands.kube.restore_report import plan_plain
+def _refuse_contradictions(
+    namespace: str | None, to_namespace: str | None, missing_in: str | None, *, prunes: bool, is_other_cluster: bool
+) -> None:
+    if prunes and (is_other_cluster or to_namespace is not None or missing_in is not None):
+        raise errors.USAGE.error("--prune cannot be combined with --into-other-cluster, --to-namespace or --missing-in")
+    if to_namespace is None:
+        return
+    if missing_in is not None:
+        raise errors.USAGE.error("--to-namespace cannot be combined with --missing-in")
+    if not namespace or namespace == to_namespace:
+        raise errors.USAGE.error("--to-namespace needs -n with another namespace, which is copied")
+    if not _NAMESPACE.fullmatch(to_namespace):
+        raise errors.USAGE.error(
+            f"{to_namespace!r} is not a valid name for a namespace",
+            where="--to-namespace",
+            next_step="use at most 63 lower-case letters, digits and hyphens",
+        )
 
-    return {
-        "revision": int(objects.revision),
-        "at": kube.sources.at,
-        "server": access.server,
-        "context": access.context,
-        "objects": plan_plain(plan, is_verified=is_verified),
-    }
+
+def _with_state(kube: KubeSettings, source: str, scope: Scope | None, present: Present, call: Call) -> KubeSettings:
+    """`kube` with the state of a repository before the last accident in `scope`; without a scope, with its newest state."""
+    from backstay.cli.commands.kube.state_choice import ask_for_state, use_state
+
+    with kube.state_search(source, call.reporting) as search:
+        if search is None:
+            return kube
+        if scope is None:
+            return use_state(kube, search.newest(), call.reporting)
+        with call.reporting.waiting("looking for the last accident"):
+            choice = search.choose(scope, present)
+    return use_state(kube, ask_for_state(choice, call), call.reporting)
+
+
+def _undo_command(plan: Plan, file: Path, kubeconfig: Path | None, context: str) -> str:
+    """Empty if `plan` replaces nothing."""
+    types = sorted({identity.group_resource for identity, _ in plan.replaced})
+    if not types:
+        return ""
+    namespaces = {identity.namespace for identity, _ in plan.replaced}
+    return suggest(
+        OWN,
+        "backstay kube restore {} --overwrite {}{}{}{}",
+        file,
+        ",".join(types),
+        options("-n", namespaces - {""} if len(namespaces) == 1 else []),
+        options("--kubeconfig", [kubeconfig] if kubeconfig else []),
+        options("--context", [context] if context else []),
+    )
+
+
+def _plain(plan: Plan, head: dict[str, Plain], *, is_verified: bool) -> dict[str, Plain]:
+    from backstay.cli.commands.kube.restore_report import added_plain, plan_plain
+
+    return {**head, "objects": plan_plain(plan, is_verified=is_verified), "added": added_plain(plan)}

@@ -11,9 +11,11 @@ from backstay.cli.output.tables import printable
 from backstay.kube.compare import MISSING, FieldChange
 from backstay.kube.compare.redaction import hidden_field
 from backstay.kube.export.creators import Creator
+from backstay.kube.gitops import gitops_tool
 from backstay.kube.redaction import is_secret
 from backstay.kube.resources import is_of_kubernetes
-from backstay.kube.restore.steps import Action, Outcome, Plan, Step
+from backstay.kube.restore.namespace_copy import NamespaceCopy
+from backstay.kube.restore.steps import Action, Addition, Outcome, Plan, Step
 from backstay.kube.restore.volumes import Fate
 from backstay.kube.safe_access import text
 from backstay.kube.secret_values import SecretValues
@@ -29,7 +31,7 @@ _GROUPS = {
     **dict.fromkeys(("pods", "replicationcontrollers"), _WORKLOADS),
 }  # fmt: skip
 """Other types have the names that kubectl gives them."""
-_MOST_NAMED = 10
+_MOST_NAMED, _MOST_ADDED = 10, 50
 
 
 def plan_text(plan: Plan) -> str:
@@ -38,9 +40,12 @@ def plan_text(plan: Plan) -> str:
     lines = []
     if create:
         lines += [f"CREATE  {_counted(create)}", "        (--dry-run -o json lists them)"]
-    for action, what in ((Action.FINISH, "FINISH  "), (Action.OVERWRITE, "OVERWRITE  ")):
-        if steps := list(plan.of(action)):
-            lines.append(f"{what}{_named(map(_title, steps))}")
+    if finished := list(plan.of(Action.FINISH)):
+        lines.append(f"FINISH  {_named(map(_title, finished))}")
+    if overwritten := list(plan.of(Action.OVERWRITE)):
+        lines += ["OVERWRITE  now -> afterwards", *(line for step in overwritten for line in _overwrite_lines(step))]
+    if plan.pruned:
+        lines += ["DELETE  added since the backup", *(f"  {_title(addition)}" for addition in plan.pruned)]
     if kept := sum(1 for _ in plan.of(Action.KEEP)):
         lines.append(f"KEEP    {kept} {plural(kept, 'is', 'are')} as in the backup")
     if awaited := [step for step in plan.steps if step.is_awaited and step.is_expected and step.was_missing]:
@@ -56,6 +61,8 @@ def plan_text(plan: Plan) -> str:
     conflicts = list(plan.of(Action.CONFLICT))
     if conflicts:
         lines += ["", "CONFLICT  stays as it is, unless you add --overwrite TYPE/NAME", *_differing(conflicts)]
+    if staying := [addition for addition in plan.added if not addition.is_pruned]:
+        lines += ["", "ADDED  since the backup; only --prune deletes such objects", *_addition_lines(staying)]
     if plan.volumes:
         lines += ["", "VOLUMES", *_volumes(plan)]
     again = [_title(step) for step in create if step.identity.group_resource == "jobs.batch"]
@@ -91,8 +98,9 @@ def plan_text(plan: Plan) -> str:
 def result_text(plan: Plan, whole: int) -> str:
     """The number of restored objects, then every object that is missing, does not work, differs or contains an old uid."""
     outcomes = Counter(step.outcome for step in plan.steps)
+    added = _added_result(plan)
     if not plan.writing and not outcomes[Outcome.FAILED] and not outcomes[Outcome.DIFFERENT]:
-        return "Nothing to restore."
+        return "\n".join(["Nothing to restore.", *added])
     done = [written for written in plan.writing if written.is_done]
     lines = [f"{counted(len(done), 'object')} restored, {whole} of them as in the backup"]
     if outcomes[Outcome.BY_CONTROLLER]:
@@ -113,7 +121,36 @@ def result_text(plan: Plan, whole: int) -> str:
             for reference in step.former_uids
             if uids.get(reference)
         ]
-    return "\n".join(lines)
+    return "\n".join([*lines, *added])
+
+
+def warnings_of(plan: Plan, copy: NamespaceCopy | None) -> Iterator[str]:
+    """What a person must know about other tools, and about a copy."""
+    yield from plan.helm_advice
+    replaced: list[Step | Addition] = [*plan.of(Action.OVERWRITE), *plan.pruned]
+    for tool in sorted({gitops_tool(entry.living) for entry in replaced} - {""}):
+        names = _named(_title(entry) for entry in replaced if gitops_tool(entry.living) == tool)
+        yield f"{tool} manages {names}, and may undo the restore: revert the change in git, or suspend the synchronization"
+    if plan.unlisted:
+        yield f"these types could not be searched for added objects: {_named(plan.unlisted)}"
+    if copy is not None:
+        yield from (f"{reference} is not copied: {why}" for reference, why in copy.left_out.items())
+        yield from (f"{_title(step)} {note}" for step in plan.writing for note in copy.notes.get(step.reference, ()))
+
+
+def added_plain(plan: Plan) -> list[Plain]:
+    """The added objects as data."""
+    return [
+        {
+            "action": "delete" if addition.is_pruned else "keep",
+            "resource": addition.identity.group_resource,
+            "namespace": addition.identity.namespace,
+            "name": addition.identity.name,
+            "why": addition.why,
+            "deleted": addition.is_gone,
+        }
+        for addition in plan.added
+    ]
 
 
 def plan_plain(plan: Plan, *, is_verified: bool) -> list[Plain]:
@@ -187,13 +224,35 @@ def _step_lines(step: Step) -> Iterator[str]:
     yield f"  {_title(step)}  " + "; ".join(said or [printable(step.problem or step.why)])
 
 
+def _overwrite_lines(step: Step) -> Iterator[str]:
+    fields = shown_fields(step)
+    yield f"  {_title(step)}"
+    for field in fields[:_MOST_NAMED]:
+        yield f"    {printable(field.path)}: {value_text(field.after)} -> {value_text(field.before)}"
+    yield from (f"  {line}" for line in _more(fields))
+
+
+def _added_result(plan: Plan) -> list[str]:
+    left = [addition for addition in plan.added if not addition.is_gone]
+    gone = len(plan.added) - len(left)
+    lines = [f"{counted(gone, 'added object')} deleted"] if gone else []
+    return [*lines, "Added since the backup, and still there:", *_addition_lines(left)] if left else lines
+
+
+def _addition_lines(additions: Sequence[Addition]) -> Iterator[str]:
+    for addition in additions[:_MOST_ADDED]:
+        yield f"  {_title(addition)}  {printable(addition.why)}".rstrip()
+    if len(additions) > _MOST_ADDED:
+        yield f"  and {len(additions) - _MOST_ADDED} more (-o json lists them)"
+
+
 def _volumes(plan: Plan) -> Iterator[str]:
     for fate in Fate:
         if claims := [name for name, volume in plan.volumes.items() if volume is fate]:
             yield f"  {_named(claims)}: {fate}"
 
 
-def _title(step: Step) -> str:
+def _title(step: Step | Addition) -> str:
     """The name of an object, with its namespace if it has one: `configmaps/app -n shop`, `namespaces/shop`."""
     namespace_flag = f" -n {step.identity.namespace}" if step.identity.namespace else ""
     return printable(f"{step.identity.group_resource}/{step.identity.name}{namespace_flag}")

@@ -5,7 +5,9 @@ Each condition is a function. It returns "" if the condition holds, otherwise on
 
 from __future__ import annotations
 
+from backstay.kube.compare import Change, ObjectChange
 from backstay.kube.export import ExportContext, Left, left_out
+from backstay.kube.export.drift import written_fields
 from backstay.kube.export.lost import lost
 from backstay.kube.objects import open_objects
 from backstay.kube.values import KubernetesObject
@@ -40,7 +42,7 @@ def is_back(scene: Scene) -> str:
         found = [
             change
             for change in lost(before, open_objects(living), namespace="production").changes
-            if change.before is not None and not _is_of_a_controller(change.before)
+            if change.before is not None and not _is_of_a_controller(change.before) and _is_missing_or_edited(change)
         ]
     if not found:
         return ""
@@ -51,6 +53,13 @@ def is_back(scene: Scene) -> str:
     if back <= 0:
         return "production does not exist yet; Monday's backup has all of it"
     return f"{back} of {OBJECTS} are as they were; still missing or different: {', '.join(names[:3])}"
+
+
+def _is_missing_or_edited(change: ObjectChange) -> bool:
+    """An export is a right solution, although its Service gets a new address, and its claim a new volume."""
+    if change.change is Change.DELETED or change.before is None or change.after is None:
+        return True
+    return bool(written_fields(change.identity, change.before.json or {}, change.after.json or {}, ExportContext()))
 
 
 def _is_of_a_controller(obj: KubernetesObject) -> bool:

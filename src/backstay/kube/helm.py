@@ -1,0 +1,56 @@
+"""Helm's releases in a cluster. Helm keeps one record for each revision of a release, as a Secret or a ConfigMap."""
+
+from __future__ import annotations
+
+import base64
+import json
+import zlib
+from typing import NamedTuple
+
+import yaml
+
+from backstay.kube.safe_access import mapping, text
+from backstay.kube.values import JsonObject
+
+RECORD_KINDS = ("Secret", "ConfigMap")
+_LARGEST_BYTES = 64 << 20
+_GZIP = 16 + zlib.MAX_WBITS
+_LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
+
+
+class HelmRelease(NamedTuple):
+    """The name of a release."""
+
+    namespace: str
+    name: str
+
+
+def revision_of(obj: JsonObject | None) -> int:
+    """The revision that a record describes; 0 for any other object."""
+    labels = mapping(obj, "metadata", "labels")
+    version = text(labels, "version")
+    is_record = text(obj, "kind") in RECORD_KINDS and text(labels, "owner") == "helm" and version.isdecimal()
+    return int(version) if is_record else 0
+
+
+def release_of(obj: JsonObject | None) -> HelmRelease | None:
+    """The release that an object or a record belongs to."""
+    metadata = mapping(obj, "metadata")
+    if revision_of(obj):
+        return HelmRelease(namespace=text(metadata, "namespace"), name=text(metadata, "labels", "name"))
+    annotations = mapping(metadata, "annotations")
+    name = text(annotations, "meta.helm.sh/release-name")
+    return HelmRelease(namespace=text(annotations, "meta.helm.sh/release-namespace"), name=name) if name else None
+
+
+def manifests_of(record: JsonObject) -> list[JsonObject] | None:
+    """The objects that Helm has rendered for the revision of `record`; None if they cannot be read."""
+    try:
+        packed = base64.b64decode(text(record, "data", "release"))
+        if text(record, "kind") == "Secret":
+            packed = base64.b64decode(packed)
+        release = json.loads(zlib.decompressobj(_GZIP).decompress(packed, _LARGEST_BYTES))
+        documents = yaml.load_all(text(release, "manifest"), Loader=_LOADER)
+        return [document for document in documents if isinstance(document, dict)]
+    except (ValueError, zlib.error, yaml.YAMLError):
+        return None

@@ -1,0 +1,93 @@
+"""Groups losses into accidents. An accident deletes or changes many objects, one after the other.
+
+So an accident reaches back from its last loss:
+
+* while there is another loss shortly before, and the lost objects already existed then,
+* while the namespace, the definition or the owner of a lost object was already being deleted,
+* while an object that the user has named is missing.
+
+It has only the last edit of each object.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+
+from backstay.kube.compare import Change
+from backstay.kube.export.references import Reference
+from backstay.kube.helm import revision_of
+from backstay.kube.history.edits import may_be_restore
+from backstay.kube.history.losses import CONTAINERS, Loss
+from backstay.text.plural import counted
+
+
+class Accident:
+    """`first` is its earliest loss. The other attributes say whether it has hit objects that the user has named or overwrites."""
+
+    def __init__(self, last: Loss) -> None:
+        self.first = last
+        self.is_named = self.has_overwritten = False
+        self._keys: set[bytes] = set()
+        self._edits: dict[bytes, Loss] = {}
+        self._causes: set[Reference] = set()
+        self._has_named, self._created = True, 0
+        self._add(last)
+
+    def __str__(self) -> str:
+        others = len(self._keys) - 1
+        more = f", in an accident with {counted(others, 'more object')}" if others else ""
+        return f"{self.first.object.identity} was {self.first.change.value}{more}"
+
+    @property
+    def may_be_restore(self) -> bool:
+        """Whether its edits may be those of an earlier `kube restore --overwrite`."""
+        edits = [edit for edit in self._edits.values() if edit.losses.differs(edit.object, edit.after)]
+        return bool(edits) and all(may_be_restore(edit.object.json, edit.after) for edit in edits)
+
+    def undoes(self, earlier: Accident) -> bool:
+        """Whether it has given an object the content from before `earlier`."""
+        pairs = ((earlier._edits[key], self._edits[key]) for key in self._edits.keys() & earlier._edits.keys())
+        return any(not old.losses.differs(old.object, new.after) for old, new in pairs)
+
+    def reach_back(self, loss: Loss) -> bool:
+        """Take the next older loss if it belongs to this accident. Returns False if the accident began after it."""
+        is_again = loss.change is Change.CHANGED and loss.object.key in self._edits
+        is_near = self.first.follows(loss) and loss.revision >= self._created
+        if not is_near or (is_again and not revision_of(loss.object.json)):
+            # An owner that was missing for long is no cause. A namespace may be Terminating for any time.
+            self._causes = {cause for cause in self._causes if cause.kind in CONTAINERS}
+            if self._has_named and not self._causes:
+                return False
+        is_cause = loss.change is Change.DELETED and Reference.to(loss.object.identity) in self._causes
+        if is_cause or ((is_near or not self._has_named) and loss.losses.includes(loss.object)):
+            self._add(loss)
+        return True
+
+    def _add(self, loss: Loss) -> None:
+        obj, losses = loss.object, loss.losses
+        if not self._keys or (losses, loss.revision) != (self.first.losses, self.first.revision):
+            self.first, self._has_named = loss, losses.has_named(loss.revision)
+        self._keys.add(obj.key)
+        self.is_named |= losses.is_named(obj.identity)
+        if loss.change is Change.CREATED:
+            return
+        self.has_overwritten |= losses.is_overwritten(obj.identity)
+        if not revision_of(obj.json):  # Helm creates its record first, and changes it last
+            self._created = max(self._created, obj.create_revision)
+        if loss.change is Change.CHANGED:
+            self._edits[obj.key] = loss
+        else:
+            self._causes = (self._causes - {Reference.to(obj.identity)}) | losses.causes(loss)
+
+
+def accidents(found: Iterable[Loss]) -> Iterator[Accident]:
+    """The accidents of the scope, newest first. `found` are all losses, newest first. A creation alone is no accident."""
+    accident = None
+    for loss in found:
+        if accident is not None and not accident.reach_back(loss):
+            yield accident
+            accident = None
+        if accident is None and loss.change is not Change.CREATED and loss.losses.includes(loss.object):
+            accident = Accident(loss)
+    if accident is not None:
+        yield accident

@@ -1,0 +1,55 @@
+"""Tells the edits of people and their delivery tools from those of controllers, by `metadata.managedFields`."""
+
+from __future__ import annotations
+
+import re
+
+from backstay.kube import gitops
+from backstay.kube.compare import MISSING
+from backstay.kube.export import ExportContext
+from backstay.kube.export.drift import drift
+from backstay.kube.safe_access import mapping, mappings, text
+from backstay.kube.values import Identity, JsonObject
+
+_CONTROLLER = re.compile(r"kube(let|-apiserver|-scheduler)|k3s|keda|cert-manager.*|(.*-)?(controller|operator|manager)")
+_DELIVERY_TOOLS = (*gitops.MANAGERS, "helm-controller")
+
+
+def is_edit(identity: Identity, before: JsonObject, after: JsonObject, context: ExportContext) -> bool:
+    """Whether somebody other than a controller has changed the object. An unknown writer counts as a person."""
+    fields = drift(identity, before, after, context)
+    if not fields:
+        return _was_changed_back(before, after)
+    if any(field.after is MISSING for field in fields):  # a removed field has no manager
+        return True
+    writes = _writes(after) - _writes(before)
+    if not writes and [field.path for field in fields] == ["spec.replicas"]:
+        writes = {write for write in _writes(after) if write[1] == "scale"}  # these entries have no time
+    return not writes or not all(_is_controller(manager) for manager, _, _ in writes)
+
+
+def may_be_restore(before: JsonObject | None, after: JsonObject | None) -> bool:
+    """Whether no other manager has a later write in `after`. An overwrite by `kube restore` puts the old times back."""
+    old, new = (max((time for _, _, time in _writes(obj)), default="") for obj in (before, after))
+    return new <= old or any(manager.startswith("backstay") for manager, _, _ in _writes(after) - _writes(before))
+
+
+def _was_changed_back(before: JsonObject, after: JsonObject) -> bool:
+    """Whether two equal versions had another one between them, which somebody has undone."""
+    old, new = mapping(before, "metadata"), mapping(after, "metadata")
+    if _writes(before) != _writes(after) or any(subresource == "scale" for _, subresource, _ in _writes(after)):
+        return False
+    if "generation" in old:
+        return bool(old["generation"] != new.get("generation"))
+    return old.get("resourceVersion") != new.get("resourceVersion") and before.get("status") == after.get("status")
+
+
+def _writes(obj: JsonObject | None) -> set[tuple[str, str, str]]:
+    """Manager, subresource and time of the last write of each manager, without those of the status."""
+    entries = mappings(obj, "metadata", "managedFields")
+    writes = {(text(entry, "manager"), text(entry, "subresource"), text(entry, "time")) for entry in entries}
+    return {write for write in writes if write[1] != "status"}
+
+
+def _is_controller(manager: str) -> bool:
+    return manager not in _DELIVERY_TOOLS and _CONTROLLER.fullmatch(manager) is not None

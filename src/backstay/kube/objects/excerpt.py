@@ -1,0 +1,46 @@
+"""A snapshot with only some objects of a cluster, stored as JSON. An object that it lacks may well have existed."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+from collections.abc import Mapping
+from pathlib import Path
+
+from backstay.formats import bbolt, mvcc, schema
+from backstay.formats.mvcc import KeyValue, Record, RevisionKey
+from backstay.kube.objects.cluster import Objects, Settings
+from backstay.kube.values import JsonObject
+from backstay.snapshot.opened import OpenedStore
+from backstay.sources.stored import StoredSource
+
+_MARK = b"backstay-excerpt"
+_REVISION = 2
+
+
+def encode_excerpt(objects: Mapping[bytes, JsonObject]) -> bytes:
+    """The snapshot file of `objects`, which are given by their keys."""
+    database = _database(objects)
+    return database + hashlib.sha256(database).digest()
+
+
+def open_excerpt(objects: Mapping[bytes, JsonObject], like: Objects) -> Objects:
+    """`objects` as a source in memory, with the release and the prefixes of `like`."""
+    store = OpenedStore(Path("excerpt"), bbolt.open_database(_database(objects)), ())
+    return Objects(StoredSource(store), Settings(release=like.release, prefixes=like.layout.prefixes))
+
+
+def is_excerpt(objects: Objects) -> bool:
+    """Whether `objects` come from an excerpt."""
+    return objects.source.get(_MARK) is not None
+
+
+def _database(objects: Mapping[bytes, JsonObject]) -> bytes:
+    values = {_MARK: b"1"} | {key: json.dumps(obj).encode() for key, obj in objects.items()}
+    records = [
+        mvcc.encode_record(Record(RevisionKey(_REVISION, sub), KeyValue(key, _REVISION, _REVISION, 1, value)))
+        for sub, (key, value) in enumerate(values.items())
+    ]
+    pages: list[bytes] = []
+    built = bbolt.build(((name, records if name == schema.KEY else ()) for name in schema.BUCKETS), pages.extend)
+    return built.meta_pages + b"".join(pages)

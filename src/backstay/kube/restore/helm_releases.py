@@ -1,0 +1,91 @@
+"""Keeps a Helm release in one piece. If it has a newer revision than the source, all of it goes back, or nothing is replaced.
+
+Otherwise Helm's records would contradict the cluster, and the next `helm upgrade` would start from the wrong values.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from backstay import errors
+from backstay.errors.suggest import ROUTINE, suggest
+from backstay.kube.helm import RECORD_KINDS, HelmRelease, manifests_of, release_of, revision_of
+from backstay.kube.objects.cluster import Choice, Objects
+from backstay.kube.restore.live_objects import Living
+from backstay.kube.restore.steps import Action, Addition, Plan, Step
+from backstay.kube.safe_access import text
+from backstay.kube.values import Identity, JsonObject
+
+
+def keep_releases_whole(plan: Plan, objects: Objects, living: Living) -> None:
+    """Take partial rollbacks out of `plan`, and fill `plan.helm_advice`. Raises `ApiForbidden` if records cannot be listed."""
+    replaced = [step.stored for step in plan.of(Action.OVERWRITE, Action.CONFLICT)]
+    replaced += [step.stored for step in plan.of(Action.CREATE) if revision_of(step.stored)]
+    replaced += [addition.living for addition in plan.added]
+    for release in sorted(set(filter(None, map(release_of, replaced)))):
+        steps = [step for step in plan.steps if release_of(step.stored) == release]
+        added = [addition for addition in plan.added if release_of(addition.living) == release]
+        stored = _records(release, _stored_candidates(objects, release))
+        try:
+            present = _records(
+                release, (obj for kind in RECORD_KINDS for obj in living.of_kind(kind, release.namespace))
+            )
+        except errors.ApiForbidden:
+            if any(step.action is Action.OVERWRITE for step in steps) or any(addition.is_pruned for addition in added):
+                raise
+            continue
+        if not present or (stored and stored[-1].get("data") == present[-1].get("data")):
+            continue
+        if not _goes_back_whole(release, steps, added, stored, present):
+            _hold_back(release, steps, added)
+            plan.helm_advice.append(_advice(release, stored, present))
+
+
+def _stored_candidates(objects: Objects, release: HelmRelease) -> Iterable[JsonObject]:
+    for kind in RECORD_KINDS:
+        yield from (obj.json or {} for obj in objects.objects(Choice(objects.find(kind.lower()), release.namespace)))
+
+
+def _records(release: HelmRelease, candidates: Iterable[JsonObject]) -> list[JsonObject]:
+    """The records of `release`, oldest first."""
+    return sorted((obj for obj in candidates if revision_of(obj) and release_of(obj) == release), key=revision_of)
+
+
+def _goes_back_whole(
+    release: HelmRelease, steps: list[Step], added: list[Addition], stored: list[JsonObject], present: list[JsonObject]
+) -> bool:
+    """Whether the plan covers every record, and every object in which the two revisions differ."""
+    old, new = manifests_of(stored[-1]) if stored else [], manifests_of(present[-1])
+    if old is None or new is None:
+        return False
+    covered = [step.identity for step in steps if step.action is not Action.CONFLICT]
+    covered += [addition.identity for addition in added if addition.is_pruned]
+    differing = [manifest for manifest in (*old, *new) if manifest not in old or manifest not in new]
+    return all(any(_names(obj, identity, release) for identity in covered) for obj in (*differing, *stored, *present))
+
+
+def _names(manifest: JsonObject, identity: Identity, release: HelmRelease) -> bool:
+    namespace = text(manifest, "metadata", "namespace") or release.namespace
+    is_alike = (identity.kind, identity.name) == (text(manifest, "kind"), text(manifest, "metadata", "name"))
+    return is_alike and identity.namespace in ("", namespace)
+
+
+def _hold_back(release: HelmRelease, steps: list[Step], added: list[Addition]) -> None:
+    why = f"it belongs to the Helm release {release.name}, which can only go back as a whole"
+    for step in steps:
+        if step.action is Action.OVERWRITE or (step.action is Action.CREATE and revision_of(step.stored)):
+            step.action, step.why, step.is_expected = Action.CONFLICT, why, False
+    for addition in added:
+        addition.is_pruned, addition.why = False, why
+
+
+def _advice(release: HelmRelease, stored: list[JsonObject], present: list[JsonObject]) -> str:
+    name = f"the Helm release {release.name} in {release.namespace}"
+    if not stored:
+        return f"{name} was installed after the backup; to remove it, uninstall it with Helm"
+    deployed = [record for record in stored if text(record, "metadata", "labels", "status") == "deployed"] or stored
+    revision, manifests = revision_of(deployed[-1]), manifests_of(deployed[-1])
+    if not any(revision_of(record) == revision and manifests_of(record) == manifests for record in present):
+        return f"{name} no longer has the revision of the backup; select all of it, with --prune and --overwrite"
+    rollback = suggest(ROUTINE, "helm rollback {} {} -n {}", release.name, revision, release.namespace)
+    return f"{name} has revision {revision_of(present[-1])} now; return to that of the backup with `{rollback}`"

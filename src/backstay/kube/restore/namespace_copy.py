@@ -1,0 +1,163 @@
+"""Maps the objects of one namespace to another, for a copy beside the original.
+
+The copy must not compete with the original. So it gets no volume, address, port or host name of the original, and no mark by
+which a delivery tool would take it for the original.
+"""
+
+from __future__ import annotations
+
+import base64
+import contextlib
+import copy
+import re
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from backstay import errors
+from backstay.kube import gitops, helm
+from backstay.kube.compare.fields import path_text
+from backstay.kube.export.exclusions import is_record
+from backstay.kube.export.facts import look_up
+from backstay.kube.export.references import FIRST_NAMESPACE, Reference, needs, pod_of
+from backstay.kube.export.strip_by_kind import LAST_APPLIED
+from backstay.kube.objects.cluster import Choice, Objects
+from backstay.kube.objects.excerpt import open_excerpt
+from backstay.kube.resources import is_of_kubernetes
+from backstay.kube.safe_access import mapping, mappings, text
+from backstay.kube.values import Identity, JsonObject
+
+_ADDRESS_FIELDS = ("loadBalancerIP", "externalIPs", "healthCheckNodePort")
+_ADDRESS_MARK = re.compile(r"^external-dns\.|load-?balancer-?(ip|id|name|eip)|lb-?ipam.*ips|pip-name", re.IGNORECASE)
+_ROUTES = re.compile(r"Ingress|\w*Route(TCP|UDP)?|Gateway|VirtualService|HTTPProxy|DNSEndpoint")
+_OWN_VOLUMES = {
+    "name",
+    "configMap",
+    "secret",
+    "projected",
+    "downwardAPI",
+    "emptyDir",
+    "ephemeral",
+    "image",
+    "persistentVolumeClaim",
+}
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class NamespaceCopy:
+    """The mapped `objects`, and what a person must know about some of them."""
+
+    objects: Objects
+    notes: dict[Reference, list[str]]
+    left_out: dict[Reference, str]
+
+
+def copy_namespace(objects: Objects, old: str, new: str) -> NamespaceCopy:
+    """The namespace `old` of `objects` under the name `new`, with the classes and definitions that it needs."""
+    objects.learn(objects.undefined)
+    mapped: dict[bytes, JsonObject] = {}
+    notes, left_out, shared = {}, {}, {FIRST_NAMESPACE}
+    for obj in (
+        *objects.objects(Choice(objects.find("namespaces"), name=old)),
+        *objects.objects(Choice(namespace=old)),
+    ):
+        identity = obj.identity._replace(namespace=new) if obj.identity.namespace else obj.identity._replace(name=new)
+        resource = objects.resources.of_kind(identity.group, identity.kind)
+        if is_record(identity.group, identity.resource):
+            continue
+        if obj.json is None or resource is None:
+            raise errors.RestoreRefused(
+                f"{obj.identity} cannot be read, so the namespace cannot be copied",
+                why=str(obj.problem or ""),
+                next_step="an encrypted object needs --encryption-config",
+            )
+        if why := _why_left_out(identity, obj.json):
+            left_out[Reference.to(obj.identity)] = why
+            continue
+        made = mapped[objects.layout.key(resource, identity.name, identity.namespace)] = copy.deepcopy(obj.json)
+        _rename(identity, made, old, new)
+        notes[Reference.to(identity)] = [*_release(identity, made), *_mentions(identity, made, old)]
+        shared.update(reference for reference in needs(identity, made) if not reference.namespace)
+    shared.discard(Reference("", "Namespace", "", new))
+    found = filter(None, (look_up(objects, reference) for reference in shared))
+    mapped |= {obj.key: obj.json for obj in found if obj.json is not None}
+    return NamespaceCopy(objects=open_excerpt(mapped, objects), notes=notes, left_out=left_out)
+
+
+def _why_left_out(identity: Identity, obj: JsonObject) -> str:
+    pod = pod_of(identity, obj)
+    if helm.revision_of(obj):
+        return "with this record, Helm could change or delete the original"
+    if _ROUTES.fullmatch(identity.kind):
+        return "it would take requests for the original's host names"
+    if identity.group.endswith(".toolkit.fluxcd.io") or identity.group_resource == "applications.argoproj.io":
+        return "it could deploy into the original"
+    if pod.get("hostNetwork"):
+        return "it would take the original's ports on a node"
+    if shared := [text(volume, "name") for volume in mappings(pod, "volumes") if volume.keys() - _OWN_VOLUMES]:
+        return f"it would mount the original's volume {shared[0]}, which has no claim"
+    return ""
+
+
+def _rename(identity: Identity, obj: JsonObject, old: str, new: str) -> None:
+    metadata = obj["metadata"]
+    metadata["namespace" if identity.namespace else "name"] = new
+    metadata.pop("managedFields", None)
+    for marks in (mapping(metadata, "labels"), mapping(metadata, "annotations")):
+        for name in (LAST_APPLIED, *gitops.TRACKING):
+            marks.pop(name, None)
+        for name in marks.keys() & {"kubernetes.io/metadata.name", "meta.helm.sh/release-namespace"}:
+            marks[name] = new
+    for subject in mappings(obj, "subjects") if identity.kind == "RoleBinding" else ():
+        if subject.get("namespace") == old:
+            subject["namespace"] = new
+    if not is_of_kubernetes(identity.group):
+        obj.pop("status", None)  # it may name the original's resources outside the cluster
+
+
+def _release(identity: Identity, obj: JsonObject) -> list[str]:
+    """Remove the volume, the addresses and the ports of the original from `obj`. Returns notes about that."""
+    spec, pod = mapping(obj, "spec"), pod_of(identity, obj)
+    if identity.group_resource == "persistentvolumeclaims":
+        for name in ("volumeName", "selector"):
+            spec.pop(name, None)
+        return ["gets a new, EMPTY volume"]
+    containers = (*mappings(pod, "containers"), *mappings(pod, "initContainers"))
+    fields = [(port, "hostPort") for container in containers for port in mappings(container, "ports")]
+    fields += [(mapping(claim, "spec"), "volumeName") for claim in mappings(spec, "volumeClaimTemplates")]
+    if identity.group_resource == "services":
+        annotations = mapping(obj, "metadata", "annotations")
+        fields += [(spec, name) for name in _ADDRESS_FIELDS]
+        fields += [(port, "nodePort") for port in mappings(spec, "ports")]
+        fields += [(annotations, name) for name in annotations if _ADDRESS_MARK.search(name)]
+        if spec.get("clusterIP") != "None":
+            fields += [(spec, "clusterIP"), (spec, "clusterIPs")]
+    removed = sorted({name for holder, name in fields if holder.pop(name, None)} - {"clusterIP", "clusterIPs"})
+    return [f"does not get the original's {', '.join(removed)}"] if removed else []
+
+
+def _mentions(identity: Identity, obj: JsonObject, old: str) -> list[str]:
+    """A note with the fields that still point to `old`: by a DNS name, the name of an account, or as a namespace."""
+    name = re.escape(old)
+    inside = re.compile(
+        rf"\w\.{name}(\.svc\b|(?![\w.-]))|serviceaccounts?:{name}(?![\w-])|^{name}/|namespace\W+{name}(?![\w-])"
+    )
+    paths = []
+    for path, value in _strings({part: value for part, value in obj.items() if part != "status"}, ()):
+        if identity.group_resource == "secrets" and path[0] == "data":
+            with contextlib.suppress(ValueError):
+                value = base64.b64decode(value).decode(errors="replace")
+        is_reference = any("namespace" in piece.lower() for piece in path) or path[-1] == "value"
+        if inside.search(value) or (value == old and is_reference):
+            paths.append(path_text(path))
+    return [f"still points to {old} in {', '.join(paths)}"] if paths else []
+
+
+def _strings(value: object, path: tuple[str, ...]) -> Iterator[tuple[tuple[str, ...], str]]:
+    if isinstance(value, str):
+        yield path, value
+    elif isinstance(value, dict):
+        for name, inner in value.items():
+            yield from _strings(inner, (*path, name))
+    elif isinstance(value, list):
+        for index, inner in enumerate(value):
+            yield from _strings(inner, (*path, f"\0{index}"))

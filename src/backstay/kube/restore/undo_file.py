@@ -1,0 +1,34 @@
+"""Saves the objects that a restore overwrites or deletes, as an excerpt from which `kube restore` puts them back."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from backstay.durable import Disk, durable_file
+from backstay.durable.atomic_write import make_directories
+from backstay.durable.os_errors import translated
+from backstay.kube.crds import resources_of
+from backstay.kube.export.references import FIRST_NAMESPACE, Reference, needs
+from backstay.kube.objects.cluster import Objects
+from backstay.kube.objects.excerpt import encode_excerpt
+from backstay.kube.restore.live_objects import Living
+from backstay.kube.restore.steps import Plan
+from backstay.kube.values import JsonObject
+
+
+def save_replaced(plan: Plan, objects: Objects, living: Living, file: Path, disk: Disk) -> None:
+    """Write `file`, which only its owner can read. Raises the errors of `durable_file`."""
+    saved = {Reference.to(identity): obj for identity, obj in plan.replaced}
+    needed = (reference for identity, obj in plan.replaced for reference in needs(identity, obj))
+    definitions = {reference for reference in needed if reference.kind == "CustomResourceDefinition"}
+    context = {reference: obj for reference in (FIRST_NAMESPACE, *definitions) if (obj := living.referred(reference))}
+    objects.learn(resources_of(context[reference] for reference in definitions & context.keys()))
+    by_key: dict[bytes, JsonObject] = {}
+    for reference, obj in (context | saved).items():
+        resource = objects.resources.of_kind(reference.group, reference.kind)
+        assert resource is not None  # the plan has only types of the source, and types with a definition
+        by_key[objects.layout.key(resource, reference.name, reference.namespace)] = obj
+    with translated(file):
+        make_directories(disk, file.parent, 0o700)
+    with durable_file(disk, file) as written:
+        written.write([encode_excerpt(by_key)])

@@ -1,0 +1,69 @@
+"""Finds the versions of some keys that were replaced or deleted between two backups, for a search through many backups.
+
+Consecutive backups share most of their runs, so each run is read only once. The records of the chosen keys stay in memory.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from functools import cache
+from typing import NamedTuple
+
+from backstay.crypto.object_encryption import ObjectClass
+from backstay.formats import mvcc
+from backstay.formats.mvcc import KeyValue
+from backstay.repository.lineage.manifest import Manifest
+from backstay.repository.points.reader import PointReader
+from backstay.repository.records import StoredRecord
+from backstay.repository.repository import Repository
+
+
+class _Run(NamedTuple):
+    records: Sequence[StoredRecord]
+    vanished: Sequence[tuple[int, int]]
+
+
+class _Backup(NamedTuple):
+    revision: int
+    records: Sequence[StoredRecord]
+    alive: dict[bytes, StoredRecord]
+
+
+class ReplacedVersions:
+    """Compares the keys for which `is_chosen` is true. Raises the errors of `PointReader`."""
+
+    def __init__(self, repository: Repository, is_chosen: Callable[[bytes], bool]) -> None:
+        self._repository = repository
+        self._is_chosen = cache(is_chosen)
+        self._runs: dict[str, _Run] = {}
+        self._last: dict[str, _Backup] = {}
+
+    def between(self, older: Manifest, newer: Manifest) -> Iterator[tuple[KeyValue, KeyValue | None]]:
+        """Each version since `older` that is not current in `newer`, with the current one. Ask for the newest pair first."""
+        after, before = self._backup(newer), self._backup(older)
+        since = (record for record in after.records if record.main > before.revision and not record.tombstone)
+        for record in (*before.alive.values(), *since):
+            current = after.alive.get(record.key)
+            if current != record:
+                yield mvcc.decode_key_value(record.value), mvcc.decode_key_value(current.value) if current else None
+
+    def _backup(self, manifest: Manifest) -> _Backup:
+        if manifest.id not in self._last:
+            self._last = {manifest.id: self._read(PointReader(self._repository, manifest))}
+        return self._last[manifest.id]
+
+    def _read(self, point: PointReader) -> _Backup:
+        runs = {}
+        for reference in point.manifest.runs:
+            if reference.name in self._runs:
+                runs[reference.name] = self._runs[reference.name]
+            elif reference.kind is not ObjectClass.ENTRIES:
+                reader = point.run(reference)
+                chosen = [record for record in reader.records() if self._is_chosen(record.key)]
+                runs[reference.name] = _Run(records=chosen, vanished=reader.footer.vanished)
+        self._runs = runs
+        records = sorted(record for run in runs.values() for record in run.records)
+        vanished = {revision for run in runs.values() for revision in run.vanished}
+        newest = {record.key: record for record in records}
+        alive = {key: record for key, record in newest.items() if not record.tombstone and record[1:3] not in vanished}
+        return _Backup(revision=point.facts.revision, records=records, alive=alive)
