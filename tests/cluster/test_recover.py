@@ -88,7 +88,7 @@ def test_a_full_disk_and_a_destroyed_database_lose_no_acknowledged_write(host: H
 def test_a_database_that_is_destroyed_twice_in_a_day_needs_no_key_and_loses_nothing(
     host: Host, scenario: Scenario
 ) -> None:
-    outgrow_the_first_log_file(host)  # so that the log alone is not enough
+    """The second time, the log begins at the first recovery, so `recover` needs the backup with which that one ended."""
     host.check("mkdir -p /mnt/nas; mount -t tmpfs nas /mnt/nas")
     policy = "--schedule 02:00 --keep-daily 7 --keep-weekly 4"
     host.type(README, f"sudo backstay config init --to /mnt/backups --to /mnt/nas {policy}")

@@ -63,7 +63,8 @@ class Administrator:
         line = report["next_command"].partition(" #")[0].strip()
         if line == "backstay explain members-not-joined":
             (join,) = (found["remedy"].split("`")[1] for found in report["findings"] if found["code"] in line)
-            return any(self._follow(other, join) for other in self._cluster.hosts if not self._is_in_service(other))
+            typed = [self._follow(other, join) for other in self._cluster.hosts if not self._is_in_service(other)]
+            return any(typed)
         return changes_something(line) and self._follow(host, line)
 
     def _try_recover(self, host: Host) -> bool:
@@ -141,7 +142,7 @@ class Administrator:
     def _answer(self, host: Host, options: Sequence[str], error: Mapping[str, Any]) -> None:
         """Do what an error of `recover` says."""
         text = f"{error['why']}\n{error['next']}"
-        printed = [shlex.split(command)[1:] for command in _RECOVER.findall(text)]
+        printed = _commands_in(text)
         joins = [command for command in printed if "--join" in command and "://" in command[1]]
         founder = next(filter(None, map(self._host, _VOTE.findall(text))), None)
         if error["code"] == "source-unclear":
@@ -164,19 +165,26 @@ class Administrator:
 
     def _choose(self, host: Host, options: Sequence[str], entries: Sequence[Sequence[str]]) -> None:
         self._referee.require(len(entries) > 1, "best: a choice does not have a command for each state")
-        key = ["--identity", self._shell.key] if self._shell.key.exists() else []
-        reachable = []
-        for entry in entries:
-            plan = self._shell.type(host, "recover", *entry, *key, "--plan")
-            reachable += [entry] if plan.error.get("code") != "repository-missing" else []
-            if plan.json:
-                self._referee.note_offer(plan.json["revision_before"])
-            elif plan.error["code"] == "cluster-healthy" and (serving := self._cluster.serving_on(host)) is not None:
-                self._referee.note_offer(serving.revision)
+        reachable = [entry for entry in entries if self._look_at(host, entry)]
         self.has_chosen = True
         if reachable:
             entry = self._cluster.chance.choice(reachable)
             self._recover(host, [*entry, *_without(options, "--from", "--at", "--roll-forward", *entry)])
+
+    def _look_at(self, host: Host, entry: Sequence[str]) -> bool:
+        """Tell the referee what an entry offers. Returns False if its repository is not mounted."""
+        key = ["--identity", self._shell.key] if self._shell.key.exists() else []
+        plan = self._shell.type(host, "recover", *entry, *key, "--plan")
+        code, serving = plan.error.get("code"), self._cluster.serving_on(host)
+        if plan.json:
+            self._referee.note_offer(plan.json["revision_before"])
+        elif code == "cluster-healthy" and serving is not None:
+            self._referee.note_offer(serving.revision)
+        elif code == "source-unclear" and "--at" not in entry:  # a whole repository, which needed the key
+            for inner in _commands_in(plan.error["next"]):
+                if "--at" in inner:
+                    self._look_at(host, inner)
+        return code != "repository-missing"
 
     def _keep_serving_data(self, host: Host) -> None:
         serving = self._cluster.serving_on(host)
@@ -198,6 +206,11 @@ class Administrator:
                 options += ["--seen", report["survivor"]]
                 waiting.remove(host)
         return options
+
+
+def _commands_in(text: str) -> list[list[str]]:
+    """The options of each `recover` in `text`."""
+    return [shlex.split(command)[1:] for command in _RECOVER.findall(text)]
 
 
 def _without(options: Sequence[str], *names: str) -> list[str]:

@@ -45,6 +45,7 @@ from backstay.history.last_backups import LastBackup
 from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.repository import compression, object_names
 from backstay.repository.compression import BASE_LEVEL, pack
+from backstay.repository.lineage.lineage_ids import lineage_id
 from backstay.repository.lineage.manifest import FileFacts, HashFacts, Manifest
 from backstay.repository.points.companions import CompanionsDraft, CompanionSet, StoredCompanions
 from backstay.repository.points.draft import BackupDraft, CommittedPoint, Writer
@@ -210,8 +211,10 @@ def run(
     if continuity.broken is not None:
         state.last_backups(options.cluster).note_break(f"after the backup {continuity.previous}, {continuity.broken}")
     lineage = ""
-    if memory is None:
-        lineage = continuity.lineage or first_lineage(repository, fingerprint, options.cluster, cluster_id, entropy)
+    if memory is None and continuity.differs:  # an emptied etcd has the cluster id of the history that it has left
+        lineage = continuity.lineage or lineage_id(entropy(8), cluster_id)
+    elif memory is None:
+        lineage = first_lineage(repository, fingerprint, options.cluster, cluster_id, entropy)
     committed = back_up(
         repository,
         store,

@@ -13,6 +13,7 @@ from backstay.errors.findings import Finding, Severity, declare
 from backstay.errors.suggest import OWN, READ_ONLY, Command, options, suggest
 from backstay.errors.unknown import Unknown, known
 from backstay.host.discovery import InstallationKind, microk8s
+from backstay.text.values import hex_id
 
 CHECK_NOT_RUN = declare(
     "check-not-run",
@@ -182,7 +183,12 @@ def recovery_open(facts: Facts, proof: Finding) -> Advice:
     if "--join" not in facts.open_recovery:
         return suggest(OWN, "sudo backstay recover {}", Command(facts.open_recovery))
     if facts.serving_peers:
-        return recovery.join(facts, facts.serving_peers[0])
+        peer = facts.serving_peers[0]
+        if (
+            peer.ids and facts.identity.node_id and facts.identity.node_id not in peer.ids
+        ):  # so it is not the old cluster
+            return suggest(OWN, "sudo backstay recover --join {} --founder {}", peer.url, hex_id(min(peer.ids)))
+        return recovery.join(facts, peer)
     alone = suggest(OWN, "sudo backstay recover{}", options("--gone", [peer.name for peer in facts.peers]))
     task = (
         "this host stands by: run the --join command from the report of the first recovered host; if no other host is left, "
