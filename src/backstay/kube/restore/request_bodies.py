@@ -30,7 +30,6 @@ _FIXED: Mapping[str, tuple[str, ...]] = {
         "volumeName", "storageClassName", "accessModes", "volumeMode", "selector", "dataSource", "dataSourceRef",
     ),
     "jobs.batch": ("selector", "template", "completionMode"),
-    "pods": ("nodeName",),
 }  # fmt: skip
 """Fields of a specification that no update can change."""
 
@@ -78,13 +77,29 @@ def replacement(identity: Identity, made: JsonObject, living: JsonObject) -> Jso
     kept = {name: there[name] for name in ("uid", "resourceVersion", "ownerReferences", "finalizers") if name in there}
     changed = {**made, "metadata": {**made["metadata"], **kept}}
     spec = mapping(living, "spec")
-    if fixed := {name: spec[name] for name in _FIXED.get(identity.group_resource, ()) if name in spec}:
+    if identity.group_resource == "pods":
+        changed["spec"] = _with_images(spec, mapping(made, "spec"))
+    elif fixed := {name: spec[name] for name in _FIXED.get(identity.group_resource, ()) if name in spec}:
         changed["spec"] = {**mapping(made, "spec"), **fixed}
     return changed
 
 
+def _with_images(living: JsonObject, wanted: JsonObject) -> JsonObject:
+    """The specification of a running Pod with the images of `wanted`. An update can take back nothing else."""
+    spec = dict(living)
+    for field in living.keys() & {"containers", "initContainers"}:
+        images = {text(container, "name"): text(container, "image") for container in mappings(wanted, field)}
+        spec[field] = [
+            {**container, "image": images.get(text(container, "name"), text(container, "image"))}
+            for container in mappings(living, field)
+        ]
+    return spec
+
+
 def fixed_fields(identity: Identity, fields: Iterable[FieldChange]) -> list[str]:
     """Those of `fields` that no update can change."""
+    if identity.group_resource == "pods":
+        return [field.path for field in fields if field.path.startswith("spec.") and not field.path.endswith(".image")]
     fixed = {f"spec.{name}" for name in _FIXED.get(identity.group_resource, ())}
     return [field.path for field in fields if field.path.partition("[")[0] in fixed]
 
