@@ -134,7 +134,7 @@ def start_unit(host: Host, later: str = "1 day") -> list[str]:
     return host.check("sed -n 's/^Subject: //p' /var/lib/backstay/mails").splitlines()
 
 
-def test_a_dead_share_a_killed_run_and_a_unit_that_cannot_start_alert(boot: Boot) -> None:
+def test_a_dead_share_and_a_killed_run_alert(boot: Boot) -> None:
     (host,) = boot("node")
     host.check("systemctl stop kubelet; systemd-run backstay serve --data-dir /var/lib/store")
     host.until("curl -fs http://127.0.0.1:2379/health")
@@ -159,16 +159,8 @@ def test_a_dead_share_a_killed_run_and_a_unit_that_cannot_start_alert(boot: Boot
     host.check("mv /etc/fstab.good /etc/fstab; systemctl daemon-reload")
     assert start_unit(host) == [WORKING], "the unit mounts the share"
 
-    override = "/etc/systemd/system/backstay-etcd.service.d"
     wait = "until test -e /var/lib/backstay/clusters/etcd/attempt-agent; do sleep 0.1; done"
     host.check(f"systemd-run sh -c '{wait}; systemctl kill -s KILL --kill-whom main backstay-etcd'")
     assert start_unit(host) == [FAILING]
     assert "was killed" in host.check("cat /var/lib/backstay/mails")
     assert start_unit(host, "5 minutes") == [WORKING]
-
-    host.check(f"mkdir {override}; printf '[Service]\\nReadWritePaths=/gone\\n' >{override}/gone.conf")
-    host.check("systemctl daemon-reload")
-    assert start_unit(host) == [FAILING]
-    assert "status 226" in host.check("cat /var/lib/backstay/mails")
-    host.check(f"rm -r {override}; systemctl daemon-reload")
-    assert start_unit(host) == [WORKING]

@@ -303,3 +303,12 @@ def test_the_golden_write_off_is_still_understood(tmp_path: Path, capsys: pytest
     )
     assert [backup.rpartition("-")[2] for backup in site.listed()] == ["1", "3", "4"]
     site.json("verify", site.place, "--all", "--level", "rebuilt", "-i", site.key)
+
+
+@pytest.mark.parametrize("command", ["repair", "back_up_more"])
+def test_a_deleted_hold_comes_back(site: Site, command: str) -> None:
+    (hold,) = site.files("holds/*")
+    content = hold.read_bytes()
+    hold.unlink()
+    getattr(site, command)()
+    assert hold.read_bytes() == content

@@ -44,6 +44,7 @@ class Continuity:
     """How a new backup follows the `previous` one of this host, which is named by its id."""
 
     previous: str = ""
+    previous_time: datetime | None = None
     broken: Break | None = None
     differs: str = ""
     """Why the new backup leaves the lineage of the previous one; empty if nothing shows that it must."""
@@ -85,7 +86,9 @@ def find_continuity(
     broken = find_break(state, before, previous, max_key_loss)
     _log.info("revision %d after the backup %s: %s", state.revision, previous, broken or "no break")
     undone = tuple(recovery.member for recovery in before.recoveries_since(state))
-    after = partial(Continuity, previous=previous, broken=broken, undone=undone)
+    after = partial(
+        Continuity, previous=previous, previous_time=last.time if last else None, broken=broken, undone=undone
+    )
     is_recovered = bool(state.recoveries_since(before))
     has_left = broken.kind is not BreakKind.KEYS_LOST if broken else before.is_empty and not may_continue(state, before)
     if has_left or (before.is_empty and not state.is_empty):
@@ -125,6 +128,8 @@ def hold_before_break(
     lineage = _lineage_of(continuity.previous)
     earlier = [point for point in catalogue.points if point.lineage == lineage and point.id != new.manifest.id]
     own = [point for point in (*earlier, *catalogue.expired) if point.id == continuity.previous]
+    if continuity.previous_time is not None and not any(point in earlier for point in own):
+        own = _replacement(catalogue.points, own, lineage, continuity.previous_time, new.manifest) or own
     # Other hosts may have made later backups, of which this host cannot tell whether they come before the break.
     later = [point for point in earlier if point.sequence > _sequence_of(continuity.previous)]
     points: list[Manifest] = [*own, *later] or earlier[-1:]
@@ -139,6 +144,19 @@ def hold_before_break(
         points.append(new.manifest)  # it has taken over the archive
     if points:
         put_break_hold(repository, points, continuity.broken.kind.value, key, now=now, entropy=entropy)
+
+
+def _replacement(
+    points: Sequence[Manifest], marked: Sequence[Manifest], lineage: str, ended: datetime, new: Manifest
+) -> list[Manifest]:
+    """The backup that a repair has stored in place of a lost one: it has the same time, in another lineage.
+
+    `marked` has the lost backup, unless its manifest is lost too. Then the host knows only when it had `ended`.
+    """
+    older = [point for point in points if point.cluster == new.cluster and point.id != new.id and point.time <= ended]
+    if marked:
+        return [point for point in older if point.time == marked[0].time]
+    return [point for point in sorted(older, key=lambda point: point.time)[-1:] if point.lineage != lineage]
 
 
 def release_settled_breaks(

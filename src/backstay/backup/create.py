@@ -281,6 +281,7 @@ def _record_continuity(
             f"after this backup, {continuity.broken}; it could not be held, and the next backup tries again: {problem}"
         )
         return (HISTORY_BREAK.at(continuity.previous, evidence),)
+    state.keep_holds(repository)
     # The last backup of each lineage stays known, so that `recover` needs no key to compare with it.
     continued = continuity.continued
     if continued is not None and not continued.id.startswith(committed.manifest.lineage):

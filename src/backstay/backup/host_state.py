@@ -34,7 +34,7 @@ from backstay import errors
 from backstay.blobs.interface import BlobStore
 from backstay.blobs.local import LocalStore
 from backstay.crypto.object_encryption import EpochId, EpochKey, ObjectClass
-from backstay.crypto.signatures import SigningKey, read_signing_key
+from backstay.crypto.signatures import SigningKey, read_document, read_signing_key
 from backstay.durable import Disk, LocalDisk, durable_file, rewrite, write_durable
 from backstay.repository import object_names
 from backstay.repository.lineage.commit import require_seen
@@ -59,6 +59,7 @@ _TRUST = re.compile(r"trust-([0-9]{16})")
 _EPOCH = re.compile(r"epoch-([0-9]{8})-([0-9a-f]{16})")
 _MERGE = re.compile(rf"merge-({object_names.SHA256})")
 _MARK = re.compile(rf"mark-[0-9]{{12}}-({object_names.SHA256})")
+_HOLD = re.compile(r"holds/[0-9a-f]{16}(-released-[0-9a-f]{8})?")
 _DOCUMENTS = "documents"
 _MOST_MARKS = 100
 _DIRECTORY_MODE = 0o700
@@ -382,6 +383,23 @@ class WriterState:
                 path = self._directory / _DOCUMENTS / name
                 path.parent.mkdir(exist_ok=True, mode=_DIRECTORY_MODE)
                 self._note(path, data.decode())
+
+    def keep_holds(self, repository: Repository) -> None:
+        """Copy new holds and releases to this host, and put back those that somebody has deleted: no other file names them."""
+        directory = self._directory / _DOCUMENTS
+        with contextlib.suppress(OSError, errors.BackstayError):  # the next backup tries again
+            stored = {blob.name for blob in repository.store.list("holds/")}
+            kept = {f"holds/{path.name}" for path in directory.glob("holds/[!.]*")}
+            for name in sorted(filter(_HOLD.fullmatch, stored ^ kept)):
+                with contextlib.suppress(errors.ObjectDamaged, errors.SignatureWrong):
+                    data = repository.fetch(name) if name in stored else (directory / name).read_bytes()
+                    if repository.trust.writer(read_document(data, name).key) is None:
+                        continue
+                    if name in stored:
+                        (directory / "holds").mkdir(parents=True, exist_ok=True, mode=_DIRECTORY_MODE)
+                        self._note(directory / name, data.decode())
+                    else:
+                        repository.store.put(name, data)
 
     def see(self, manifest: Manifest) -> None:
         """Remember the newest manifest of a lineage."""

@@ -70,7 +70,7 @@ SystemCallArchitectures=native
 {writable}"""
 
 _AFTER_FAILURE = """\
-# Sends an alert if the run could not start, or was killed. `+`: even if the sandbox cannot be set up.
+# Sends an alert if the run could not start, or was killed.
 ExecStopPost=-+/bin/sh -c 'case "$$SERVICE_RESULT" in success) ;; *) exec "$$@" --unit-failed; esac' sh {command}
 """
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
-from datetime import UTC, datetime
+from datetime import datetime
 
 from backstay import errors
 from backstay.backup.changed_records import compute
@@ -18,13 +18,14 @@ from backstay.durable import LocalDisk, scratch_directory
 from backstay.repair.plan import RepairPlan
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.lineage.manifest import BACKUP, FileFacts, HashFacts, Manifest
+from backstay.repository.losses import ManifestRange
 from backstay.repository.points.companions import CompanionsDraft, CopiedCompanions
 from backstay.repository.points.draft import BackupDraft, CommittedPoint, Writer
 from backstay.repository.points.reader import PointReader
 from backstay.repository.points.writer import back_up
 from backstay.repository.points.writer_state import WriterMemory
 from backstay.repository.repository import Repository
-from backstay.repository.retention.holds import put_hold, read_holds
+from backstay.repository.retention.holds import Hold, put_hold, read_holds
 from backstay.restore.restore import plan_restore, restore
 from backstay.runtime.clock import Clock
 from backstay.snapshot.opened import open_file
@@ -37,36 +38,37 @@ class Transfer:
     name: str
     source: Repository
     point: Manifest
+    gaps: tuple[ManifestRange, ...]
+    """The lost manifests among which the backup may have been."""
 
 
-def find_transfers(plan: RepairPlan, earlier: Sequence[Manifest], name: str, source: Repository) -> list[Transfer]:
-    """The backups in `source` that `plan` writes off, or that an `earlier` repair has written off. Needs no identity."""
+def find_transfers(
+    plan: RepairPlan, earlier: Sequence[Manifest], gaps: Sequence[ManifestRange], name: str, source: Repository
+) -> list[Transfer]:
+    """The backups in `source` that `plan` writes off, that an `earlier` repair has written off, or that fit into `gaps`."""
     catalogue = plan.catalogue
     lost_ids = {point.id for point in plan.write_off}
     present = {(point.cluster, point.time) for point in catalogue.points if point.id not in lost_ids}
     lost = {(point.cluster, point.time) for point in (*plan.write_off, *earlier)} - present
     known = {(point.cluster, point.time) for point in (*catalogue.points, *catalogue.expired, *catalogue.swept)}
-    periods = list(_lost_periods(plan))
-
-    def is_wanted(point: Manifest) -> bool:
-        if (point.cluster, point.time) in known:
-            return (point.cluster, point.time) in lost
-        return any(point.cluster == cluster and begin < point.time < end for cluster, begin, end in periods)
-
-    points = filter(is_wanted, read_catalogue(source).points)
-    return [Transfer(name=name, source=source, point=point) for point in points]
+    transfers = []
+    for point in read_catalogue(source).points:
+        is_known = (point.cluster, point.time) in known
+        fitting = tuple(gap for gap in gaps if not is_known and _fits(point, gap, plan))
+        if fitting or (point.cluster, point.time) in lost:
+            transfers.append(Transfer(name=name, source=source, point=point, gaps=fitting))
+    return transfers
 
 
-def _lost_periods(plan: RepairPlan) -> Iterator[tuple[str, datetime, datetime]]:
-    """For each gap in the manifests: the cluster, and the times of the backups around the gap."""
-    lineages = {lineage.id: lineage.manifests for lineage in plan.catalogue.lineages}
-    for gap in plan.losses.manifests:
-        backups = [manifest for manifest in lineages.get(gap.lineage, ()) if manifest.kind == BACKUP]
-        if backups:
-            before = (backup.time for backup in backups if backup.sequence < gap.first)
-            after = (backup.time for backup in backups if backup.sequence > gap.last)
-            begin = max(before, default=datetime.min.replace(tzinfo=UTC))
-            yield backups[0].cluster, begin, min(after, default=datetime.max.replace(tzinfo=UTC))
+def _fits(point: Manifest, gap: ManifestRange, plan: RepairPlan) -> bool:
+    """Whether the manifests around `gap` allow that `point` was in it."""
+    around = next((lineage.manifests for lineage in plan.catalogue.lineages if lineage.id == gap.lineage), ())
+    if not around:
+        return gap in plan.losses.manifests  # the lineage of an earlier gap has expired since
+    before = [own.time for own in around if own.sequence < gap.first and own.kind == BACKUP]
+    after = [own.time for own in around if own.sequence > gap.last]
+    is_between = max(before, default=point.time) <= point.time <= min(after, default=point.time)
+    return is_between and point.cluster == around[0].cluster
 
 
 def transfer_backups(
@@ -86,11 +88,11 @@ def transfer_backups(
             continue
         previous[cluster] = committed.memory
         done.add((cluster, transfer.point.time))
-        _copy_holds(repository, committed.manifest, writer)
+        _copy_holds(repository, committed.manifest, transfer.gaps, writer)
         yield transfer, committed.manifest
 
 
-def _copy_holds(repository: Repository, new: Manifest, writer: Writer) -> None:
+def _copy_holds(repository: Repository, new: Manifest, gaps: Sequence[ManifestRange], writer: Writer) -> None:
     """Protect the new backup as the lost one was protected."""
     active = [hold for hold in read_holds(repository) if hold.is_active(writer.now)]
     if not active:
@@ -100,9 +102,19 @@ def _copy_holds(repository: Repository, new: Manifest, writer: Writer) -> None:
         for point in read_catalogue(repository).expired
         if (point.cluster, point.time) == (new.cluster, new.time)
     }
+    lost.update(
+        f"{gap.lineage}-{sequence}"
+        for gap in gaps
+        for sequence in _held_sequences(active)
+        if gap.first <= sequence <= gap.last
+    )
     for hold in active:
         if not lost.isdisjoint(hold.points):
             put_hold(repository, [new], hold.reason, hold.until, writer.key, now=writer.now, entropy=writer.entropy)
+
+
+def _held_sequences(holds: Sequence[Hold]) -> set[int]:
+    return {int(point.partition("-")[2]) for hold in holds for point in hold.points}
 
 
 def _transfer_backup(

@@ -15,8 +15,10 @@ from backstay.repair.documents import ROOT_DOCUMENTS, overlay_documents, reposit
 from backstay.repair.plan import RepairPlan, plan_repair
 from backstay.repair.transfer import Transfer, find_transfers
 from backstay.repository.lineage.catalogue import BROKEN, readable_facts
+from backstay.repository.notes.write_offs import written_off
 from backstay.repository.points.damage import lost_points
 from backstay.repository.repository import Repository, open_repository
+from backstay.repository.retention import holds
 from backstay.resolve.hints import explain_location
 from backstay.resolve.repositories import (
     Access,
@@ -81,7 +83,7 @@ def _open_with_replacements(view: OverlayStore, copies: Sequence[BlobStore], acc
                     next_step="give --copy only for an exact copy; the other repositories of backstay.toml are used anyway",
                 )
         on_host = state_at(access, own_id, view.location).root_documents()
-        overlay_documents(view, [*filter(None, [on_host]), *copies], ROOT_DOCUMENTS)
+        overlay_documents(view, [*filter(None, [on_host]), *copies], (*ROOT_DOCUMENTS, holds.PREFIX))
     identities = access.identities()
     try:
         repository = open_repository(view, identities, services=access.services)
@@ -101,7 +103,8 @@ def _transfers(
     named = access.named
     lost = lost_points(repository, plan.catalogue.expired)
     earlier = [point for point in plan.catalogue.expired if point.id in lost]
-    if named is None or not (plan.write_off or plan.losses.manifests or earlier):
+    gaps = written_off(repository).manifests
+    if named is None or not (plan.write_off or gaps or earlier):
         return ()
     clusters = named.configuration.clusters_of(named.entry.name)
     transfers: list[Transfer] = []
@@ -112,7 +115,8 @@ def _transfers(
         try:
             source = stack.enter_context(opened_repository(entry.location, own_access, reporter, read_only=True))
             state_of(access, source).lend_epochs(source)
-            offered = find_transfers(plan, earlier, entry.name, source)
+            offered = find_transfers(plan, earlier, gaps, entry.name, source)
+            offered = [own for own in offered if any(own.point.cluster == cluster.name for cluster in clusters)]
             readable = [transfer for transfer in offered if readable_facts(source, transfer.point) is not None]
         except errors.BackstayError as problem:
             reporter.warn(f"{entry.name} may have the lost backups, but cannot be read: {problem}")

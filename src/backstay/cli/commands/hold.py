@@ -93,6 +93,7 @@ def add(call: RepositoryCall, *, at: str, cluster: str, reason: str, until: str)
         else:
             key = call.state(opened).signing_key()
             hold = put_hold(opened, [point], reason, end, key, now=now, entropy=os.urandom)
+            call.state(opened).keep_holds(opened)
     word = "Would hold" if call.dry_run else f"Hold {hold.id}:"
     call.show(
         {**_hold_plain(hold, now), "changed": not call.dry_run},

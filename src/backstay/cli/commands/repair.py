@@ -31,6 +31,8 @@ from backstay.repository.notes.verification_results import read_facts, standing_
 from backstay.repository.points.draft import Writer
 from backstay.repository.points.incremental import BaseRule
 from backstay.repository.repository import Repository, open_repository
+from backstay.repository.retention.break_holds import HISTORY_BREAK, break_findings
+from backstay.repository.retention.holds import read_holds
 from backstay.resolve.clusters import host_root
 from backstay.resolve.connection_options import ConnectionSettings
 from backstay.resolve.repositories import opened_store
@@ -88,7 +90,7 @@ def command(
     repositories in backstay.toml, which needs --identity. The command names everything that it would write off, and asks first.
     It destroys nothing: a replaced file stays in the folder `quarantine`, and a lost backup is only marked for deletion.
 
-    The exit status is 4 if damage is left, and 3 if a new backup could not be made.
+    The exit status is 4 if damage is left, and 3 if a new backup could not be made or etcd has lost data.
     """
     if cluster:
         require_cluster(cluster)
@@ -98,6 +100,8 @@ def command(
         planned_repair(call.location, locations, call.access, call.reporting, progress) as planned,
     ):
         progress.finish()
+        if planned.plan.loses_data:
+            _warn_before_write_off(call, planned)
         result = _Result(left=_unrepairable(planned))
         if not call.dry_run:
             cluster = cluster or _only_cluster(call, planned)
@@ -142,6 +146,18 @@ def _unrepairable(planned: PlannedRepair) -> list[str]:
             next_step="name the original with --copy LOCATION; if that is damaged too, repair it, and copy it again",
         )
     return left
+
+
+def _warn_before_write_off(call: RepositoryCall, planned: PlannedRepair) -> None:
+    if planned.repository.store.location.startswith(("s3://", "az://", "gs://")):
+        call.reporting.warn(
+            "if this bucket has locks or keeps versions, the lost files probably still exist, as older versions or behind delete "
+            "markers. This command cannot see those: bring them back first (docs/reference/storages.md, Locks)"
+        )
+    lost = {point.id for point in planned.plan.write_off}
+    for hold in () if planned.plan.lost_holds else read_holds(planned.repository):
+        if hold.is_active(call.now()) and (held := sorted(lost.intersection(hold.points))):
+            call.reporting.warn(f"the hold {hold.id} ({hold.reason}) is on backups that are lost: {', '.join(held)}")
 
 
 def _repair_files(call: RepositoryCall, planned: PlannedRepair, cluster: str, progress: Progress) -> None:
@@ -235,6 +251,12 @@ def _back_up(
         result.warnings.append(f"no full backup was made: {problem}; to try again, run the command with --from live")
         return
     result.full_backup = report.point.manifest
+    name = call.location if call.access.named is None else call.access.named.entry.name
+    for found in (*report.findings, *break_findings(repository, name, cluster)):
+        if found.code == HISTORY_BREAK.code:
+            result.warnings.append(f"{found.sentence}; {found.remedy}")
+        elif found.severity is not Severity.NOTE:
+            call.reporting.warn(found.sentence, code=found.code)
 
 
 def _lock_new_backups(call: RepositoryCall, repository: Repository, result: _Result) -> None:

@@ -61,7 +61,8 @@ def glance(path: Path) -> Glance:
 
 def snapshot_of(folder: Path) -> Path:
     """The only snapshot in `folder`. Raises `SOURCE_UNKNOWN`, which names the content of the folder, and `OSError`."""
-    if (folder / object_names.DESCRIPTION).is_file():
+    has_backups = all((folder / prefix).is_dir() for prefix in (object_names.MANIFESTS, object_names.RUNS))
+    if has_backups or (folder / object_names.DESCRIPTION).is_file():
         raise errors.SOURCE_UNKNOWN.error(
             f"`{folder}` is a repository of backups",
             where=str(folder),
