@@ -51,7 +51,7 @@ def unserved_writes(host: Host) -> set[str]:
 def test_three_new_machines_become_the_cluster_and_survive_four_accidents(host: Host, boot: Boot) -> None:
     written = host.create("before")
     host.check(f"rm {MANIFESTS}/kube-{{controller-manager,scheduler}}.yaml")  # in a guest, they hold no election
-    host.check("mkdir -p /etc/backstay; cd /etc/backstay; backstay config init --to /backup/near; backstay backup near")
+    host.check("mkdir -p /backup/near; cd /etc/backstay; backstay config init --to /backup/near; backstay backup near")
     host.check("cp /etc/backstay/recovery-near.txt /backup/kit.txt; tar -czf saved.tgz -C / backup")
     saved = host.guest.read("saved.tgz")
     host.guest.power_off()
