@@ -75,6 +75,13 @@ def test_one_command_sets_up_all_hosts_adds_a_replaced_one_and_spreads_a_change(
     assert column(laptop.json(*DEPLOY, "--root-key", str(kit)), "admitted_to") == [[], ["near"]]
     assert (tmp_path / "cp1/etc/backstay/backstay.toml").read_text() == file.read_text()
     assert (tmp_path / "cp1/etc/backstay/backstay.toml.previous").read_text() == before
+    assert not any(laptop.home.glob("near/holds/*"))
+
+    shutil.rmtree(tmp_path / "cp1/var")
+    shutil.rmtree(tmp_path / "cp1/etc")
+    laptop.hosts = "cp1"
+    assert "only new hosts were set up" in " ".join(laptop.run(*DEPLOY, "--root-key", kit).stdout.split())
+    assert len(list(laptop.home.glob("near/holds/*"))) == 1
 
 
 def test_after_a_recovery_a_new_machine_makes_backups_if_the_kit_is_at_hand(laptop: Laptop, tmp_path: Path) -> None:

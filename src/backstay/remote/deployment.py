@@ -6,6 +6,8 @@ stores that list. So no key travels, and only the hosts need access to the stora
 
 from __future__ import annotations
 
+from backstay.repository.lineage.catalogue import read_catalogue
+from backstay.repository.retention.break_holds import put_break_hold
 import os
 import sys
 import tempfile
@@ -67,6 +69,8 @@ class HostPlan:
     files: tuple[str, ...]
     admit: Mapping[str, tuple[str, ...]]
     key_services: tuple[str, ...]
+    hold: tuple[str, ...] = ()
+    """The repositories whose newest backup no host remembers, so that none could notice a loss of data since."""
 
     @property
     def changes_anything(self) -> bool:
@@ -93,7 +97,7 @@ class Started:
 
 
 def plan_hosts(
-    hosts: Hosts, setup: Setup, kits: Sequence[SigningKey], environment: Mapping[str, str]
+    hosts: Hosts, setup: Setup, kits: Sequence[SigningKey], environment: Mapping[str, str], *, is_recovered: bool = False
 ) -> dict[str, HostPlan]:
     """Check all hosts that answer. Changes nothing. Raises `HOSTS_DIFFER`, `SIGNING_KEY_INVALID`, and the errors of the hosts."""
     if (problem := hosts.clock_problem()) is not None:
@@ -110,7 +114,9 @@ def plan_hosts(
         for repository, roots in plan.admit.items():
             require_label(_label_of(name))
             _kit_for(repository, roots, kits)
-    return plans
+    first = next(iter(plans))
+    forgotten = tuple(name for name in plans[first].admit if all(name in plan.admit for plan in plans.values()))
+    return plans if is_recovered else {**plans, first: replace(plans[first], hold=forgotten)}
 
 
 def deploy_host(
@@ -126,7 +132,7 @@ def deploy_host(
     for repository, roots in plan.admit.items():
         request = host.call(create_key, setup, repository)
         number, document = _sign(request, _label_of(host.name), _kit_for(repository, roots, kits), now)
-        host.call(store_trust, setup, repository, number, document)
+        host.call(store_trust, setup, repository, number, document, repository in plan.hold)
     return host.call(start_backups, setup, plan)
 
 
@@ -215,7 +221,7 @@ def create_key(session: Session, setup: Setup, name: str) -> SigningRequest:
         return SigningRequest(key=key.public, documents=repository.root_documents)
 
 
-def store_trust(session: Session, setup: Setup, name: str, number: int, document: bytes) -> None:
+def store_trust(session: Session, setup: Setup, name: str, number: int, document: bytes, holds_newest: bool) -> None:
     """Store the trust document that admits this host to the repository `name`. Raises `COMMIT_LOST`."""
     local = _Installation(session, setup)
     with local.open(name) as (repository, state):
@@ -226,6 +232,11 @@ def store_trust(session: Session, setup: Setup, name: str, number: int, document
         state.settle(open_repository(repository.store, ()))
         state.pin(repository.description.root)
         remember_trust(local.access, repository)
+    with local.open(name) as (repository, state):
+        saved = read_catalogue(repository).points if holds_newest else ()
+        if points := [point for point in saved if point.cluster == local.cluster.name]:
+            why = "only new hosts were set up, which cannot tell whether etcd still has this data"
+            put_break_hold(repository, points[-1:], why, state.signing_key(), now=session.clock.now(), entropy=os.urandom)
 
 
 def start_backups(session: Session, setup: Setup, plan: HostPlan) -> Started:

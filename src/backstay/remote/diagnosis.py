@@ -5,6 +5,7 @@ A fault that a host can repair by itself comes first, because its repair loses n
 
 from __future__ import annotations
 
+from backstay.errors.suggest import OWN
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
@@ -129,7 +130,7 @@ def conclude(rows: Sequence[HostDiagnosis], hosts_option: Command) -> ClusterDia
         decision = (
             f"boot each host that does not answer. If it is lost for good, run `{recover}{options('--gone', alike)}`"
         )
-        return answer(decision=decision, next_command=on_host(first.host, suggest(READ_ONLY, "sudo backstay version")))
+        return answer(decision=decision, next_command=on_host(first.host, suggest(OWN, "sudo backstay version")))
     if all(row.state == EMPTY for row in rows):
         return answer(decision=f"to rebuild a lost cluster on these hosts, run `{recover} --from REPO --identity KIT`")
     if first.needs_other_hosts and (

@@ -6,6 +6,7 @@ reaches a shell.
 
 from __future__ import annotations
 
+from backstay.errors.suggest import OWN
 import contextlib
 import json
 import os
@@ -192,7 +193,7 @@ class RemoteHost(Closing):
 
     def _unreachable(self, what: str) -> errors.BackstayError:
         self._stderr_reader.join(_EXIT_SECONDS)
-        check = on_host(self.name, suggest(READ_ONLY, "sudo backstay version"))
+        check = on_host(self.name, suggest(OWN, "sudo backstay version"))
         return errors.HOST_UNREACHABLE.error(
             what,
             where=self.name,

@@ -192,7 +192,7 @@ class Driver:
         if down := set(members).difference(self._serving(members, patience=ELECTION_SECONDS)):
             raise errors.CLUSTER_UNAVAILABLE.error(
                 f"all steps are done, but etcd on {', '.join(sorted(down))} does not serve",
-                next_step=f"run `{suggest(OWN, 'backstay doctor {}', self._hosts.option)}`",
+                next_step=f"run `{suggest(OWN, 'backstay doctor --hosts {}', ','.join(self._hosts.names))}`",
             )
         self._hosts.run(lambda host: host.call(steps.start_api_server), self._doing(Action.RESTART_API_SERVER))
         backups, notes = list[str](), list[str]()
