@@ -51,7 +51,7 @@ def unserved_writes(host: Host) -> set[str]:
 def test_three_new_machines_become_the_cluster_and_survive_four_accidents(host: Host, boot: Boot) -> None:
     written = host.create("before")
     host.check(f"rm {MANIFESTS}/kube-{{controller-manager,scheduler}}.yaml")  # in a guest, they hold no election
-    host.check("mkdir -p /backup/near; cd /etc/backstay; backstay config init --to /backup/near; backstay backup near")
+    host.check("mkdir -p /backup/near; cd /etc/backstay; backstay config init --to /backup/near; backstay run --now")
     host.check("cp /etc/backstay/recovery-near.txt /backup/kit.txt; tar -czf saved.tgz -C / backup")
     saved = host.guest.read("saved.tgz")
     host.guest.power_off()
@@ -65,9 +65,11 @@ def test_three_new_machines_become_the_cluster_and_survive_four_accidents(host: 
             f"ip address flush $link; ip address add 10.0.0.{number}/24 dev $link; ip route add default via 10.0.0.254"
         )
     admin = Administrator(hosts, ADDRESSES)
-    first.guest.write("saved.tgz", saved)
-    first.check("tar -xzf saved.tgz -C /; install -o admin -m 600 /backup/kit.txt ~admin; rm /backup/kit.txt")
-    admin.type("recover --from /backup/near --identity kit.txt")
+    for new in hosts:  # the guests share no storage, so each has a copy of the repository
+        new.guest.write("saved.tgz", saved)
+        new.check("tar -xzf saved.tgz -C /; install -o admin -m 600 /backup/kit.txt ~admin; rm /backup/kit.txt")
+    notes = admin.type("recover --from /backup/near --identity kit.txt")["notes"]
+    assert any(note.startswith("backups run again") for note in notes), notes
     assert_three_equal_voters(hosts)
     assert written in third.stored_keys()
     first.until("kubectl get node new11 new12 new13")
