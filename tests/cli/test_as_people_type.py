@@ -220,8 +220,9 @@ def test_a_passphrase_that_is_missing_is_named_and_docker_may_keep_its_quotes(us
     user.type("backup", "./phrase", "--from", "backup.db", "--cluster", "shop")
     (user.root / "operator.key").rename(user.root / "elsewhere")
     assert "only key files open this repository" in user.type("restore", "./near", "--to", "a.db", status=7, **given)[1]
-    assert "`export BACKSTAY_PASSPHRASE=...`" in user.type("restore", "./phrase", "--to", "a.db", status=7)[1]
-    user.type("restore", "./phrase", "--to", "a.db", BACKSTAY_PASSPHRASE='"correct horse battery"')
+    on_another_host = ("restore", "./phrase", "--to", "a.db", "--state-dir", "other-state")
+    assert "`export BACKSTAY_PASSPHRASE=...`" in user.type(*on_another_host, status=7)[1]
+    user.type(*on_another_host, BACKSTAY_PASSPHRASE='"correct horse battery"')
 
 
 def test_a_host_that_lost_its_state_gets_a_new_key_by_the_printed_command(user: UserSession) -> None:

@@ -17,7 +17,7 @@ from backstay.store.encryption.key_file import read_key_file
 from backstay.testing import Etcd
 from tests.support.encrypted_store import CHANGED, MARKER, hearing_hangups, plain_values, until_logged
 from tests.support.kms_plugin import running_plugin
-from tests.support.repository_cli import RepositoryCli
+from tests.support.repository_cli import RepositoryCli, forget_daily_keys
 
 GOLDEN = Path(__file__).parents[1] / "data" / "sealing"
 
@@ -103,6 +103,7 @@ def test_status_and_kit_name_the_keys_that_a_backup_needs(tmp_path: Path, capsys
     for command in ("status", "kit", "show"):
         cli.run(command, cli.place, "-i", cli.key)
         assert "store-630dcd29" in cli.out, command
+    forget_daily_keys(cli.state)
     cli.run("status", cli.place)
     assert "store-630dcd29" not in cli.out
 

@@ -269,3 +269,50 @@ def test_a_confirmed_recovery_outlives_its_terminal(
         assert (first.returncode, served(plane)) == (0, acknowledged)
         assert host.run("recover", "--rollback", "--dry-run", "--yes") == 0
         assert served(plane) == acknowledged
+
+
+@pytest.mark.soak
+def test_the_state_before_a_deletion_survives_a_first_backup_and_a_second_accident(
+    newest_peer: Peer, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    with ControlPlane(tmp_path / "host", newest_peer) as plane:
+        host = ProtectedHost(plane, tmp_path / "keys", capsys)
+        plane.wait_ready()
+        acknowledged = write(plane, "stays", 1) | write(plane, "shop", 20)
+        with plane.client() as client:
+            deleted = client.kv.delete_range(b"/registry/secrets/shop/", range_end=b"/registry/secrets/shop0")
+        host.configure()
+        assert host.run("backup", "near") == 0
+        assert host.run("recover", "--plan") == errors.SOURCE_UNCLEAR.exit_status
+        shutil.rmtree(host.place)
+        del host.environment["BACKSTAY_CONFIG"]
+        host.json(
+            "recover", "--yes", "--from", plane.data, "--at", deleted.header.revision - 1, "--cluster-name", plane.name
+        )
+        plane.kubelet.pause()
+        plane.kubelet.kill_all()
+        shutil.rmtree(plane.data)
+        assert host.plan()["sources"][0]["keys"] == len(acknowledged)
+
+
+@pytest.mark.soak
+def test_a_rollback_brings_back_the_hold_that_its_recovery_has_released(
+    newest_peer: Peer, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    with ControlPlane(tmp_path / "host", newest_peer) as plane:
+        host = ProtectedHost(plane, tmp_path / "keys", capsys)
+        host.configure()
+        plane.wait_ready()
+        write(plane, "early", 5)
+        old = save(plane, tmp_path / "old.db")
+        write(plane, "late", 20)
+        good = host.json("backup", "near")["id"]
+        with plane.client() as client:
+            client.kv.delete_range(b"/", range_end=b"0")
+        assert host.run("backup", "near") == 3
+        host.json("recover", "--yes", "--from", old, "--cluster-name", plane.name)
+        assert host.json("hold", "list", "near") == []
+        host.json("recover", "--rollback", "--yes")
+        plane.wait_ready()
+        assert host.run("backup", "near") == 3
+        assert [hold["points"][0] for hold in host.json("hold", "list", "near")] == [good]

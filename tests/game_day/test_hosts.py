@@ -22,7 +22,7 @@ from tests.support.laptop import Laptop
 from tests.support.protected_host import ProtectedHost
 from tests.support.recoveries import break_database, fill, save
 from tests.support.sampling import few
-from tests.support.three_hosts import Hosts, quickly, refused
+from tests.support.three_hosts import Hosts, killed, quickly, recover, refused
 
 RAISED = 10**9
 EVERYBODY = ["cp1", "cp2", "cp3"]
@@ -192,6 +192,37 @@ def test_a_host_of_another_cluster_is_refused(hosts: Hosts, laptop: Laptop, tmp_
         assert (
             laptop.error("recover", "--plan", "--from", f"cp1:{snapshot}")["what"] == "other belongs to another cluster"
         )
+
+
+@pytest.mark.soak
+def test_a_second_accident_during_a_join_takes_a_new_plan(hosts: Hosts, laptop: Laptop) -> None:
+    for name in ("cp2", "cp3"):
+        halt(hosts[name])
+        break_database(hosts[name])
+        hosts.power_on(name)
+        if name == "cp2":
+            killed(hosts[name], "--join", hosts["cp1"].endpoint, after='"step":"add"')
+    assert laptop.json("recover", "--yes")["recovered"]["keys"] == 20
+    assert hosts.voters() == EVERYBODY
+
+
+@pytest.mark.soak
+def test_a_removed_member_is_not_called_rolled_back(hosts: Hosts, laptop: Laptop) -> None:
+    halt(hosts["cp3"])
+    laptop.hosts = "cp1,cp2"
+    assert laptop.json("recover", "--yes", "--gone", "cp3")["removed"] == ["cp3"]
+    assert laptop.error("recover", "--yes", "--rollback")["code"] == "rollback-refused"
+
+
+@pytest.mark.soak
+def test_a_recovery_that_was_undone_by_hand_is_not_resumed(laptop: Laptop, tmp_path: Path) -> None:
+    laptop.hosts = "cp1"
+    with Hosts(tmp_path, peers.newest(), 1) as hosts:
+        hosts.wait_ready()
+        fill(hosts["cp1"], 20)
+        laptop.json("recover", "--yes", "--from", save(hosts["cp1"], tmp_path / "etcd.db"), "--cluster-name", "cp1")
+        recover(hosts["cp1"], "--rollback")
+        assert laptop.error("recover", "--resume")["code"] == "recovery-absent"
 
 
 STEPS = ("cp2:join", "cp1:bootstrap", "cp3:stand_by", "cp2:store_plan", "cp3:join", "cp1:back_up", "cp3:record_event")

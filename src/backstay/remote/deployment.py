@@ -6,8 +6,6 @@ stores that list. So no key travels, and only the hosts need access to the stora
 
 from __future__ import annotations
 
-from backstay.repository.lineage.catalogue import read_catalogue
-from backstay.repository.retention.break_holds import put_break_hold
 import os
 import sys
 import tempfile
@@ -38,8 +36,10 @@ from backstay.remote.hosts import Hosts
 from backstay.remote.session import Session
 from backstay.remote.ssh import RemoteHost
 from backstay.repository import object_names
+from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.lineage.commit import put_once
 from backstay.repository.repository import Repository, open_repository
+from backstay.repository.retention.break_holds import put_break_hold
 from backstay.repository.trust.documents import require_label
 from backstay.repository.trust.update import put_trust
 from backstay.resolve.clusters import host_root, reach
@@ -97,7 +97,12 @@ class Started:
 
 
 def plan_hosts(
-    hosts: Hosts, setup: Setup, kits: Sequence[SigningKey], environment: Mapping[str, str], *, is_recovered: bool = False
+    hosts: Hosts,
+    setup: Setup,
+    kits: Sequence[SigningKey],
+    environment: Mapping[str, str],
+    *,
+    is_recovered: bool = False,
 ) -> dict[str, HostPlan]:
     """Check all hosts that answer. Changes nothing. Raises `HOSTS_DIFFER`, `SIGNING_KEY_INVALID`, and the errors of the hosts."""
     if (problem := hosts.clock_problem()) is not None:
@@ -236,7 +241,9 @@ def store_trust(session: Session, setup: Setup, name: str, number: int, document
         saved = read_catalogue(repository).points if holds_newest else ()
         if points := [point for point in saved if point.cluster == local.cluster.name]:
             why = "only new hosts were set up, which cannot tell whether etcd still has this data"
-            put_break_hold(repository, points[-1:], why, state.signing_key(), now=session.clock.now(), entropy=os.urandom)
+            put_break_hold(
+                repository, points[-1:], why, state.signing_key(), now=session.clock.now(), entropy=os.urandom
+            )
 
 
 def start_backups(session: Session, setup: Setup, plan: HostPlan) -> Started:

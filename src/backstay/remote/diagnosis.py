@@ -5,7 +5,6 @@ A fault that a host can repair by itself comes first, because its repair loses n
 
 from __future__ import annotations
 
-from backstay.errors.suggest import OWN
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
@@ -17,7 +16,7 @@ from backstay.doctor.priority import RULES
 from backstay.doctor.probes.gather import gather
 from backstay.errors import BackstayError
 from backstay.errors.findings import Finding, Severity
-from backstay.errors.suggest import OWN, READ_ONLY, Command, on_host, options, split_note, suggest
+from backstay.errors.suggest import OWN, Command, on_host, options, split_note, suggest
 from backstay.host.discovery import discover
 from backstay.recover.host.eligibility import external_etcd
 from backstay.recover.host.new_host import is_new

@@ -6,7 +6,6 @@ reaches a shell.
 
 from __future__ import annotations
 
-from backstay.errors.suggest import OWN
 import contextlib
 import json
 import os
@@ -21,7 +20,7 @@ from typing import Any, TypeVar, TypeVarTuple
 
 import backstay
 from backstay import errors
-from backstay.errors.suggest import READ_ONLY, on_host, suggest
+from backstay.errors.suggest import OWN, on_host, suggest
 from backstay.remote.session import HEARTBEAT_SECONDS, Session, name_of
 from backstay.runtime.clock import Clock
 from backstay.runtime.closeable import Closing

@@ -42,7 +42,9 @@ def facts(**changed: Any) -> Any:
         "compares_all_logs": False,
         "etcd": INSTALLATION,
         "old": SimpleNamespace(others=(SECOND, THIRD), was_emptied=False, log_owner=Metadata(1, 7)),
-        "source": SimpleNamespace(revision=10, description="a snapshot"),
+        "source": SimpleNamespace(revision=10, description="a snapshot", members=(SECOND, THIRD)),
+        "own_data": None,
+        "choice": SimpleNamespace(is_named=False),
     }
     return SimpleNamespace(**found | changed)
 
@@ -241,3 +243,10 @@ def test_a_longer_log_beside_a_damaged_database_counts_if_backups_are_rolled_for
 
 def test_a_majority_is_not_enough_after_a_standby_without_a_target_host() -> None:
     assert "more than half of the members" not in refused(facts(voter=Voter("cp1", is_open=True))).next_step
+
+
+@pytest.mark.parametrize("data", ["revision=0 data=damaged log=whole", "revision=11 data=whole"])
+def test_a_backup_gives_way_to_a_longer_log_but_two_hosts_never_to_each_other(data: str) -> None:
+    other = parse_survivor(f"cp2 member=2 cluster=1 last=2,9 hash=1 compacted=1 {data} state=standing-by")
+    assert "on cp2 instead" in refused(facts(seen=(other,)), gone=ALL_GONE).next_step
+    assert not wants_name(facts(seen=(other,), own_data=other))

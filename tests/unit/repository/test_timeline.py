@@ -288,7 +288,7 @@ def test_a_plan_of_retention_names_the_archived_times_that_it_loses_or_says_that
     first = repo.back_up(cluster)
     change(cluster, BatchWriter(repo, first), 1, 2)
     repo.back_up(cluster)
-    plan = SimpleNamespace(decision=SimpleNamespace(drop=(first.manifest,)), fading=())
+    plan = SimpleNamespace(decision=SimpleNamespace(drop=(first.manifest,)), remove_history_of=())
     (lost,) = lost_archive(repo.repository(), repo.catalogue(), plan)
     assert (lost.begin - BEGIN, lost.end - BEGIN) == (timedelta(0, 1), timedelta(0, 2))
     assert lost_archive(repo.repository(readable=False), repo.catalogue(), plan) is None

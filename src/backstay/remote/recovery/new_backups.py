@@ -30,7 +30,9 @@ def start_new_backups(
             return f"no backups are set up on {names}. Where you have backstay.toml, run `{command}`"
         kits = _kits_in(identities)
         credentials = setup.variables or variables
-        plans = plan_hosts(replace(hosts, connected={name: hosts[name] for name in new}), setup, kits, credentials, is_recovered=True)
+        plans = plan_hosts(
+            replace(hosts, connected={name: hosts[name] for name in new}), setup, kits, credentials, is_recovered=True
+        )
         started = [deploy_host(hosts[name], plans[name], setup, kits, credentials, now) for name in new]
     except errors.BackstayError as problem:
         return f"backups do not run yet on {names}: {problem}. Where you have backstay.toml, run `{command}`"
