@@ -232,6 +232,9 @@ def _has_all_its_entries(survivor: Survivor, facts: RecoverFacts) -> bool:
         return False
     if survivor.is_whole:
         return survivor.revision > FIRST_REVISION and survivor.revision >= facts.source.compact_revision
+    is_restored = facts.last_entry[1] < facts.source.revision
+    if survivor.lacks_reserve and not is_restored:
+        return False
     return survivor.has_whole_log and survivor.log.last[0] == facts.last_entry[0]
 
 

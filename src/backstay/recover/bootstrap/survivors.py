@@ -80,10 +80,12 @@ class Survivor:
     """The time of the vote, in the format of a plan's id."""
     has_whole_log: bool = False
     """Whether the log has its end, although `data` is damaged."""
+    lacks_reserve: bool = False
+    """Whether its file ends with the last record. That is normal only in a cluster that was restored."""
 
     def __str__(self) -> str:
         vote = (f" for={self.founder}" if self.founder else "") + (f" at={self.at}" if self.at else "")
-        log = f" log={WHOLE}" if self.has_whole_log else ""
+        log = (f" log={WHOLE}" if self.has_whole_log else "") + (f" reserve={NONE}" if self.lacks_reserve else "")
         return (
             f"{self.name} member={hex_id(self.log.owner.node_id)} cluster={hex_id(self.log.owner.cluster_id)} "
             f"last={self.log.last[0]},{self.log.last[1]} revision={self.revision} hash={self.hash} "
@@ -121,6 +123,7 @@ def parse(line: str) -> Survivor:
             founder=fields.get("for", ""),
             at=fields.get("at", ""),
             has_whole_log=fields.get("log") == WHOLE,
+            lacks_reserve=fields.get("reserve") == NONE,
         )
     except (KeyError, ValueError) as problem:
         raise errors.USAGE.error(
@@ -147,6 +150,7 @@ def look(host: HasData, *, stands_by: bool, progress: Progress) -> Survivor:
                 data, revision, hashed, compacted = WHOLE, answer.revision, answer.hash, answer.compact_revision
         except (BackstayError, OSError):
             data = DAMAGED
+    has_whole_log = data == DAMAGED and not why_log_may_be_cut(wal_directory_of(host), may_be_restored=True)
     return Survivor(
         name=host.cluster_name,
         log=log,
@@ -155,7 +159,8 @@ def look(host: HasData, *, stands_by: bool, progress: Progress) -> Survivor:
         compact_revision=compacted,
         data=data,
         state=state,
-        has_whole_log=data == DAMAGED and not why_log_may_be_cut(wal_directory_of(host), may_be_restored=False),
+        has_whole_log=has_whole_log,
+        lacks_reserve=has_whole_log and bool(why_log_may_be_cut(wal_directory_of(host), may_be_restored=False)),
     )
 
 
