@@ -22,6 +22,7 @@ from backstay.resolve import deprecated
 from backstay.resolve.identities import read_identity, unpacking_with
 from backstay.sources import Selection
 from tests.support import golden
+from tests.support.repository_cli import forget_daily_keys
 from tests.support.sample_repository import Cluster
 
 PLACE, STATE, KEY, OTHER_KEY = "place", "state", "operator.key", "other.key"
@@ -48,6 +49,7 @@ def founded(tmp_path_factory: pytest.TempPathFactory) -> Path:
             succeed("recipient", "add", place, "audit", auditor, "--root-key", kit, "--only-new")
         cluster.put(b"/registry/pods/default/web", b"%d" % number)
         succeed("backup", place, "--from", cluster.file(workdir / f"{number}.db"))
+    forget_daily_keys(workdir / STATE)
     return workdir
 
 

@@ -37,7 +37,7 @@ class Administrator:
         for host in hosts:
             host.check(f"echo {key.strip()} >~admin/.ssh/authorized_keys")
 
-    def type(self, words: str, *, status: tuple[int, ...] = (0,)) -> Any:
+    def confirm(self, words: str, *, status: tuple[int, ...] = (0,)) -> Any:
         result = self._desk.run(f"echo y | sudo -iu admin backstay {words} --hosts {self._names} -o json")
         assert result.status in status, result
         return json.loads(result.out)
@@ -68,7 +68,7 @@ def test_three_new_machines_become_the_cluster_and_survive_four_accidents(host: 
     for new in hosts:  # the guests share no storage, so each has a copy of the repository
         new.guest.write("saved.tgz", saved)
         new.check("tar -xzf saved.tgz -C /; install -o admin -m 600 /backup/kit.txt ~admin; rm /backup/kit.txt")
-    notes = admin.type("recover --from /backup/near --identity kit.txt")["notes"]
+    notes = admin.confirm("recover --from /backup/near --identity kit.txt")["notes"]
     assert any(note.startswith("backups run again") for note in notes), notes
     assert_three_equal_voters(hosts)
     assert written in third.stored_keys()
@@ -80,23 +80,23 @@ def test_three_new_machines_become_the_cluster_and_survive_four_accidents(host: 
     first.until("test -s /srv/ledger")
 
     second.check(f"{_DESTROY}; pkill -KILL -x etcd")
-    assert admin.type("doctor", status=(4,))["next_command"] == f"backstay recover --hosts {ADDRESSES}"
-    assert [host["action"] for host in admin.type("recover")["hosts"]] == ["keep", "join", "keep"]
+    assert admin.confirm("doctor", status=(4,))["next_command"] == f"backstay recover --hosts {ADDRESSES}"
+    assert [host["action"] for host in admin.confirm("recover")["hosts"]] == ["keep", "join", "keep"]
     assert not unserved_writes(first)
 
     for script in (_DESTROY, "pkill -KILL -x etcd"):
         for host in hosts:
             host.check(script)
-    assert admin.type("recover")["recovered"]["lost_nothing"]
+    assert admin.confirm("recover")["recovered"]["lost_nothing"]
     assert not unserved_writes(first)
     assert_three_equal_voters(hosts)
 
-    assert admin.type(f"recover --from {yesterday} --cluster-name new11")["recovered"]["loss"]["created"]["count"]
+    assert admin.confirm(f"recover --from {yesterday} --cluster-name new11")["recovered"]["loss"]["created"]["count"]
     given_up = unserved_writes(first)
     assert given_up
 
     second.guest.power_off()
     third.guest.power_off()
-    admin.type("recover --gone 10.0.0.12 --gone 10.0.0.13")
+    admin.confirm("recover --gone 10.0.0.12 --gone 10.0.0.13")
     first.until_ready()
     assert unserved_writes(first) == given_up

@@ -90,8 +90,10 @@ def test_a_database_that_is_destroyed_twice_in_a_day_needs_no_key_and_loses_noth
 ) -> None:
     """The second time, the log begins at the first recovery, so `recover` needs the backup with which that one ended."""
     host.check("mkdir -p /mnt/nas; mount -t tmpfs nas /mnt/nas")
-    policy = "--schedule 02:00 --keep-daily 7 --keep-weekly 4"
-    host.type(README, f"sudo backstay config init --to /mnt/backups --to /mnt/nas {policy}")
+    host.type(
+        README,
+        "sudo backstay config init --to /mnt/backups --to /mnt/nas --schedule 02:00 --keep-daily 7 --keep-weekly 4",
+    )
     host.type(README, "sudo backstay deploy systemd --start")
     host.check("rm operator.key recovery-*.txt")
     for outage in ("first", "second"):

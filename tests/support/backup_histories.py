@@ -123,6 +123,8 @@ def play(
     assert run(init, environment) == 0
     source = random.Random(f"{release} {seed}")
     simulation = Workload(start(peer), source)
+    with simulation.client() as client:  # so that no deletion takes most of the keys
+        client.kv.txn((), tuple(Operation.put(b"stays/%d" % number, b"") for number in range(len(KEYS))))
     alarmed = source.randrange(POINTS)
     points: list[tuple[str, Path, Answers]] = []
     for number in range(POINTS):
