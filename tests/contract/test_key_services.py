@@ -23,7 +23,7 @@ from backstay.testing import SteppingClock
 from tests.support import peers
 from tests.support.etcd_process import free_ports
 from tests.support.key_service_stand_ins import AwsKmsStandIn, StandbyStandIn, VaultStandIn
-from tests.support.repository_cli import RepositoryCli
+from tests.support.repository_cli import RepositoryCli, forget_daily_keys
 from tests.support.sample_repository import small_history
 from tests.support.transit import TransitServer
 
@@ -138,6 +138,7 @@ def test_backups_are_read_through_the_service_and_the_agent_cannot(cli: Reposito
         assert cli.run("restore", cli.place, "--to", target, "-i", "kms", **service.agent) == 7
         assert "denied" in cli.err
         assert not target.exists()
+    forget_daily_keys(cli.state)
     assert cli.run("restore", cli.place, "--to", target, **service.operator) == 7  # asked for by nobody
     assert cli.run("restore", cli.place, "--to", target, "-i", "kms", **service.operator) == 0, cli.err
     proven = cli.json("recipient", "test", cli.place, BACKSTAY_IDENTITY="kms", **service.operator)
