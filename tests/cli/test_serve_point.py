@@ -10,7 +10,7 @@ import pytest
 
 from backstay.errors import BackstayError
 from backstay.testing import Etcd
-from tests.support.repository_cli import RepositoryCli
+from tests.support.repository_cli import RepositoryCli, forget_daily_keys
 from tests.support.sample_repository import CANARY, Cluster
 from tests.support.serve_output import log_of, value_of
 
@@ -68,5 +68,6 @@ def test_a_unit_names_the_backup_and_an_unknown_backup_is_refused(cli: Repositor
     assert "--at=first" in cli.out
     assert cli.run("serve", "--at", "first") == 2
     assert cli.run("serve", "--from", cli.place, "--at", "999", "-i", cli.key) == 5
+    forget_daily_keys(cli.state)
     assert cli.run("serve", "--from", cli.place) == 7
     assert cli.run("serve", "--from", cli.key, "--at", "latest") == 2

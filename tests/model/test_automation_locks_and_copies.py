@@ -90,8 +90,8 @@ def test_stored_objects_are_locked_and_survive_a_sweep(tmp_path: Path) -> None:
         # Whatever a point that stays needs is there and can be locked for no shorter than the point is kept.
         for point in deployment.points("near"):
             if deployment.world.now() < point.time + timedelta(days=1):
-                held = [store.locked_until(each.name) for each in point.runs]
-                assert all(until is not None for until in held)
+                unlocked = [each.name for each in point.runs if store.locked_until(each.name) is None]
+                assert not unlocked, f"day {step}, backup of {point.time}, merged runs: {list(point.replaced)}"
     assert len(deployment.points("near")) < 12
 
 

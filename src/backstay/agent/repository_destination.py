@@ -59,7 +59,7 @@ from backstay.repository.points.store_keys import newest_store_keys
 from backstay.repository.repository import Documents, Entropy, Repository
 from backstay.repository.retention.break_holds import HISTORY_BREAK, break_findings
 from backstay.restore.verify import Drill, RepositoryVerification, fact_of, verify
-from backstay.retention.object_lock import extend, lock, lock_earlier
+from backstay.retention.object_lock import extend, lock, lock_earlier, lock_merged
 from backstay.retention.other_copies import Opened, held_elsewhere
 from backstay.retention.policy_check import disputed_points, marks_of, overdue_points
 from backstay.runtime.clock import Clock
@@ -340,6 +340,9 @@ class OpenRepositoryCopy:
             epoch=self._state.epoch(self._repository, now, tools.entropy),
             state=self._state,
         )
+        if merged.count and self._copy.lock:
+            after = self._points(read_catalogue(self._repository))
+            lock_findings += lock_merged(self._repository, after, points, self._copy.retention, now=now)
         swept = self._sweep(catalogue, key)
         self._prune_turns()
         return MaintenanceResult(

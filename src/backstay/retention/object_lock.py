@@ -141,6 +141,17 @@ def extend(repository: Repository, points: Sequence[Manifest], policy: Policy, *
     return _finding(repository, lambda: extend_locks(repository, points, policy, now=now))
 
 
+def lock_merged(
+    repository: Repository, points: Sequence[Manifest], earlier: Sequence[Manifest], policy: Policy, *, now: datetime
+) -> tuple[Finding, ...]:
+    """Lock the runs that a merge has added to `points` since they were read as `earlier`. A failure is only a finding."""
+    known = _spans(earlier, policy)
+    wanted = {
+        name: span.until for name, span in _spans(points, policy).items() if name not in known and span.until > now
+    }
+    return _finding(repository, lambda: _lock(repository.store, wanted))
+
+
 def lock_earlier(
     repository: Repository, points: Sequence[Manifest], policy: Policy, *, now: datetime
 ) -> tuple[Finding, ...]:
