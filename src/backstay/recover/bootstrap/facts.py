@@ -166,7 +166,7 @@ def gather_facts(
         _refuse_running(found, clock, options.choice)
     choice = options.choice
     disagreeing: tuple[str, ...] = ()
-    if choice is None or (options.seen and local.files is not None):
+    if choice is None or (options.seen and local.files is not None and not options.is_stopped_first):
         with reopened(local, options.unpacking, own.directory.parent, progress) as (store, why_incomplete):
             if choice is None:
                 examined = snapshot_restore.examine(store, skip_hash_check=local.skip_hash_check, progress=progress)
