@@ -168,11 +168,11 @@ def test_an_api_server_on_another_host_is_restarted(hosts: Hosts, laptop: Laptop
     shutil.copytree(hosts["cp1"].path("/etc/kubernetes/pki"), api.path("/etc/kubernetes/pki"), dirs_exist_ok=True)
     (api.manifests / "etcd.yaml").unlink()
     shutil.rmtree(api.data, ignore_errors=True)
-    for file in api.path("/etc/kubernetes/pki/etcd").iterdir():
-        if file.name != "ca.crt":
-            file.unlink()
+    api.path("/etc/kubernetes/pki/etcd").rename(api.path("/etc/kubernetes/pki/external"))
     manifest = api.manifests / "kube-apiserver.yaml"
-    manifest.write_text(manifest.read_text().replace(api.endpoint, hosts["cp1"].endpoint))
+    manifest.write_text(
+        manifest.read_text().replace(api.endpoint, hosts["cp1"].endpoint).replace("pki/etcd", "pki/external")
+    )
     laptop.hosts += ",api"
     with api:
         api.wait_ready()
