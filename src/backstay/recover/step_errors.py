@@ -26,7 +26,7 @@ _NEED_DECISION = (errors.FounderUnknown, errors.MembersRunning, LearnerRemoved)
 @contextlib.contextmanager
 def record_failure(journal: RecoveryJournal, step: str) -> Iterator[None]:
     """Run one step in the `with` block."""
-    way_on = FINISH_ROLLBACK if journal.state in IN_ROLLBACK else _RESUME_OR_ROLL_BACK
+    resume_advice = FINISH_ROLLBACK if journal.state in IN_ROLLBACK else _RESUME_OR_ROLL_BACK
     try:
         yield
     except errors.BackstayError as problem:
@@ -34,17 +34,17 @@ def record_failure(journal: RecoveryJournal, step: str) -> Iterator[None]:
         if isinstance(problem, _NEED_DECISION):
             problem.next_step += "; `backstay recover --rollback` restores the old state"
         elif not isinstance(problem, _NEED_ROLLBACK):
-            problem.next_step += f"; then {way_on}"
+            problem.next_step += f"; then {resume_advice}"
         raise
     except OSError as problem:
         _add_failure(journal, step, problem)
         error = target_error(problem, journal.plan.data_directory)
         error.what += f" in the step `{step}` of the recovery"
-        error.next_step = way_on
+        error.next_step = resume_advice
         raise error from problem
     except KeyboardInterrupt as problem:
         raise errors.INTERRUPTED.error(
-            f"the recovery was interrupted in the step `{step}`", next_step=way_on
+            f"the recovery was interrupted in the step `{step}`", next_step=resume_advice
         ) from problem
 
 
@@ -53,6 +53,6 @@ def _add_failure(journal: RecoveryJournal, step: str, problem: Exception) -> Non
         journal.add("failed", step=step, why=str(problem))
 
 
-def without_way_on(next_step: str) -> str:
+def without_resume_advice(next_step: str) -> str:
     """The remedy of a failed step alone, for a caller that has its own way to go on."""
     return next_step.removesuffix(f"; then {_RESUME_OR_ROLL_BACK}").removesuffix(f"; then {FINISH_ROLLBACK}")

@@ -19,7 +19,7 @@ from backstay.errors.suggest import OWN, Command, options, suggest
 from backstay.recover import JoinReport, RecoverReport
 from backstay.recover.host.plan import ID_FORMAT
 from backstay.recover.states import Event, State
-from backstay.recover.step_errors import without_way_on
+from backstay.recover.step_errors import without_resume_advice
 from backstay.recover.votes import seconds_of
 from backstay.remote.hosts import Hosts
 from backstay.remote.lock import announce, lock_host
@@ -86,7 +86,7 @@ class Driver:
         is_open &= self._state is State.ROLLING_BACK or not has_served
         if is_open and not any(map(self._is_gone, self._last_plan.hosts)):
             raise errors.RECOVERY_UNFINISHED.error(
-                f"the recovery {self._last_id} is not finished", next_step=self._way_on()
+                f"the recovery {self._last_id} is not finished", next_step=self._resume_advice()
             )
         if self._last_id:
             now = max(now, datetime.fromtimestamp(seconds_of(self._last_id) + 1, UTC))
@@ -96,7 +96,7 @@ class Driver:
         """The last plan. If it is finished, `recover` only repeats its report. Raises `RECOVERY_ABSENT`, `RECOVERY_UNFINISHED`."""
         if self._state is State.ROLLING_BACK:
             raise errors.RECOVERY_UNFINISHED.error(
-                f"the rollback of {self._last_id} is not finished", next_step=self._way_on()
+                f"the rollback of {self._last_id} is not finished", next_step=self._resume_advice()
             )
         plan = self._last_plan
         self._assign_parts(plan)
@@ -121,7 +121,7 @@ class Driver:
         return plan
 
     def recover(self, plan: ClusterPlan) -> ClusterReport:
-        """Do the steps of `plan` that are not done. Each error names the way on."""
+        """Do the steps of `plan` that are not done. Each error says how to resume."""
         is_finished = plan.id == self._last_id and all(one.state is State.FINISHED for one in self._progress.values())
         if plan.id != self._last_id:
             self._progress = {}
@@ -273,16 +273,16 @@ class Driver:
         try:
             yield
         except errors.BackstayError as problem:
-            problem.next_step = f"{without_way_on(problem.next_step)}\n{self._way_on()}"
+            problem.next_step = f"{without_resume_advice(problem.next_step)}\n{self._resume_advice()}"
             raise
         except KeyboardInterrupt as problem:
             raise errors.INTERRUPTED.error(
                 "the recovery was interrupted",
                 why="each host finishes the step that it has begun",
-                next_step=self._way_on(),
+                next_step=self._resume_advice(),
             ) from problem
 
-    def _way_on(self) -> str:
+    def _resume_advice(self) -> str:
         rollback = self._command(Command(" --rollback"))
         if self._state is State.ROLLING_BACK:
             return f"finish the rollback with `{rollback}`"
