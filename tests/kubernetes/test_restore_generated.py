@@ -216,14 +216,7 @@ def test_a_bad_change_is_undone_or_is_named(
     entries = [each for each in report["objects"] if each["outcome"] in ("failed", "different")]
     entries += [each for each in report["added"] if not each["deleted"]]
     named = {(each["resource"], each["namespace"], each["name"]) for each in entries}
-    # The named objects choose the state. What happened to other objects before that moment is a part of this state.
-    earlier = {
-        name
-        for name, each in spoiled.items()
-        if int(each["metadata"]["resourceVersion"]) <= report["revision"]
-        and {f"--overwrite={name[0]}", f"--overwrite={name[0]}/{name[2]}"}.isdisjoint(drawn)
-    }
-    assert changed_in_shop(before, after) - earlier <= (named if status else set()), said
+    assert changed_in_shop(before, after) <= (named if status else set()), said
     assert retired not in after
     outside = [{name: each for name, each in state.items() if name[1] != SHOP} for state in (spoiled, after)]
     assert outside[0] == outside[1]
