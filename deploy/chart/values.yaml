@@ -18,7 +18,7 @@ image:
 #         key: /etc/kubernetes/pki/etcd/healthcheck-client.key
 #         tier: production
 #         repositories: [far]
-#         maintain: true      # also test a restore each day, and delete expired backups
+#         maintain: true      # also run a drill each day, and delete expired backups
 #
 # Or the file itself: helm install ... --set-file configuration=backstay.toml
 configuration:
@@ -33,7 +33,7 @@ secrets:
   credentials: ""
   # Its file signing.key signs backups. Not needed on nodes that have a key in `stateDir`.
   signingKey: ""
-  # Its file operator.key decrypts backups. With it, a second CronJob tests restores and deletes expired backups. Whoever can
+  # Its file operator.key decrypts backups. With it, a second CronJob runs drills and deletes expired backups. Whoever can
   # read this Secret can read every backup: a host outside of the cluster is a safer place for maintenance.
   identity: ""
   # The credentials of the registry with the image.
@@ -62,7 +62,7 @@ stateDir: ""
 # The directory of the node in which node_exporter looks for *.prom files: backstay writes its metrics there.
 metricsDir: ""
 
-# The memory limit of a container, and the size of its temporary volume, which needs three times the size of etcd's database for a test restore.
+# The memory limit of a container, and the size of its temporary volume, which needs three times the size of etcd's database for a drill.
 memory: 1Gi
 scratch: 16Gi
 

@@ -46,7 +46,7 @@ def answer(capsys: pytest.CaptureFixture[str], *words: str, status: int = 0) -> 
 
 def test_a_file_that_is_right(file: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert run(["config", "check"], {}) == 0
-    assert capsys.readouterr().out == "backstay.toml: no mistakes; 2 clusters, 1 repository, 0 own tiers\n"
+    assert capsys.readouterr().out == "backstay.toml: no mistakes; 2 clusters, 1 repository\n"
     said = answer(capsys, "check")
     assert (said["file"], said["clusters"], said["mistakes"]) == ("backstay.toml", ["eu", "test"], [])
 

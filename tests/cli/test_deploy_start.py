@@ -55,14 +55,14 @@ def host(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.Capture
 
 def test_it_makes_the_first_backup_and_starts_the_timer_and_a_changed_unit_is_not_replaced(host: Host) -> None:
     made = host.run("deploy", "systemd", "--start")
-    assert made["output"][0].startswith("etcd: saved to 2 of 2 places")
+    assert made["output"][0].startswith("etcd: saved to 2 of 2 repositories")
     assert host.systemd.calls == ["daemon-reload", "start backstay-etcd.service", "enable backstay-etcd.timer"]
     assert [len(host.run("list", place)) for place in ("near", "far")] == [1, 1]
     assert run(["run", "--once", "--quiet"], host.environment) == 0
     assert not host.printed(), "in cron, every line becomes a mail"
 
     again = host.run("deploy", "systemd", "--start")  # although no backup is due
-    assert again["output"][0].startswith("etcd: saved to 2 of 2 places")
+    assert again["output"][0].startswith("etcd: saved to 2 of 2 repositories")
 
     host.run("deploy", "systemd", "--start", "--metrics-dir", str(host.root))
     assert (host.root / "backstay-etcd.prom").exists(), "a unit that nobody has edited is updated"
@@ -84,7 +84,7 @@ def test_a_first_backup_that_fails_shows_its_cause_and_the_timer_tries_again(hos
         (host.root / place).rename(host.root / f"{place}-elsewhere")
     failed = host.run("deploy", "systemd", "--start", status=1)
     assert failed["code"] == "first-backup-failed"
-    assert "saved to 0 of 2 places" in failed["why"]
+    assert "saved to 0 of 2 repositories" in failed["why"]
     assert host.systemd.calls[-1] == "enable backstay-etcd.timer"
 
 
@@ -92,7 +92,7 @@ def test_a_first_backup_that_misses_one_repository_is_a_warning(host: Host) -> N
     (host.root / "far").rename(host.root / "far-elsewhere")
     assert run(["deploy", "systemd", "--start"], host.environment) == 3
     printed = host.printed()
-    assert "saved to 1 of 2 places" in printed
+    assert "saved to 1 of 2 repositories" in printed
     assert "From now on, systemd makes the backups" in printed
     assert "the first backup was made, but" in printed
 

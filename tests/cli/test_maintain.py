@@ -145,7 +145,7 @@ def test_a_failed_drill_alerts_and_stops_deletion_until_one_passes(host: Host, m
     broken.write_text('#!/bin/sh\n[ "$1" = --version ] && echo "etcd Version: 3.6.0"\n')
     broken.chmod(0o755)
     said = host.nights(2, status=4)["maintenance"]
-    assert (said["deleted"], said["waiting"][0]["why"]) == (0, "until a test restore has passed again")
+    assert (said["deleted"], said["waiting"][0]["why"]) == (0, "until a drill has passed again")
     assert host.findings(status=4) == {"drill-failed"}
     assert host.subjects() == ["Backups of etcd fail their checks"]
     broken.unlink()
@@ -160,7 +160,7 @@ def test_a_failed_drill_alerts_and_stops_deletion_until_one_passes(host: Host, m
         host.run("run", "--now", status=130)
     host.now += timedelta(hours=1)
     assert not host.run("run", "--once")["due"], "the backup counts"
-    assert "ended during its test restore" in host.alerts[0]["text"]
+    assert "ended during its drill" in host.alerts[0]["text"]
 
 
 def test_changing_the_retention_is_never_reported_as_an_attack(host: Host) -> None:

@@ -102,7 +102,14 @@ def test_the_whole_story_on_the_command_line(
         assert recover(plane.root, "--from", taken, "--etcd", newest_peer.etcd, "--yes") == 0
         said = capsys.readouterr()
         assert "Plan\n" in said.err
-        assert "Proven by:   a real etcd in quarantine" in said.out
+        assert [line.partition(":")[0] for line in said.err.strip().splitlines()[-4:]] == [
+            "Source",
+            "Time",
+            "Keys",
+            "Loses",
+        ]
+        assert said.out.splitlines()[-1].startswith("Lost: ")
+        assert "Proven by:   a drill with a real etcd" in said.out
         assert "Lost: revisions written after the snapshot: 1 " in said.out
         assert "/registry/pods/default/late" in said.out
         assert "systemctl restart kubelet" in said.out

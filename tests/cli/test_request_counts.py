@@ -1,4 +1,4 @@
-"""What `status` and a test restore ask of a bucket, where each request and each byte costs money."""
+"""What `status` and a drill ask of a bucket, where each request and each byte costs money."""
 
 from __future__ import annotations
 

@@ -115,7 +115,7 @@ def test_a_test_saves_everywhere_although_nothing_is_due_and_restores(host: Host
     back = json.loads(host.say("restore", "near", "--to", host.root / "back.db", "--identity", host.key, "-o", "json"))
     assert said["restored"]["sha256"] == back["sha256"]
     assert not list((host.root / "tmp").iterdir())
-    assert "restored as a test: " in host.say("run", "--test")
+    assert "drill: restored " in host.say("run", "--test")
     assert host.once()["due"] == {}
 
 
@@ -193,8 +193,9 @@ def test_a_maintainer_measures_the_rto_and_status_says_level_date_and_engine(hos
     assert (proof["level"] in ("rebuilt", "drilled"), "backstay" in proof["engine"], bool(proof["time"])) == (True,) * 3
     assert lines_of(host.root / "m.prom", "backstay_measured_rto_seconds")
     text = host.say("status")
-    assert "the tier allows 15m (RPO)" in text
-    assert "by backstay" in text
+    assert "the limit is 15m (RPO)" in text
+    assert text.startswith("OK: ")
+    assert "by backstay" in host.say("status", "-v")
     (only,) = json.loads(host.say("status", "near", "-o", "json"))
     assert only["rpo"]["promised_seconds"] is None
     assert only["copies"][0]["verified"]["level"]

@@ -57,7 +57,7 @@ def test_a_snapshot_is_drilled_by_a_real_etcd_wherever_the_node_has_one(host: Ho
 def test_the_timer_saves_drills_and_deletes(host: Host) -> None:
     set_up(host)
     started = host.type(README, "sudo backstay deploy systemd --start").text
-    assert "saved to 2 of 2 places" in started
+    assert "saved to 2 of 2 repositories" in started
     assert started.count(DRILLED) == 2, "inside the sandbox of the unit"
     (first,) = backups(host)
     created = host.create("later")

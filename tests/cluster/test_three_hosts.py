@@ -49,7 +49,7 @@ def test_the_last_disk_of_three_brings_the_quorum_back(hosts: list[Host], scenar
     assert written in scenario.after
     assert scenario.lost == set()
 
-    assert "a real etcd in quarantine" in report.out, "from the image, although its manifest waits elsewhere"
+    assert "a drill with a real etcd" in report.out, "from the image, although its manifest waits elsewhere"
 
     (join,) = set(re.findall(r"sudo backstay recover --join .*", report.out))
     for host in others:

@@ -123,9 +123,9 @@ def test_the_chart_saves_archives_maintains_verifies_and_restores(cli: HelmCli) 
     cli.cluster.run("create", "configmap", "prices", "--from-literal=tea=3", "-n", "default")
     cli.install("--set", "secrets.identity=operator")
     cli.helm("test", "backstay", "--timeout", "120s")
-    assert "restored as a test" in cli.node.log("backstay-payments-test")
+    assert "drill: restored" in cli.node.log("backstay-payments-test")
     cli.plane.wait_for(lambda: len(cli.backups()) >= 2, "neither the CronJob nor the archive makes a backup")
-    assert "the newest restored as a test" in cli.job("backstay-payments-maint")
+    assert "drill of the newest" in cli.job("backstay-payments-maint")
     restored = cli.configuration.with_name("back.db")
     cli.backstay("restore", cli.repository, "--to", restored, "--identity", cli.identity)
     assert "prices" in cli.backstay("kube", "get", restored, "configmaps", "-n", "default")
@@ -150,5 +150,5 @@ def test_helm_takes_over_the_objects_of_deploy_and_backups_continue(cli: HelmCli
     assert objects() == before
     cli.helm("test", "backstay", "--timeout", "120s")
     said = cli.node.log("backstay-payments-test")
-    assert "saved to 1 of 1 places" in said
+    assert "saved to 1 of 1 repository" in said
     assert "a full backup" not in said

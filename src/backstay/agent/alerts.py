@@ -88,7 +88,7 @@ CHECKS = Topic(
     failing="Backups of {} fail their checks",
     ok="Backups of {} pass their checks again",
     left_to_others=REMIND_AFTER,
-    ok_text="On {}, the last verification and the last test restore have passed.\n",
+    ok_text="On {}, the last verification and the last drill have passed.\n",
 )
 MAINTENANCE = replace(CHECKS, name="BackstayMaintenanceFailed")
 RETENTION = Topic(
@@ -184,7 +184,7 @@ def due_message(
         return None
     look = suggest(OWN, "backstay status --cluster {}", cluster)
     where = f"Still on {socket.gethostname()}:" if is_known else f"On {socket.gethostname()}:"
-    text = "\n".join([where, *trouble.lines, "", f"The state of all copies: {look}", ""])
+    text = "\n".join([where, *trouble.lines, "", f"The state of all repositories: {look}", ""])
     return Message(cluster=cluster, state="failing", subject=topic.failing.format(cluster), text=text, name=topic.name)
 
 

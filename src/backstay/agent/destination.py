@@ -89,12 +89,12 @@ class CheckResult:
     recalled: int = 0
     """How many points this host had marked, and has brought back because the policy has changed."""
     drilled_elsewhere: Verified | None = None
-    """The last test restore, if it has passed with the backup of another host."""
+    """The last drill, if it has passed with the backup of another host."""
 
 
 @dataclass(frozen=True, slots=True)
 class OwnMaintenance:
-    """What an agent that maintains did at one copy. `drilled` is a test restore that has passed.
+    """What an agent that maintains did at one copy. `drilled` is a drill that has passed.
 
     `waiting` has each marked point that was not deleted, with the reason.
     """
@@ -157,7 +157,7 @@ class CopyState:
     listed: tuple[tuple[str, datetime, str], ...] = ()
     """The id, the time and the highest level of each point, oldest first, if they were read anyway."""
     failed_drill: Verified | None = None
-    """The last test restore, if it has failed."""
+    """The last drill, if it has failed."""
     damaged: tuple[str, ...] = ()
     """The ids of the points in which a reader has met damage."""
     overdue: int = 0

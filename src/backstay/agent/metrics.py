@@ -60,21 +60,23 @@ NEXT_RUN = Metric("backstay_next_run_timestamp_seconds", "When the next backup i
 SOURCE_UP = Metric("backstay_source_up", "1 if the last attempt to read the cluster succeeded, else 0.", _CLUSTER)
 LAST_SUCCESS = Metric(
     "backstay_last_success_timestamp_seconds",
-    "The time of the newest backup of a copy.",
+    "The time of the newest backup of a repository.",
     _COPY,
 )
-COPY_UP = Metric("backstay_copy_up", "1 if the last attempt to store a backup in a copy succeeded, else 0.", _COPY)
+COPY_UP = Metric(
+    "backstay_copy_up", "1 if the last attempt to store a backup in a repository succeeded, else 0.", _COPY
+)
 COPY_FAILURES = Metric(
-    "backstay_copy_failures", "How many runs have failed for a copy since its last successful backup.", _COPY
+    "backstay_copy_failures", "How many runs have failed for a repository since its last successful backup.", _COPY
 )
 COPIES_MISSING = Metric(
     "backstay_copies_missing",
-    "The number of unmet requirements of the 3-2-1 rule. Only copies that are up to date count.",
+    "The number of unmet requirements of the 3-2-1 rule. Only repositories that are up to date count.",
     _CLUSTER,
 )
 LAST_VERIFIED = Metric(
     "backstay_last_verified_timestamp_seconds",
-    "When a backup of a copy was last verified to this level.",
+    "When a backup of a repository was last verified to this level.",
     ("cluster", "copy", "level"),
 )
 WAITING = Metric(
@@ -84,12 +86,12 @@ WAITING = Metric(
     _COPY,
 )
 RTO_MEASURED = Metric(
-    "backstay_measured_rto_seconds", "How long the last successful test restore from a copy took.", _COPY
+    "backstay_measured_rto_seconds", "How long the last successful drill from a repository took.", _COPY
 )
-POINTS = Metric("backstay_points", "How many backups a copy has.", _COPY)
+POINTS = Metric("backstay_points", "How many backups a repository has.", _COPY)
 DISPUTED = Metric(
     "backstay_points_disputed",
-    "How many backups in a copy somebody has tried to delete, although the tier says to keep them.",
+    "How many backups in a repository somebody has tried to delete, although the tier says to keep them.",
     _COPY,
 )
 MAINTAINED = Metric(
@@ -98,14 +100,14 @@ MAINTAINED = Metric(
     _CLUSTER,
 )
 ARCHIVED = Metric(
-    "backstay_archive_timestamp_seconds", "The archive of a copy has every change up to this time.", _COPY
+    "backstay_archive_timestamp_seconds", "The archive of a repository has every change up to this time.", _COPY
 )
 ARCHIVE_WAITING = Metric(
-    "backstay_archive_waiting_bytes", "Bytes that the archive could not send to a copy yet.", _COPY
+    "backstay_archive_waiting_bytes", "Bytes that the archive could not send to a repository yet.", _COPY
 )
 ARCHIVE_HOLES = Metric(
     "backstay_archive_holes",
-    "How often the archive of a copy has missed changes, and had to begin again with a new backup.",
+    "How often the archive of a repository has missed changes, and had to begin again with a new backup.",
     _COPY,
 )
 TROUBLE = Metric(

@@ -1,6 +1,6 @@
 """Compares the backups of a cluster with the promise of its tier.
 
-`backstay status` reads the state of each place, so it works on any host, even one that never made a backup. Each broken promise
+`backstay status` reads each repository, so it works on any host, even one that never made a backup. Each broken promise
 is a finding, and the worst finding decides the exit status. A level of verification always comes with its date and the programs
 that reached it.
 """
@@ -23,7 +23,7 @@ from backstay.runtime.quick_dataclass import dataclass
 from backstay.text.values import span_text
 
 _LET_MAINTAIN = (
-    "add the line `maintain = true` below [clusters.NAME] in backstay.toml. Then `backstay run` makes test restores, and "
+    "add the line `maintain = true` below [clusters.NAME] in backstay.toml. Then `backstay run` makes drills, and "
     "deletes expired backups. Or let another host do both. On that host, run `backstay admit REPO --maintainer --root-key KIT`, "
     "and then `backstay run --identity FILE`, where FILE has the private key of the backups"
 )
@@ -41,13 +41,13 @@ RPO_BREACHED = declare(
 RTO_BREACHED = declare(
     "rto-breached",
     Severity.ERROR,
-    "The last tested restore took longer than the cluster's backup policy (`tier` in backstay.toml) allows.",
-    "test a restore on a faster machine or from a closer storage, or choose a tier in backstay.toml that allows more time",
+    "The last drill took longer than the cluster's backup policy (`tier` in backstay.toml) allows.",
+    "run the drill on a faster machine or from a closer repository, or choose a tier in backstay.toml that allows more time",
 )
 RTO_UNMEASURED = declare(
     "rto-unmeasured",
     Severity.WARNING,
-    "backstay has no record of a test restore, so it does not know how long a restore takes. With a built-in backup policy, "
+    "backstay has no record of a drill, so it does not know how long a restore takes. With a built-in backup policy, "
     "this finding is a note in the first three days of backups, and then a warning. With a policy of your own ([tiers.NAME] "
     "in backstay.toml), it is a warning from the start.",
     _LET_MAINTAIN,
@@ -55,49 +55,49 @@ RTO_UNMEASURED = declare(
 DRILL_OVERDUE = declare(
     "drill-overdue",
     Severity.WARNING,
-    "Backups are being made, but no restore has been tested for days.",
+    "Backups are being made, but there has been no drill for days.",
     _LET_MAINTAIN,
 )
 DRILL_FAILED = declare(
     "drill-failed",
     Severity.ERROR,
-    "The last test restore from one storage has failed. Until a test passes, backstay's automatic deletion of expired "
-    "backups (`maintain = true` in backstay.toml) pauses in this storage.",
-    "repeat the test with `backstay verify REPO --level drilled --identity FILE`, which prints what is wrong. With `maintain = "
-    "true`, you can also repeat the test with `backstay run --now` on the host that makes the backups",
+    "The last drill from one repository has failed. Until a drill passes, backstay's automatic deletion of expired "
+    "backups (`maintain = true` in backstay.toml) pauses in this repository.",
+    "repeat the drill with `backstay verify REPO --level drilled --identity FILE`, which prints what is wrong. With `maintain = "
+    "true`, you can also repeat the drill with `backstay run --now` on the host that makes the backups",
 )
 DELETION_OVERDUE = declare(
     "deletion-overdue",
     Severity.WARNING,
-    "Backups expired days ago, and nobody has deleted them. The storage may fill up.",
+    "Backups expired days ago, and nobody has deleted them. The repository may fill up.",
     _LET_MAINTAIN,
 )
 NOTHING_SAVED = declare(
     "nothing-saved",
     Severity.ERROR,
-    "backstay found no backup of this cluster in the storages that it could read.",
+    "backstay found no backup of this cluster in the repositories that it could read.",
     "run `backstay run --now --cluster NAME` on the host that makes the backups: the command makes a "
     "backup, or prints the error",
 )
 COPY_BEHIND = declare(
     "copy-behind",
     Severity.WARNING,
-    "One storage does not have the newest backups, which another storage has.",
+    "One repository does not have the newest backups, which another repository has.",
     "run `backstay run --now --cluster NAME` on the host that makes the backups: the command sends a new "
-    "backup to the storage, or prints the error",
+    "backup to the repository, or prints the error",
 )
 COPY_UNREACHABLE = declare(
     "copy-unreachable",
     Severity.WARNING,
-    "The backups in one storage could not be read.",
-    "check the location of the storage in backstay.toml, the credentials and the network",
+    "The backups in one repository could not be read.",
+    "check the location of the repository in backstay.toml, the credentials and the network",
 )
 COPY_TAMPERED = declare(
     "copy-tampered",
     Severity.ERROR,
-    "The backups in one storage were damaged, or changed by somebody else: a signature or a hash is wrong, or "
+    "The backups in one repository were damaged, or changed by somebody else: a signature or a hash is wrong, or "
     "backups that existed before are missing.",
-    "do not restore from this storage; find out who can write to this storage, or whether a lifecycle rule deletes its files; "
+    "do not restore from this repository; find out who can write to it, or whether a lifecycle rule deletes its files; "
     "then run `backstay repair REPO`",
 )
 COPIES_MISSING = declare(
@@ -105,22 +105,22 @@ COPIES_MISSING = declare(
     Severity.WARNING,
     "A recommended copy of the backups is missing or out of date. By the 3-2-1 rule, you need two copies beside etcd itself, on "
     "different storage systems, and one of them at another site. backstay also asks for a copy in an object store, and for a "
-    "copy that is readable without backstay. If at least two storages have up-to-date backups, this finding is only a note.",
+    "copy that is readable without backstay. If at least two repositories have up-to-date backups, this finding is only a note.",
     "add the missing copies to backstay.toml; if they are already in the file, run `backstay run --now --cluster NAME`, "
     "which brings them up to date or prints the error",
 )
 VERIFICATION_OLD = declare(
     "verification-old",
     Severity.WARNING,
-    "In one storage, no backup was verified in the last 30 days.",
+    "In one repository, no backup was verified in the last 30 days.",
     "run `backstay verify REPO --all --identity FILE`, where FILE has a key that decrypts the backups; then search the log of "
     "`backstay run` for the reason why the backups were not verified",
 )
 VERIFICATION_FAILED = declare(
     "verification-failed",
     Severity.ERROR,
-    "A backup failed a check and has not passed that check since. It may not be possible to restore this backup. A failed test "
-    "restore has another code, `drill-failed`.",
+    "A backup failed a check and has not passed that check since. It may not be possible to restore this backup. A failed "
+    "drill has another code, `drill-failed`.",
     "run `backstay verify REPO --all --level rebuilt --identity FILE` to see the reason (FILE has the private key of the "
     "backups); restore only backups that pass this verification. If files are damaged, run `backstay repair REPO`",
 )
@@ -161,7 +161,7 @@ TROUBLE_OPEN = declare(
 ARCHIVE_BEHIND = declare(
     "archive-behind",
     Severity.WARNING,
-    "The archive of changes in one storage has received nothing for minutes. If the cluster were lost now, the "
+    "The archive of changes in one repository has received nothing for minutes. If the cluster were lost now, the "
     "newest changes could be lost too.",
     "on the host that makes the backups, look at the service that runs `backstay run` or `backstay archive`: "
     "start the service if it has stopped, otherwise read its log",
@@ -299,7 +299,8 @@ def judge(
     if newest is None and any(copy_status.state is not None for copy_status in copies):
         found.append(
             NOTHING_SAVED.at(
-                cluster, f"storages that could be read: {sum(copy_status.state is not None for copy_status in copies)}"
+                cluster,
+                f"repositories that could be read: {sum(copy_status.state is not None for copy_status in copies)}",
             )
         )
     wanted: tuple[str, ...] = ()
@@ -317,7 +318,8 @@ def judge(
         wanted = missing_now(promised, copies)
         if wanted:
             is_safe = sum(_keeps_up(copy_status, promised, newest) for copy_status in copies) >= ENOUGH_COPIES
-            found.append(_as_note_if(COPIES_MISSING.at(cluster, f"missing: {'; '.join(wanted)}"), is_advice=is_safe))
+            evidence = f"missing: {'; '.join(wanted)}" if is_safe else "fewer than two repositories are up to date"
+            found.append(_as_note_if(COPIES_MISSING.at(cluster, evidence), is_advice=is_safe))
     return ClusterStatus(
         cluster=cluster,
         now=now,
@@ -331,11 +333,13 @@ def judge(
 
 def _attempts_finding(name: str, attempts: FailedAttempts) -> Finding:
     kind = errors.catalogue().get(attempts.code)
-    evidence = f"the last attempt failed at {attempts.time:%Y-%m-%d %H:%M} UTC with the error {attempts.code}"
+    evidence = f"the last backup failed at {attempts.time:%Y-%m-%d %H:%M} UTC with the error {attempts.code}"
     if attempts.count > 1:
         evidence = f"{evidence}; at least {attempts.count} attempts in a row have failed"
     return ATTEMPT_FAILED.at(
-        name, evidence, remedy="" if kind is None else f"{kind.meaning} Next step: {kind.next_step}"
+        name,
+        evidence,
+        remedy="" if kind is None else f"run `backstay run --now` to try again and see the details. {kind.meaning}",
     )
 
 
@@ -412,7 +416,7 @@ def _copy_findings(
         since = (
             "there is no backup"
             if state.newest is None
-            else f"the newest backup is {span_text(newest - state.newest)} older than in another storage"
+            else f"the newest backup is {span_text(newest - state.newest)} older than in another repository"
         )
         found.append(COPY_BEHIND.at(copy.name, since))
     if promised.has_archive and copy.form == "repository":
@@ -440,22 +444,22 @@ def _promise_findings(status: ClusterStatus, promised: Promised) -> list[Finding
         what = f"the writes of {span_text(lost)} would be lost"
         if lost <= promised.rpo:
             what = f"only the archive has the writes of the last {span_text(age)}"
-        found.append(RPO_BREACHED.at(status.cluster, f"{what}; the tier allows {span_text(promised.rpo)}"))
+        found.append(RPO_BREACHED.at(status.cluster, f"{what}; the limit is {span_text(promised.rpo)}"))
     if rebuilt is None or rebuilt.seconds is None:
         if status.newest is not None:
             states = [copy.state for copy in status.copies if copy.state is not None]
             first = min((state.oldest for state in states if state.oldest is not None), default=None)
             is_new = first is not None and status.now - first <= patience
             unmeasured = RTO_UNMEASURED.at(
-                status.cluster, "no backup was ever restored as a test", remedy=_remedy(promised)
+                status.cluster, "no drill has restored a backup yet", remedy=_remedy(promised)
             )
             found.append(_as_note_if(unmeasured, is_advice=is_new and not promised.is_own_tier))
     elif rebuilt.seconds > promised.rto.total_seconds():
         took = span_text(timedelta(seconds=rebuilt.seconds))
-        evidence = f"{rebuilt.point} took {took} on {rebuilt.time:%Y-%m-%d}, the tier allows {span_text(promised.rto)}"
+        evidence = f"{rebuilt.point} took {took} on {rebuilt.time:%Y-%m-%d}, the limit is {span_text(promised.rto)}"
         found.append(RTO_BREACHED.at(status.cluster, evidence))
     if rebuilt is not None and status.newest is not None and status.newest - rebuilt.time > patience + promised.every:
-        evidence = f"the last test restore was on {rebuilt.time:%Y-%m-%d}"
+        evidence = f"the last drill was on {rebuilt.time:%Y-%m-%d}"
         found.append(DRILL_OVERDUE.at(status.cluster, evidence, remedy=_remedy(promised)))
     return found
 

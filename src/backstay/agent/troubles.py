@@ -69,7 +69,7 @@ def of_breaks(report: AgentReport) -> Trouble | None:
 
 
 def of_promises(report: AgentReport, promised: Promised) -> Trouble | None:
-    """What the new backups lack, and test restores that took too long."""
+    """What the new backups lack, and drills that took too long."""
 
     def problems(outcome: CopyOutcome) -> Problems:
         yield from _finding_problems(outcome.name, _broken_promises(outcome.findings))

@@ -79,7 +79,7 @@ TABLE: tuple[CommandRow, ...] = (
         ("tag", "Add a tag to a backup, so that you find it again", "tag:add_tag"),
         ("estimate", "Estimate how much storage backups need, and the cost", "estimate"),
         ("import", "Import dated backup files into a repository", "import_files"),
-        ("copy", "Copy a repository to another place, or update the copy", "copy"),
+        ("copy", "Copy a repository to another location, or update the copy", "copy"),
         ("verify", "Verify the backups in a repository", "verify:verify_backups"),
         ("check", "Check without a key that a repository is complete", "check:check"),
         ("repair", "Repair a damaged repository", "repair"),

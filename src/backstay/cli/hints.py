@@ -109,7 +109,7 @@ _MISSING_OPTIONS = {
     "--exclude --include --iexclude --prefix":
         "A backup always has all keys; `backstay kube restore` and `backstay restore-keys` bring back a part",
     "--verbose --verbosity --log-level --debug-level":
-        "-v logs phases and decisions, and -vv also each request",
+        "-v shows details, and logs phases and decisions; -vv also logs each request",
     _BUCKET:
         "A bucket is a location such as s3://bucket/etcd?endpoint=https://minio:9000, with its keys in AWS_ACCESS_KEY_ID and "
         "AWS_SECRET_ACCESS_KEY",

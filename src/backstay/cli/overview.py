@@ -31,7 +31,7 @@ STEPS: dict[str, tuple[Example, ...]] = {
         Example("config init", "sudo backstay config init --to DIR", "choose where backups go, and when"),
         Example("deploy systemd", "sudo backstay deploy systemd --start", "back up now, and then on schedule"),
     ),
-    "See that it works": (Example("status", "sudo backstay status", "the newest backup, and its last test restore"),),
+    "See that it works": (Example("status", "sudo backstay status", "the newest backup, and its last drill"),),
     "Look inside": (
         Example("console", "sudo backstay console", "backups and changes in the browser"),
         Example("kube get", "sudo backstay kube get backup.db pods -A", "objects, as kubectl shows them"),

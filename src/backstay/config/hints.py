@@ -84,7 +84,7 @@ _NOT_NEEDED = {
         "`backstay run` starts no other program than the one in `alert`",
     "healthchecks healthcheck heartbeat ping ping_url":
         "`alert` takes the address of Healthchecks, and calls it after each good backup",
-    "check checks verify consistency": "`backstay run` verifies backups, and with maintain = true it tests restores",
+    "check checks verify consistency": "`backstay run` verifies backups, and with maintain = true it runs drills",
     "retry retries lock_wait timeout": "`backstay run` repeats a failed backup by itself",
     "version": "the file has no version",
     "name": "the name is in the line above, such as [clusters.NAME]",

@@ -57,7 +57,7 @@ class Cluster:
     """A cluster, how to reach it, and where its copies go. Passwords come from the environment.
 
     `companions` are layouts and paths whose files are stored with each backup. If `companion_recipients` are given, only they can
-    read these files. With `maintain`, the host that makes the backups also tests restores and deletes expired backups.
+    read these files. With `maintain`, the host that makes the backups also runs drills and deletes expired backups.
     """
 
     name: str

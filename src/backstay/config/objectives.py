@@ -7,6 +7,7 @@ from urllib.parse import urlsplit
 
 from backstay.blobs.location import Location, parse_location
 from backstay.config.model import Cluster, Form, RepositoryEntry
+from backstay.durable.mounts import share_server
 from backstay.policy.retention.periods import Period
 from backstay.policy.schedule import usual_interval
 from backstay.policy.three_two_one import CopyStorage, missing
@@ -85,7 +86,7 @@ def _copy(entry: RepositoryEntry) -> Copy:
 def _system(where: Location) -> str:
     """The system that stores `where`. Two buckets of one endpoint, or two directories of one host, are in the same system."""
     if where.scheme not in OBJECT_STORES:
-        return where.host or "this host"
+        return where.host or share_server(where.path) or "this host"
     if endpoint := where.parameters.get("endpoint"):
         return urlsplit(endpoint).netloc or endpoint
     site = where.parameters.get("account") or where.parameters.get("region", "")

@@ -68,7 +68,7 @@ def _lines(options: ClusterSettings) -> Iterator[str]:
     tier = BUILT_IN.get(tier_name)
     yield f"tier = {_text(tier_name)}" + (f"  # {promise_text(tier)}" if tier is not None else "")
     yield f"repositories = {_list(list(options.repositories))}"
-    yield "maintain = true  # this host also tests a restore each day, and deletes expired backups"
+    yield "maintain = true  # this host also runs a drill each day, and deletes expired backups"
     if options.companions:
         yield f"companions = {_list(options.companions)}  # stores certificates, manifests and tokens with each backup"
 

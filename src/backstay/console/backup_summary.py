@@ -24,7 +24,7 @@ _NIGHT = timedelta(hours=6)
 """A night begins this long before midnight and ends this long after it, in UTC."""
 _PROOFS = {
     "drilled": "A real etcd started on it",
-    "rebuilt": "It was restored as a test",
+    "rebuilt": "It was restored to a file",
     "coherent": "Every byte was verified",
     "authentic": "Every byte was verified",
     "intact": "Every byte was verified",

@@ -70,7 +70,7 @@ def _agent(deployment: Deployment, options: PodOptions) -> KubernetesObject:
 
 
 def _maintainer(deployment: Deployment, options: PodOptions) -> KubernetesObject:
-    """The CronJob that tests restores, merges files and deletes expired backups."""
+    """The CronJob that runs drills, merges files and deletes expired backups."""
     words = [*command_of(deployment, options, "-maintain"), "--identity", str(IDENTITY)]
     pod = pod_spec(deployment, options, words, maintains=True)
     return _cronjob(deployment, options, "maintainer", pod, _HOURLY, _HOUR_SECONDS, LONGEST_MAINTENANCE)

@@ -12,6 +12,8 @@ from pathlib import Path
 FSTAB = Path("/etc/fstab")
 _SHARES = ("nfs", "cifs", "smb", "ceph", "glusterfs", "fuse", "sshfs", "autofs")
 _MOUNTED = Path("/proc/self/mountinfo")
+_MOUNTS = Path("/proc/self/mounts")
+_SERVER = re.compile(r"//(?P<smb>[^/]+)|(?:[^@/]+@)?(?P<nfs>[^/]+):")
 
 
 def unmounted(path: str | Path, table: Path = FSTAB) -> str:
@@ -24,8 +26,17 @@ def unmounted(path: str | Path, table: Path = FSTAB) -> str:
 
 def share_mount_points(table: Path = FSTAB) -> frozenset[str]:
     """Where network shares are or should be mounted. None of them is touched, because a dead one would not answer."""
-    rows = (*_rows(table), *_rows(Path("/proc/self/mounts")))
+    rows = (*_rows(table), *_rows(_MOUNTS))
     return frozenset(_plain(row[1]) for row in rows if row[2].startswith(_SHARES) or "automount" in " ".join(row[3:]))
+
+
+def share_server(path: str | Path, table: Path = _MOUNTS) -> str:
+    """The server of the network share that has `path`; empty for a disk of this host. The share is not touched."""
+    sources = {Path(_plain(row[1])): row[0] if row[2].startswith(_SHARES) else "" for row in _rows(table)}
+    absolute = Path(os.path.abspath(path))
+    source = next((sources[ancestor] for ancestor in (absolute, *absolute.parents) if ancestor in sources), "")
+    found = _SERVER.match(source)
+    return (found["smb"] or found["nfs"]) if found else ""
 
 
 def _rows(table: Path) -> list[list[str]]:

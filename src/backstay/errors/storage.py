@@ -53,7 +53,8 @@ class StorageDenied(BackstayError):
         code="storage-denied",
         exit_status=ExitStatus.KEY_OR_PERMISSION,
         side=Side.YOU,
-        meaning="The storage refused the credentials, or they do not allow this operation.",
+        meaning="The storage refused access: a directory is read-only or belongs to another user, or the credentials are "
+        "wrong or do not allow this operation.",
         next_step="check the key or password, its permissions, and the clock of this host",
     )
 

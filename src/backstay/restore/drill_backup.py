@@ -22,13 +22,13 @@ from backstay.telemetry import Progress
 POINT_NOT_DRILLED = findings.declare(
     "point-not-drilled",
     Severity.ERROR,
-    "A test restore with a real etcd failed: etcd did not start, or its data differs from the backup.",
+    "A drill with a real etcd failed: etcd did not start, or its data differs from the backup.",
     "use another backup for a restore; keep the failed one, and report the problem to the developers of backstay",
 )
 DRILL_INCOMPLETE = findings.declare(
     "drill-incomplete",
     Severity.WARNING,
-    "The test restore is incomplete: backstay restored the backup, but could not check that a real etcd serves its data. "
+    "The drill is incomplete: backstay restored the backup, but could not check that a real etcd serves its data. "
     "Either no etcd program was found, or the backed-up etcd has authentication enabled.",
     "specify the etcd program with --etcd FILE; if authentication is enabled, add --user NAME:PASSWORD",
 )

@@ -67,7 +67,7 @@ POINT_INCOHERENT = findings.declare(
 POINT_NOT_REBUILT = findings.declare(
     "point-not-rebuilt",
     Severity.ERROR,
-    "A test restore produced a file that differs from the original: its hashes do not match the hashes that the backup "
+    "A restore produced a file that differs from the original: its hashes do not match the hashes that the backup "
     "recorded.",
     "restore another backup, and please report a bug: the stored files are undamaged, so backstay has probably made a mistake",
 )

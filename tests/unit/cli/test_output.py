@@ -144,13 +144,13 @@ def test_json_progress_is_one_line_per_phase(capsys: pytest.CaptureFixture[str])
 def test_the_bar_shows_phase_and_rate() -> None:
     screen = io.StringIO()
     progress = BarProgress(console=Console(file=screen, force_terminal=True, width=100))
+    progress.begin("connect", None)
+    progress.advance(5)
     progress.begin("save", 2_000_000)
     progress.advance(1_000_000)
-    progress.begin("verify", None)
-    progress.advance(5)
     progress.finish()
     progress.finish()
-    assert "save" in screen.getvalue()
+    assert screen.getvalue().rindex("connect") < screen.getvalue().index("save"), "one bar at a time"
     assert "2.0/2.0 MB" in screen.getvalue()
 
 

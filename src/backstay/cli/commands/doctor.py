@@ -128,7 +128,7 @@ def command(
     if host_names is not None:
         from backstay.cli.commands.doctor_hosts import examine_hosts
 
-        return examine_hosts(call, host_names, checks, connection, verbose=verbose)
+        return examine_hosts(call, host_names, checks, connection, verbose=verbose or call.reporting.verbose)
     environment, survivors = call.environment, tuple(map(parse_survivor, seen))
     host = LocalHost(host_root(environment))
     if (fix or undo) and not call.dry_run:
@@ -183,7 +183,7 @@ def command(
     call.show(
         output.as_data(facts, checks, diagnosis, plan.repair if plan is not None else None, outcome)
         | {"warning": warning or None},
-        lambda: output.as_text(facts, diagnosis, outcome, verbose=verbose or is_debug),
+        lambda: output.as_text(facts, diagnosis, outcome, verbose=verbose or is_debug or call.reporting.verbose),
     )
     status = exit_status(diagnosis.findings)
     if outcome is not None and fix and outcome.state.is_undo:

@@ -50,7 +50,8 @@ def _text(diagnosis: ClusterDiagnosis, *, verbose: bool) -> str:
         f"{printable(row.host)}:\n{findings_table(row.findings)}" for row in diagnosis.hosts if verbose and row.findings
     ]
     rows = [(row.host, row.member or "-", row.state, row.revision or "-", _problem(row)) for row in diagnosis.hosts]
-    answer = [*labelled("CAUSE", diagnosis.sentence, 6), *labelled("TO DO", diagnosis.decision, 4)]
+    label = "OK" if diagnosis.cause == NONE else "CAUSE"
+    answer = [*labelled(label, diagnosis.sentence, 6), *labelled("TO DO", diagnosis.decision, 4)]
     if diagnosis.next_command:
         answer.append(f"NEXT:  {diagnosis.next_command}")
     return "\n\n".join([*details, columns(("HOST", "MEMBER", "STATE", "REVISION", "PROBLEM"), rows), "\n".join(answer)])

@@ -14,6 +14,7 @@ from backstay.cli.context import Call, own_command
 from backstay.cli.options.packed_snapshots import log_options
 from backstay.cli.options.repository import repository_options
 from backstay.cli.options.shared import switch_option
+from backstay.cli.output.line_wrap import paragraph
 from backstay.cli.output.reporter import Reporting
 from backstay.cli.output.tables import columns, pairs, printable
 from backstay.durable import LocalDisk, scratch_place
@@ -34,8 +35,6 @@ from backstay.restore.verify_levels import POINT_SEALED
 from backstay.runtime.clock import SystemClock
 from backstay.snapshot.verify import Level
 from backstay.telemetry import Progress
-
-_RESOURCES_SHOWN = 12
 
 
 @own_command(
@@ -127,7 +126,7 @@ def command(
         progress.finish()
     if program is None:
         report = replace(report, notes=(*report.notes, *unused_images(access.environment)))
-    call.show(report, lambda: as_text(report))
+    call.show(report, lambda: as_text(report, in_full=call.reporting.verbose))
     if report.passed is False:
         return ExitStatus.VERIFICATION_FAILED
     return ExitStatus.OK if report.level == DRILLED else ExitStatus.WARNINGS
@@ -177,8 +176,8 @@ def _drill_repository(
     return replace(report, notes=(*report.notes, note))
 
 
-def as_text(report: DrillReport) -> str:
-    """The report for a person."""
+def as_text(report: DrillReport, *, in_full: bool) -> str:
+    """The report for a person, which ends with the verdict. `in_full` adds phases, comparisons and resources."""
     differing = ", ".join(comparison.what for comparison in report.comparisons if not comparison.agrees)
     why = "its etcd was not asked for the data" if report.server else "no etcd was started"
     verdict = f"INCOMPLETE: {report.source} was restored and verified, but {why}"
@@ -193,13 +192,13 @@ def as_text(report: DrillReport) -> str:
     elif report.level == DRILLED:
         verdict = f"passed: a real etcd started on {report.source} and has all data"
     raised = " (a restore raises the revision of Kubernetes' data by 1,000,000,000)" if report.resources else ""
-    head = pairs(
+    result = pairs(
         [
-            ("Drill", verdict),
             ("Server", report.server or "none"),
             ("Revision", f"{report.revision}{raised}"),
             ("Keys", report.keys),
             ("Seconds", f"{report.seconds:.1f}"),
+            ("Drill", verdict),
         ]
     )
     phases = columns(("PHASE", "SECONDS"), [(phase.name, f"{phase.seconds:.2f}") for phase in report.phases])
@@ -215,8 +214,10 @@ def as_text(report: DrillReport) -> str:
             for comparison in report.comparisons
         ],
     )
-    shown = list(report.resources.items())[:_RESOURCES_SHOWN]
-    resources = columns(("RESOURCE", "KEYS"), shown)
-    notes = "\n".join(f"Note: {printable(note)}" for note in report.notes)
-    parts = [head, phases, compared if report.comparisons else "", resources if shown else "", notes]
-    return "\n\n".join(part for part in parts if part)
+    parts = [phases] if in_full else []
+    if in_full and report.resources:
+        parts.append(columns(("RESOURCE", "KEYS"), list(report.resources.items())))
+    if report.comparisons and (in_full or differing):
+        parts.append(compared)
+    parts += [paragraph(f"Note: {printable(note)}") for note in report.notes]
+    return "\n\n".join([*parts, result])

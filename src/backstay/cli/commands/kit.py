@@ -45,7 +45,7 @@ def command(call: RepositoryCall, *, at: str, cluster: str, proven_within: int) 
     """List what you would lack to restore the newest backup of REPO. The command checks that you can decrypt the backup. Then it
     looks in the backup for certificates, tokens, the EncryptionConfiguration and etcd's version.
 
-    If you give REPO by its name in backstay.toml, the command also checks that enough copies are set up. Nothing is changed. The
+    If you give REPO by its name in backstay.toml, the command also checks that the 3-2-1 rule is met. Nothing is changed. The
     exit status is 4 if a restore could not bring back all data, and 3 if it would only be harder.
     """
     with call.progress() as progress, call.opened() as opened:
@@ -118,7 +118,7 @@ def _as_text(kit: Kit, promise: Promise | None, findings: tuple[Finding, ...]) -
         ("etcd", kit.release or "unknown release"),
     ]
     if promise is not None:
-        rows.append(("Copies", ", ".join(copy.name for copy in promise.copies)))
+        rows.append(("Repositories", ", ".join(copy.name for copy in promise.copies)))
     readers = columns(
         ("RECIPIENT", "", "OPENS IT", "LAST PROVEN"),
         [

@@ -94,7 +94,7 @@ def _backups_table(known: list[tuple[Manifest, PointFacts | None, Verified, tupl
     if not known:
         return nothing
     return columns(
-        ("ID", "TIME", "CLUSTER", "REVISION", "KEYS", "NEEDS", "VERIFIED", "TAGS"),
+        ("ID", "TIME", "CLUSTER", "REVISION", "KEYS", "SIZE", "VERIFIED", "TAGS"),
         [
             (
                 manifest.id,

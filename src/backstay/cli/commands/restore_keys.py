@@ -98,7 +98,7 @@ def command(
         writing = [step for step in steps if step.action in (KeyAction.CREATE, KeyAction.OVERWRITE)]
         written = 0
         if writing:
-            click.echo(f"{printable(where)}\n\n{_text(steps)}\n", err=True)
+            click.echo(f"{_text(steps)}\n\n{printable(where)}", err=True)
             call.confirm(f"Write {counted(len(writing), 'key')}?")
             with call.progress() as progress:
                 progress.begin("restoring", sum(step.size for step in writing))

@@ -129,6 +129,7 @@ def _reporting() -> Reporting:
         log_format=LogFormat(log_format),
         progress=ProgressMode(flags.get("progress", (default_progress.value,))[-1]),
         json_phases=flags.get("output", ("",))[-1] == Format.JSON.value,
+        verbose="verbosity" in flags,
     )
     unsupported_operations.report_to(reporting.warn)
     return reporting
@@ -273,7 +274,7 @@ def reporting_parameters(*, hidden: bool = False) -> list[click.Parameter]:
 
 def verbosity_parameter(*, hidden: bool = False) -> click.Parameter:
     """The option -v, which `Command.invoke` reads."""
-    help = "Log phases and decisions on stderr; -vv also logs each request."
+    help = "Show details, and log each phase with its time; -vv also logs each request."
     return collecting(["-v", "verbosity"], "verbosity", count=True, section=OUTPUT, hidden=hidden, help=help)
 
 

@@ -29,7 +29,7 @@ def as_text(facts: Facts, diagnosis: Diagnosis, outcome: Outcome | None, *, verb
     task = "; ".join(filter(None, (diagnosis.decision, note.removeprefix("   # "))))
     answer = [
         *labelled("DONE", f"{outcome.state}: {outcome.proof}" if outcome is not None else "", 2),
-        *labelled("CAUSE", diagnosis.summary, 4 if outcome is None else 3),
+        *labelled("OK" if diagnosis.cause == NONE else "CAUSE", diagnosis.summary, 4 if outcome is None else 3),
         *labelled(
             "PROOF", diagnosis.proof.sentence if diagnosis.proof is not None else "", 4 if outcome is None else 3
         ),

@@ -67,6 +67,11 @@ def paragraph(text: str, *, indent: str = "  ") -> str:
     return text if limit is None or len(text) <= limit else "\n".join(wrapped(text, limit, indent=indent))
 
 
+def wrapped_lines(text: str) -> str:
+    """Wrap each line of `text` by itself, and indent its further parts more than its beginning."""
+    return "\n".join(paragraph(line, indent=" " * (len(line) - len(line.lstrip()) + 2)) for line in text.split("\n"))
+
+
 def column_widths(natural: Sequence[int], least: Sequence[int], room: int) -> list[int]:
     """Reduce the widths to a sum of at most `room`: the widest columns first, and none below its `least`."""
     widths = list(natural)

@@ -32,7 +32,7 @@ class _OfBytes(ProgressColumn):
 
 
 class BarProgress:
-    """A bar with the rate and the time left; the bars of finished phases stay on the screen until the end."""
+    """One bar for the current phase, with the rate and the time left. It leaves nothing on the screen."""
 
     def __init__(self, *, always: bool = False, console: Console | None = None) -> None:
         self._bars = Progress(
@@ -51,8 +51,7 @@ class BarProgress:
         if not self._open:
             self._bars.start()
             self._open = True
-        # A phase without a known size pulses while it runs. At the end, a phase counts as complete even if it read less.
-        self._end_phase()
+        self._bars.remove_task(self._task)
         self._task = self._bars.add_task(phase, total=total_bytes)
 
     def advance(self, done_bytes: int) -> None:
@@ -65,6 +64,7 @@ class BarProgress:
             self._open = False
 
     def _end_phase(self) -> None:
-        task = self._bars.tasks[self._task]
+        """A phase counts as complete even if it has read less than it announced."""
+        (task,) = self._bars.tasks
         full = task.completed if task.total is None else task.total
         self._bars.update(self._task, total=full, completed=full)

@@ -48,6 +48,8 @@ class Reporting:
     log_format: LogFormat = LogFormat.TEXT
     progress: ProgressMode = ProgressMode.AUTO
     json_phases: bool = False
+    verbose: bool = False
+    """Whether -v was given: plans and reports then have their details."""
 
     def note(self, message: str, **fields: object) -> None:
         """Print a note. `fields` are for programs, and appear only in JSON."""

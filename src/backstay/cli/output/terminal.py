@@ -68,7 +68,9 @@ class Printed:
         click.echo(terminal_text(text), nl=False)
 
 
-_LABELS = re.compile(r"^(?:(ERROR|Error:|DAMAGED:)|(WARNING|warning:)|(GOOD:)|(NOTE|CAUSE:|NEXT:))(?=\s)", re.MULTILINE)
+_LABELS = re.compile(
+    r"^(?:(ERROR:?|Error:|DAMAGED:|FAILED:)|(WARNING:?|warning:)|(GOOD:|OK:)|(NOTE|CAUSE:|NEXT:))(?=\s)", re.MULTILINE
+)
 _FOREGROUND = ("red", "yellow", "green", None)
 
 

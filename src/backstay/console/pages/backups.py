@@ -15,7 +15,7 @@ from backstay.console.charts import Label, Timeline, marks, percent, timeline
 from backstay.console.request_context import Visit
 from backstay.console.responses import Answer, Output, Page, Words
 from backstay.console.site import Dataset, Site
-from backstay.console.text_format import counted, day, moment, span
+from backstay.console.text_format import day, moment, span
 from backstay.policy.schedule import Run
 from backstay.repository.notes.verification_results import rank
 
@@ -186,15 +186,17 @@ def _promise(status: ClusterStatus | None) -> Iterator[Kept]:
         yield Kept("Every change until", moment(status.archived), None, "in the archive")
     if rebuilt is not None and rebuilt.seconds is not None:
         took, allowed = timedelta(seconds=rebuilt.seconds), promised.rto if promised is not None else None
-        measured = f"measured on {day(rebuilt.time)} by a test restore"
+        measured = f"measured on {day(rebuilt.time)} by a drill"
         yield Kept("Back within", span(took), _share(took, allowed), "; ".join(filter(None, (_of(allowed), measured))))
     elif promised is not None:
         yield Kept("Back within", "never measured", 1.0, f"{span(promised.rto)} promised")
     answering = [copy for copy in status.copies if copy.state is not None]
-    if promised is not None:
+    if promised is not None and status.copies:
         sites = sorted({copy_status.place.site for copy_status in answering if copy_status.place.site})
-        where = f"in {', '.join(sites)}" if sites else f"{counted(len(answering), 'storage')} can be read"
-        yield Kept("Copies", f"{len(answering)} of 3", min(1.0, len(answering) / 3), where)
+        where = f"in {', '.join(sites)}" if sites else "can be read"
+        yield Kept(
+            "Repositories", f"{len(answering)} of {len(status.copies)}", len(answering) / len(status.copies), where
+        )
 
 
 def _share(value: timedelta, allowed: timedelta | None) -> float | None:

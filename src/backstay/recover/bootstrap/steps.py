@@ -112,7 +112,7 @@ def prove(work: Work[RecoverPlan]) -> Result:
                 "backstay checked the restored data (structure, records and HashKV) without starting an etcd program on a copy"
             ],
         }
-    work.progress.begin(f"asking {program.title} in quarantine", None)
+    work.progress.begin(f"drill with {program.title}", None)
     proof = verify.prove_in_quarantine(work, program, prediction(work.journal))
     if not proof.comparisons:
         return {"proof": "offline", **asdict(proof)}

@@ -14,7 +14,6 @@ from backstay.cli.output.tables import printable
 from backstay.config.model import Configuration
 from backstay.config.parser import Reading, check_file
 from backstay.errors import ExitStatus
-from backstay.policy.tiers import BUILT_IN
 from backstay.text.plural import counted
 
 
@@ -86,7 +85,6 @@ def _reading_text(path: Path, reading: Reading) -> str:
     counts = (
         (len(found.clusters), "cluster", "clusters"),
         (len(found.repositories), "repository", "repositories"),
-        (len(found.tiers) - len(BUILT_IN), "own tier", "own tiers"),
     )
     summary = ", ".join(counted(count, one, many) for count, one, many in counts)
     return f"{printable(path)}: no mistakes; {summary}"

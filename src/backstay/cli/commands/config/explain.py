@@ -10,13 +10,14 @@ from backstay.cli.context import Call, own_command
 from backstay.cli.options.shared import chosen_file, config_option
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.tables import columns, pairs
-from backstay.config.model import Cluster
+from backstay.config.model import Cluster, Form
 from backstay.config.objectives import Copy, Promise, promise_of
 from backstay.config.parser import load
 from backstay.resolve.repository_names import named_cluster
 from backstay.text.values import span_text
 
-_MAINTAINS = "the host that makes the backups; it also tests a restore each day"
+_FILES = {Form.REPOSITORY: "backstay", Form.PLAIN: "plain"}
+_MAINTAINS = "the host that makes the backups; it also runs a drill each day"
 _DOES_NOT_MAINTAIN = "only `backstay run --identity`; with `maintain = true`, by the host that makes the backups"
 
 
@@ -103,9 +104,9 @@ def _promise_text(cluster: Cluster, promise: Promise) -> str:
         ("Missing", "; ".join(promise.missing) or "nothing; the 3-2-1 rule is met"),
     ]
     copies: Sequence[Sequence[object]] = [
-        (copy.name, copy.form.value, copy.site or "-", copy.system, copy.location) for copy in promise.copies
+        (copy.name, _FILES[copy.form], copy.site or "-", copy.system, copy.location) for copy in promise.copies
     ]
-    return f"{pairs(rows)}\n\n{columns(('COPY', 'FORM', 'SITE', 'SYSTEM', 'LOCATION'), copies)}"
+    return f"{pairs(rows)}\n\n{columns(('REPOSITORY', 'FILES', 'SITE', 'SYSTEM', 'LOCATION'), copies)}"
 
 
 def _rules(copy: Copy, promise: Promise) -> str:
@@ -114,7 +115,7 @@ def _rules(copy: Copy, promise: Promise) -> str:
     if copy.every is not None or copy.keep is not None:
         rules.append(f"one every {copy.every or tier.every}, kept {copy.keep or tier.kept}")
     if copy.requires_copy:
-        rules.append("backups are deleted only if another copy has a verified one")
+        rules.append("backups are deleted only if another repository has a verified one")
     if copy.lock:
         rules.append("objects locked against deletion as long as backups need them")
     return "; ".join(rules)

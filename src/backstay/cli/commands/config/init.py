@@ -145,17 +145,17 @@ def command(
 ) -> None:
     """Write FILE (default: backstay.toml) for the etcd of this host, and create the repositories that it names.
 
-    Then `backstay deploy systemd --start` starts the backups. The host also tests a restore daily, and deletes expired backups.
+    Then `backstay deploy systemd --start` starts the backups. The host also runs a drill daily, and deletes expired backups.
 
     The command also writes operator.key, and a recovery kit for each repository. These files decrypt the backups, so move them off
-    this host; the daily test works without them. The command overwrites no file. Without --to, it asks questions on the terminal.
+    this host; the daily drill works without them. The command overwrites no file. Without --to, it asks questions on the terminal.
     With --alert, it sends a test message. A repetition with the same options changes nothing.
 
     To create only a repository, or to choose its keys yourself, use `backstay init`.
     """
     if not places and (file.is_dir() or ("/" in str(file) and not file.suffix)):
         raise errors.USAGE.error(
-            f"`{file}` looks like a place for backups, but the command expects the path of a configuration file here",
+            f"`{file}` looks like the location of a repository, but the command expects the path of a configuration file here",
             next_step=f"specify where backups go with `{fragment('--to {}', file)}`",
         )
     if file.exists() and not (places and file.is_file()):
@@ -363,7 +363,7 @@ def as_text(
         return f"{text}\n{preview}\nNothing was written."
     rows = [("Wrote", str(file)), *((f"Made {name}", location) for name, location in repositories.items())]
     when = f"every {tier.every}" if tier.schedule is None else str(tier.schedule)
-    rows += [("Backups", when), ("Kept", f"{tier.kept}; this host deletes older ones, and tests a restore each day")]
+    rows += [("Backups", when), ("Kept", f"{tier.kept}; this host deletes older ones, and runs a drill each day")]
     away = [
         f"{keys.operator} opens every backup: move it to where you restore, and keep a copy",
         *(f"{path} is for emergencies: print it and lock it away" for path in keys.recovery.values()),

@@ -94,7 +94,7 @@ IMAGE = "backstay:latest"
     "--identity-secret",
     default="",
     metavar="NAME",
-    help="The Secret with the file operator.key, which decrypts backups. Adds a CronJob that tests restores and deletes "
+    help="The Secret with the file operator.key, which decrypts backups. Adds a CronJob that runs drills and deletes "
     "expired backups.",
 )
 @click.option(
@@ -125,7 +125,7 @@ IMAGE = "backstay:latest"
     default="16Gi",
     show_default=True,
     metavar="SIZE",
-    help="The size limit of the temporary volume, which needs three times the size of etcd's database for a test restore.",
+    help="The size limit of the temporary volume, which needs three times the size of etcd's database for a drill.",
 )
 @directory_option
 @click.argument("cluster", required=False, default="", metavar="[CLUSTER]")

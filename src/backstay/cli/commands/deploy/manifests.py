@@ -38,7 +38,7 @@ def manifests_heading(deployment: Deployment, options: PodOptions) -> str:
         lines.append(f"Backups start {deployment.schedule}, as the tier in the ConfigMap says.")
     if not deployment.maintains and not options.identity_secret:
         lines.append(
-            "These pods neither test restores nor delete: for both, add `maintain = true` to the cluster in backstay.toml."
+            "These pods neither run drills nor delete: for both, add `maintain = true` to the cluster in backstay.toml."
         )
     if options.secret:
         literals = Command("".join(fragment(" --from-literal={}=...", name) for name in deployment.variables))

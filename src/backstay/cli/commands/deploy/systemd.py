@@ -61,7 +61,7 @@ from backstay.runtime.child_processes import program_of
     "--identity",
     default="",
     metavar="FILE",
-    help="The private key on the target host that decrypts backups. Adds systemd units that test restores "
+    help="The private key on the target host that decrypts backups. Adds systemd units that run drills "
     "and delete expired backups.",
 )
 @click.option(

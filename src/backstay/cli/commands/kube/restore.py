@@ -14,6 +14,8 @@ from backstay.cli.commands.kube.options import KubeSettings, kube_options
 from backstay.cli.commands.kube.resource_arguments import chosen, replaced, requests_of, warn_if_absent
 from backstay.cli.context import Call, own_command
 from backstay.cli.options.shared import Duration
+from backstay.cli.output.line_wrap import wrapped_lines
+from backstay.cli.output.result import show_text
 from backstay.errors import ExitStatus
 from backstay.errors.suggest import OWN, options, suggest
 from backstay.text.plural import counted
@@ -188,13 +190,13 @@ def command(
         if call.dry_run:
             call.show(
                 _plain(plan, head, is_verified=False),
-                lambda: f"{printable(heading)}\n\n{plan_text(plan)}",
+                lambda: wrapped_lines(f"{printable(heading)}\n\n{plan_text(plan)}"),
             )
             is_whole = not any(step.problem or step.held or step.action is Action.CONFLICT for step in plan.steps)
             return None if is_whole and plan.added == plan.pruned else ExitStatus.WARNINGS
         count = len(plan.writing)
         if count or plan.pruned:
-            click.echo(f"{printable(heading)}\n\n{plan_text(plan)}\n", err=True)
+            show_text(lambda: wrapped_lines(f"{plan_text(plan)}\n\n{printable(heading)}"), err=True)
             deletion = f", and delete {len(plan.pruned)}" if plan.pruned else ""
             call.confirm(f"Restore {counted(count, 'object')}{deletion}?")
         undo_file = kube.sources.access.state_directory / _UNDO / f"{call.clock.now():%Y%m%dT%H%M%S.%fZ}.db"
@@ -215,7 +217,7 @@ def command(
                 next_step=f"run the same command again{state} to restore the others",
             ) from None
         way_back = f"\n\nTo put back what was replaced or deleted:\n  {undo}" if undo else ""
-        call.show(_plain(plan, head, is_verified=True), lambda: result_text(plan, whole) + way_back)
+        call.show(_plain(plan, head, is_verified=True), lambda: wrapped_lines(result_text(plan, whole)) + way_back)
         restore.require_success(plan)
     return None
 

@@ -273,7 +273,9 @@ def command(
         elif rollback:
             if taken_back := recovery.taken_back(before):
                 call.confirm(
-                    f"Put the old data from before {taken_back} back and take the restored data out of service?"
+                    f"Source: the old data from before {taken_back}\n"
+                    "Loses:  every write since that recovery; the directory with them is kept\n\n"
+                    "Put the old data back, and take the restored data out of service?"
                 )
             conversation.carry_out(lambda: recovery.rollback(before, answers))
         elif resume:

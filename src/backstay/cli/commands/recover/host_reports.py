@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from backstay.cli.commands.recover.reports import lost_text, time_text
+from backstay.cli.commands.recover.reports import lost_keys, lost_text, time_text
 from backstay.cli.output.tables import bullets, columns, pairs
 from backstay.recover.bootstrap.report import SAVE_NOW
 from backstay.remote.recovery.driver import ClusterReport, ClusterRollback
@@ -40,7 +40,8 @@ def plan_text(plan: ClusterPlan) -> str:
 
 def report_text(report: ClusterReport) -> str:
     """The report for all hosts."""
-    recovered, parts = report.recovered, []
+    recovered = report.recovered
+    parts = lost_keys(recovered) if recovered else []
     reminders = [line for line in recovered.reminders if line != SAVE_NOW or not report.backups] if recovered else []
     notes = [
         *(recovered.notes if recovered else ()),
@@ -59,7 +60,9 @@ def report_text(report: ClusterReport) -> str:
     rows += [("Removed", name) for name in report.removed]
     for last in report.joined[-1:]:
         if last.hash is not None:
-            rows.append(("HashKV", f"{last.hash} at revision {last.revision}, the same on {len(last.members)} members"))
+            rows.append(
+                ("Checksum", f"{last.hash} at revision {last.revision}, the same on {len(last.members)} members")
+            )
     if report.backups:
         rows.append(("Backed up", ", ".join(report.backups)))
     return "\n\n".join([*parts, pairs(rows), *([lost_text(recovered)] if recovered else [])])

@@ -68,6 +68,10 @@ class Conversation:
     sources: Sources
     credentials: Credentials = NO_CREDENTIALS
 
+    @property
+    def _wants_details(self) -> bool:
+        return self.call.reporting.verbose or self.call.dry_run
+
     def bootstrap(self, options: RecoverOptions, request: SourceRequest) -> None:
         """Start a new cluster on this host from the source that `request` names, or from the best one."""
         # The time is taken first, so that any later recovery makes this plan invalid.
@@ -78,7 +82,7 @@ class Conversation:
                 options = self.chosen(request, sources, lambda chooser: chooser.for_host(options, stopped))
                 facts = gather_facts(options, self.host, self.call.clock, self.progress, stopped)
                 plan = make_plan(facts, options, began, self.host.root)
-            if show_plan(self.call, self.progress, plan, lambda: texts.plan_text(plan)):
+            if show_plan(self.call, self.progress, plan, lambda: texts.plan_text(plan, in_full=self._wants_details)):
                 typed = self._typed_name(facts.cluster_name, is_wanted=wants_name(facts))
                 refuse_unasked(facts, typed, options.gone)
                 if not self.call.yes:
@@ -104,7 +108,9 @@ class Conversation:
                 options = replace(options, new_files=new_files)
                 facts = gather_join(options, self.host, self.call.clock, self.progress, self.recovery.stopped())
                 plan = plan_join(facts, began, self.host.root)
-            if show_plan(self.call, self.progress, plan, lambda: texts.join_plan_text(plan)):
+            if show_plan(
+                self.call, self.progress, plan, lambda: texts.join_plan_text(plan, in_full=self._wants_details)
+            ):
                 refuse_healthy_member(facts, self._typed_name(facts.cluster_name, is_wanted=bool(facts.why_healthy)))
                 self.call.confirm("Do this now?")
                 self.carry_out(lambda: self.recovery.join(plan, new_files))
@@ -124,7 +130,7 @@ class Conversation:
         if journal is None or journal.report is None:
             return False
         report = from_json(JoinReport if journal.task is Task.JOIN else RecoverReport, journal.report)
-        self.call.show(report, lambda: _text_of(report))
+        self.call.show(report, lambda: _text_of(report, in_full=self._wants_details))
         return True
 
     def stand_by(
@@ -170,7 +176,7 @@ class Conversation:
             self.progress.finish()
             if isinstance(report, RecoverReport | JoinReport):
                 report = self._back_up(report)
-        self.call.show(report, lambda: _text_of(report))
+        self.call.show(report, lambda: _text_of(report, in_full=self._wants_details))
 
     def _back_up(self, report: RecoverReport | JoinReport) -> RecoverReport | JoinReport:
         if report.next_hosts:
@@ -190,8 +196,9 @@ class Conversation:
         if self.cluster_name or not is_wanted or not sys.stdin.isatty():
             return self.cluster_name
         typed: str = click.prompt(
-            f"This replaces data of a running cluster. To confirm, type the name of this host's etcd member ({name})",
+            f"This replaces data of a running cluster.\nTo confirm, type the name of this host's etcd member ({name})",
             default="",
+            show_default=False,
             err=True,
         )
         return typed
@@ -218,7 +225,7 @@ def ask_for_source(call: Call, progress: Progress, sources: Sequence[str]) -> in
     return answer - 1 if answer else None
 
 
-def _text_of(report: Any) -> str:
+def _text_of(report: Any, *, in_full: bool) -> str:
     if isinstance(report, RollbackReport):
         return texts.rollback_text(report)
     if isinstance(report, JoinReport):
@@ -227,4 +234,4 @@ def _text_of(report: Any) -> str:
         return texts.leave_text(report)
     if isinstance(report, StandByReport):
         return texts.stand_by_text(report)
-    return texts.report_text(report)
+    return texts.report_text(report, in_full=in_full)

@@ -1,10 +1,14 @@
-"""The plans and reports of `backstay recover` for people."""
+"""The plans and reports of `backstay recover` for people.
+
+A terminal keeps the last lines in view. So a plan ends with the source, the keys and the loss, and a report with its result.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from datetime import datetime, timedelta
 
+from backstay.cli.output.line_wrap import paragraph
 from backstay.cli.output.tables import bullets, columns, pairs, printable
 from backstay.errors.suggest import options
 from backstay.recover import (
@@ -12,7 +16,6 @@ from backstay.recover import (
     JoinReport,
     LeavePlan,
     LeaveReport,
-    Loss,
     PlannedStep,
     RecoverPlan,
     RecoverReport,
@@ -25,28 +28,44 @@ from backstay.recover.sources.choice import Choice, SourceRow
 from backstay.text.plural import counted
 from backstay.text.values import span_text
 
-_RESOURCES_SHOWN = 12
 
-
-def plan_text(plan: RecoverPlan) -> str:
-    """The plan for a person."""
-    head = pairs(
+def plan_text(plan: RecoverPlan, *, in_full: bool) -> str:
+    """The plan for a person. `in_full` adds the steps, and the changes in the data."""
+    owner = plan.owner
+    details = [
+        _steps(plan.steps),
+        f"Changed in the data:\n{bullets(plan.changes)}",
+        pairs(
+            [
+                ("Revision", f"{plan.revision_before}, raised to {plan.revision_after}"),
+                ("Data", f"{plan.data_directory}, owner {owner.uid}:{owner.gid}, mode {owner.mode:04o}"),
+            ]
+        ),
+    ]
+    summary = pairs(
         [
             ("Cluster", f"{plan.cluster_name} at {plan.client_url}"),
+            *_effects(plan, in_full=in_full),
             ("Source", plan.source),
             *([("Time", time_text(plan.sources[0]))] if plan.why_incomplete else []),
             ("Keys", _keys_in_plan(plan)),
             ("Loses", _loss_in_plan(plan)),
-            ("Revision", f"{plan.revision_before}, raised to {plan.revision_after}"),
-            ("Data", f"{plan.data_directory}, owner {plan.owner.uid}:{plan.owner.gid}, mode {plan.owner.mode:04o}"),
-            ("Old data", f"kept as {', '.join(str(exchange.kept) for exchange in plan.exchanges)}"),
-            ("Seconds", f"about {plan.seconds:.0f}"),
         ]
     )
-    parts = [head, *runners_up(plan.sources), _steps(plan.steps), "Changed in the data:\n" + bullets(plan.changes)]
-    if plan.notices:
-        parts.append("Note:\n" + bullets(plan.notices))
-    return "\n\n".join(parts)
+    return "\n\n".join([*(details if in_full else ()), *runners_up(plan.sources), *_notes(plan.notices), summary])
+
+
+def _effects(plan: RecoverPlan | JoinPlan, *, in_full: bool) -> list[tuple[str, object]]:
+    more = "" if in_full else "; -v lists the steps"
+    return [
+        ("Restarts", ", ".join(component.name for component in plan.components)),
+        ("Takes", f"about {plan.seconds:.0f} seconds{more}"),
+        ("Old data", f"kept as {', '.join(str(exchange.kept) for exchange in plan.exchanges)}"),
+    ]
+
+
+def _notes(notes: Sequence[str]) -> list[str]:
+    return [f"Note:\n{bullets(notes)}"] if notes else []
 
 
 def runners_up(rows: Sequence[SourceRow]) -> list[str]:
@@ -67,8 +86,8 @@ def runners_up(rows: Sequence[SourceRow]) -> list[str]:
 def source_text(choice: Choice) -> str:
     """The chosen source and the runners-up, for a distribution that restores the data itself."""
     lost = _lost(choice.rows[0]) if choice.why_incomplete else "nothing that this member has acknowledged"
-    parts = [pairs([("Source", choice.name), ("Loses", lost)]), *runners_up(choice.rows)]
-    return "\n\n".join([*parts, *([f"Note:\n{bullets(choice.notices)}"] if choice.notices else [])])
+    summary = pairs([("Source", choice.name), ("Keys", _known(choice.rows[0].keys)), ("Loses", lost)])
+    return "\n\n".join([*runners_up(choice.rows), *_notes(choice.notices), summary])
 
 
 def _keys_in_plan(plan: RecoverPlan) -> str:
@@ -110,28 +129,24 @@ def _known(number: int | None) -> object:
     return "unknown" if number is None else number
 
 
-def join_plan_text(plan: JoinPlan) -> str:
-    """The plan of a join for a person."""
-    rows: list[tuple[str, object]] = [
-        ("Joins", f"{plan.url} (cluster {plan.cluster})"),
-        ("As", f"{plan.cluster_name} at {', '.join(plan.peer_urls)}"),
-    ]
+def join_plan_text(plan: JoinPlan, *, in_full: bool) -> str:
+    """The plan of a join for a person. `in_full` adds the steps."""
+    rows: list[tuple[str, object]] = [("Joins as", f"{plan.cluster_name} at {', '.join(plan.peer_urls)}")]
     if plan.replaced:
         rows.append(("In place of", f"{plan.replaced_name} (member {plan.replaced})"))
     rows += [
-        ("Old data", f"kept as {', '.join(str(exchange.kept) for exchange in plan.exchanges)}"),
-        ("Seconds", f"about {plan.seconds:.0f}"),
+        *_effects(plan, in_full=in_full),
+        ("Source", f"{plan.url} (cluster {plan.cluster})"),
+        ("Keys", "all keys of that cluster"),
+        ("Loses", "writes that only this host has, if any; they stay in the old data"),
     ]
-    parts = [pairs(rows), _steps(plan.steps)]
-    if plan.notices:
-        parts.append("Note:\n" + bullets(plan.notices))
-    return "\n\n".join(parts)
+    return "\n\n".join([*([_steps(plan.steps)] if in_full else []), *_notes(plan.notices), pairs(rows)])
 
 
 def leave_plan_text(plan: LeavePlan) -> str:
     """The plan to remove a member, for people."""
-    head = pairs([("Leaves", f"{plan.name} (member {plan.member})"), ("Remain", ", ".join(plan.remaining))])
-    return f"{head}\n\nNote:\n{bullets(plan.notices)}"
+    summary = pairs([("Leaves", f"{plan.name} (member {plan.member})"), ("Remain", ", ".join(plan.remaining))])
+    return "\n\n".join([*_notes(plan.notices), summary])
 
 
 def leave_text(report: LeaveReport) -> str:
@@ -144,30 +159,33 @@ def stand_by_plan_text(plan: StandByPlan) -> str:
     return f"{_steps(plan.steps)}\n\nNote:\n{bullets(plan.notices)}"
 
 
-def report_text(report: RecoverReport) -> str:
-    """The report for people. The next step comes last."""
+def report_text(report: RecoverReport, *, in_full: bool) -> str:
+    """The report for people. `in_full` adds the seconds of each step, and the keys of each resource."""
     who = "a real etcd" if report.proven_by.startswith("etcd") or not report.proven_by else report.proven_by
-    proof = f"{who} in quarantine" if report.proof == "quarantine" else "offline only"
-    head = pairs(
+    proof = f"a drill with {who}" if report.proof == "quarantine" else "the hashes of the files, without a drill"
+    revision = f"{report.revision_before} in the restored data, {report.revision_after} now"
+    details = [
+        columns(("STEP", "SECONDS"), [(name, f"{seconds:.1f}") for name, seconds in report.seconds.items()]),
+        *([columns(("RESOURCE", "KEYS"), list(report.resources.items()))] if report.resources else []),
+        pairs([("Revision", revision), ("Journal", report.journal)]),
+    ]
+    result = pairs(
         [
             ("Recovered", f"{report.cluster_name} from {report.snapshot}"),
             ("Ready after", f"{report.seconds_to_ready:.1f} s"),
-            ("Revision", f"{report.revision_before} in the restored data, {report.revision_after} now"),
             ("Keys", report.keys),
             ("Proven by", proof),
             *([("Backed up", ", ".join(report.backups))] if report.backups else []),
-            ("Journal", report.journal),
         ]
     )
-    spent = columns(("STEP", "SECONDS"), [(name, f"{seconds:.1f}") for name, seconds in report.seconds.items()])
-    shown = list(report.resources.items())[:_RESOURCES_SHOWN]
-    parts = [head, spent]
-    if shown:
-        parts.append(columns(("RESOURCE", "KEYS"), shown))
-    parts.append(lost_text(report))
-    if report.notes:
-        parts.append("\n".join(f"Note: {printable(note)}" for note in report.notes))
-    parts.append("Now:\n" + bullets(report.reminders))
+    parts = [
+        *(details if in_full else ()),
+        *lost_keys(report),
+        *_notes(report.notes),
+        f"Now:\n{bullets(report.reminders)}",
+        result,
+        lost_text(report),
+    ]
     if report.next_hosts:
         parts.append(_next(report.next_hosts, report.next_command))
     return "\n\n".join(parts)
@@ -182,7 +200,7 @@ def join_text(report: JoinReport) -> str:
         ("Joined", f"{report.joined}, through {report.url}"),
         ("Voter after", f"{report.seconds_to_voter:.1f} s"),
         ("Ready after", f"{report.seconds_to_ready:.1f} s"),
-        ("HashKV", same),
+        ("Checksum", same),
     ]
     if report.kept:
         rows.append(("Old data", ", ".join(report.kept)))
@@ -191,7 +209,7 @@ def join_text(report: JoinReport) -> str:
         ("MEMBER", "ROLE", "ID", "ENDPOINT"),
         [(member["name"], member["role"], member["id"], member["url"]) for member in report.members],
     )
-    parts = [pairs(rows), members, *(f"Note: {printable(note)}" for note in report.notes)]
+    parts = [members, *_notes(report.notes), pairs(rows)]
     if report.next_hosts:
         parts.append(_next(report.next_hosts, report.next_command))
     return "\n\n".join(parts)
@@ -213,24 +231,27 @@ def stand_by_text(report: StandByReport) -> str:
 
 
 def lost_text(report: RecoverReport) -> str:
-    """What a recovery has lost."""
-    if report.lost_nothing:
-        return "Lost: nothing. The log of the member was applied to its end, so every acknowledged write is back."
+    """How much a recovery has lost."""
     loss = report.loss
-    if loss.why_unknown and report.lost_revisions is not None:
-        amounts = _amounts(report.lost_seconds, report.lost_revisions)
-        return f"Lost: {amounts}, as the log of the member shows\n  the old data is {loss.old_directory}"
-    return loss_text(loss)
-
-
-def loss_text(loss: Loss) -> str:
-    """The lost changes, for people."""
-    if loss.why_unknown:
-        where = f"\n  the old data is {loss.old_directory}" if loss.old_directory else ""
-        return (
-            f"Lost: unknown. The old data could not be compared with the backup: {printable(loss.why_unknown)}{where}"
+    if report.lost_nothing:
+        return paragraph(
+            "Lost: nothing. The log of the member was applied to its end, so every acknowledged write is back."
         )
-    lines = [f"Lost: revisions written after the snapshot: {loss.revisions} ({loss.old_directory})"]
+    if not loss.why_unknown:
+        return paragraph(f"Lost: revisions written after the snapshot: {loss.revisions} ({loss.old_directory})")
+    amount = f"unknown. The old data could not be compared with the backup: {printable(loss.why_unknown)}"
+    if report.lost_revisions is not None:
+        amount = f"{_amounts(report.lost_seconds, report.lost_revisions)}, as the log of the member shows"
+    where = f"\n  the old data is {loss.old_directory}" if loss.old_directory else ""
+    return paragraph(f"Lost: {amount}") + where
+
+
+def lost_keys(report: RecoverReport) -> list[str]:
+    """The paragraph that lists the keys whose changes are lost, if they are known."""
+    loss = report.loss
+    if report.lost_nothing or loss.why_unknown:
+        return []
+    lines = ["Since the snapshot:"]
     kinds = (
         ("created, now gone", loss.created),
         ("changed, now older", loss.changed),
@@ -241,7 +262,7 @@ def loss_text(loss: Loss) -> str:
         lines += [f"    {printable(key)}" for key in keys.listed]
         if keys.count > len(keys.listed):
             lines.append(f"    and {keys.count - len(keys.listed)} more")
-    return "\n".join(lines)
+    return ["\n".join(lines)]
 
 
 def rollback_text(report: RollbackReport) -> str:
@@ -250,7 +271,7 @@ def rollback_text(report: RollbackReport) -> str:
     if report.kept:
         rows.append(("Kept", f"the data of the recovery, in {', '.join(report.kept)}"))
     rows += [("Started", ", ".join(report.started) or "nothing"), ("Journal", report.journal)]
-    return "\n\n".join([pairs(rows), *(f"Note: {printable(note)}" for note in report.notes)])
+    return "\n\n".join([*_notes(report.notes), pairs(rows)])
 
 
 def _steps(steps: Iterable[PlannedStep]) -> str:

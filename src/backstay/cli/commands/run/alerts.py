@@ -50,7 +50,7 @@ from backstay.runtime.workers import unexpected
 from backstay.text.encoding import decode_text
 from backstay.text.values import span_text
 
-_INTERRUPTED = f"the run ended during its test restore or while it deleted old backups\nNext: {RUN_KILLED.remedy}"
+_INTERRUPTED = f"the run ended during its drill or while it deleted old backups\nNext: {RUN_KILLED.remedy}"
 _OF_START = frozenset((UNIT_FAILED.code, errors.CONFIGURATION_INVALID.code))
 """These troubles are over as soon as a run starts."""
 

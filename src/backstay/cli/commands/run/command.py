@@ -116,7 +116,7 @@ def command(
     --once it checks once and ends, for a timer.
 
     Without --identity, it saves one snapshot to every repository where a backup is due, verifies backups, and marks old
-    ones for deletion. With `maintain = true` in backstay.toml, it also restores a new backup as a test each day, and deletes what
+    ones for deletion. With `maintain = true` in backstay.toml, it also drills a new backup each day, and deletes what
     was marked a day ago. If backstay.toml sets `archive`, it stores every change within seconds, unless --once is given. With
     --identity it makes no backups: it tests existing ones, merges their files to save space, and deletes expired ones.
 

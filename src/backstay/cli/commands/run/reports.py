@@ -12,6 +12,7 @@ from backstay.agent.scheduler import AgentPlan, AgentReport, CopyOutcome
 from backstay.cli.output.backups import time_plain
 from backstay.cli.output.findings import findings_plain
 from backstay.cli.output.json_yaml import Plain
+from backstay.cli.output.line_wrap import wrapped_lines
 from backstay.cli.output.tables import columns
 from backstay.errors.findings import Severity
 from backstay.repository.notes.verification_results import DRILLED
@@ -51,7 +52,7 @@ def plan_text(plan: AgentPlan) -> str:
     )
     rows = [(name, time_plain(next_run.start), next_run.why.value) for name, next_run in plan.plans.items()]
     problems = [f"{name} does not answer: {problem}" for name, problem in plan.unreachable.items()]
-    return "\n".join([head, "", columns(("COPY", "DUE", "WHY"), rows), *problems])
+    return "\n".join([head, "", columns(("REPOSITORY", "DUE", "WHY"), rows), *problems])
 
 
 def agent_plain(report: AgentReport, restored: RestoredPoint | None = None) -> dict[str, Plain]:
@@ -111,11 +112,13 @@ def _own_plain(own: OwnMaintenance) -> dict[str, Plain]:
 def _own_lines(own: OwnMaintenance | None) -> list[str]:
     if own is None:
         return []
-    lines = [] if own.drill_failure is None else [f"not restored as a test: {own.drill_failure}"]
+    lines = [] if own.drill_failure is None else [f"drill failed: {own.drill_failure}"]
     if (drilled := own.drilled) is not None:
         server = drilled.engine.rpartition(", ")[2]
-        how = f"{server} started on it and has all data" if drilled.level == DRILLED else "compared without an etcd"
-        lines.append(f"restored as a test in {drilled.seconds:.1f} s: {how}")
+        how = "the restored file has the right hashes, but no etcd has served it"
+        if drilled.level == DRILLED:
+            how = f"{server} started on it and has all data"
+        lines.append(f"drill in {drilled.seconds:.1f} s: {how}")
     if own.delete_failure is not None:
         lines.append(f"nothing deleted: {own.delete_failure}")
     elif own.deleted or own.freed_bytes:
@@ -150,12 +153,14 @@ def agent_text(report: AgentReport, restored: RestoredPoint | None = None) -> st
             return f"{report.cluster}: nothing is due, because {found}; {following}"
         return f"{report.cluster}: nothing is due (`--now` makes a backup anyway); {following}"
     saved = sum(copy_outcome.stored is not None for copy_outcome in report.outcomes)
-    lines = [f"{report.cluster}: saved to {saved} of {len(report.due)} places; {following}"]
+    lines = [
+        f"{report.cluster}: saved to {saved} of {counted(len(report.due), 'repository', 'repositories')}; {following}"
+    ]
     if report.source_failure is not None:
         lines.append(f"  the cluster could not be read: {report.source_failure}")
     if restored is not None:
         keys = f"{restored.plan.facts.keys} keys at revision {restored.plan.revision}"
-        lines.append(f"  restored as a test: {keys}, in {restored.seconds:.1f} s")
+        lines.append(f"  drill: restored {keys}, in {restored.seconds:.1f} s")
     for outcome in report.outcomes:
         if outcome.failure is not None:
             lines.append(f"  {outcome.name}: not saved: {outcome.failure}")
@@ -176,7 +181,7 @@ def agent_text(report: AgentReport, restored: RestoredPoint | None = None) -> st
         lines += [f"    {found}" for found in dict.fromkeys(outcome.findings) if found.severity > Severity.NOTE]
         if outcome.check_failure is not None:
             lines.append(f"    saved, but not verified, and no old one marked: {outcome.check_failure}")
-    return "\n".join(lines)
+    return wrapped_lines("\n".join(lines))
 
 
 def maintenance_plain(report: MaintenanceReport) -> dict[str, Plain]:
@@ -211,15 +216,11 @@ def maintenance_text(report: MaintenanceReport) -> str:
             lines.append(f"  {outcome.name}: {outcome.failure}")
             continue
         check = outcome.result.check
-        rebuilt = (
-            f", the newest restored as a test in {check.rebuilt_seconds:.1f} s"
-            if check.rebuilt_seconds is not None
-            else ""
-        )
+        rebuilt = f", drill of the newest in {check.rebuilt_seconds:.1f} s" if check.rebuilt_seconds is not None else ""
         swept = f"{outcome.result.swept} deleted, {size_text(outcome.result.freed_bytes)} freed"
         lines.append(f"  {outcome.name}: {check.verified} verified{rebuilt}; {outcome.result.merged} merged; {swept}")
         lines += [f"    {found}" for found in outcome.result.findings if found.severity > Severity.NOTE]
-    return "\n".join(lines)
+    return wrapped_lines("\n".join(lines))
 
 
 def rebuilds_plain(rebuilds: Mapping[str, bool]) -> dict[str, Plain]:
@@ -230,6 +231,6 @@ def rebuilds_plain(rebuilds: Mapping[str, bool]) -> dict[str, Plain]:
 def rebuilds_text(rebuilds: Mapping[str, bool]) -> str:
     """The plan of a maintainer for people."""
     return "\n".join(
-        f"{name}: would verify{' and restore the newest backup as a test' if wanted else ''}, merge, sweep"
+        f"{name}: would verify{' and drill the newest backup' if wanted else ''}, merge, sweep"
         for name, wanted in rebuilds.items()
     )

@@ -1,0 +1,166 @@
+"""The text of `backstay status`: the verdict first, then the facts, on one screen."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from datetime import timedelta
+
+from backstay.agent.destination import Verified
+from backstay.agent.status import ATTEMPT_FAILED, ClusterStatus, CopyStatus
+from backstay.cli.output.backups import time_plain
+from backstay.cli.output.findings import findings_table
+from backstay.cli.output.line_wrap import paragraph
+from backstay.cli.output.tables import columns, pairs, printable
+from backstay.errors import ExitStatus
+from backstay.errors.findings import Finding, Severity
+from backstay.errors.suggest import OWN, suggest
+from backstay.repository.notes.verification_results import DRILLED
+from backstay.text.plural import counted
+from backstay.text.values import span_text
+
+WORST_FIRST = (
+    ExitStatus.TAMPERED,
+    ExitStatus.VERIFICATION_FAILED,
+    ExitStatus.NOT_RESTORABLE,
+    ExitStatus.STORAGE,
+    ExitStatus.WARNINGS,
+    ExitStatus.OK,
+)
+_PROBLEMS_SHOWN = 3
+
+
+def status_text(clusters: Sequence[ClusterStatus], *, verbose: bool) -> str:
+    """One cluster in full, or one line for each of several. With `verbose`, all in full, and with every finding."""
+    ordered = sorted(
+        clusters, key=lambda cluster: (WORST_FIRST.index(cluster.exit_status), not _problems(cluster), cluster.cluster)
+    )
+    if len(ordered) > 1 and not verbose:
+        return _overview(ordered)
+    return "\n\n".join(_cluster_text(cluster, verbose=verbose) for cluster in ordered) or "No backups yet."
+
+
+def _problems(cluster: ClusterStatus) -> list[Finding]:
+    """The findings that rule out OK, the most urgent first. A failed backup is one, although the exit status allows it."""
+
+    def urgency(finding: Finding) -> tuple[bool, ...]:
+        return (
+            finding in cluster.breaks,
+            finding.severity is Severity.ERROR,
+            finding.code == ATTEMPT_FAILED.code,
+            finding.severity is Severity.WARNING,
+        )
+
+    return sorted((finding for finding in cluster.findings if any(urgency(finding))), key=urgency, reverse=True)
+
+
+def _label(problem: Finding) -> str:
+    return "FAILED" if problem.code == ATTEMPT_FAILED.code else str(problem.severity).upper()
+
+
+def _overview(clusters: Sequence[ClusterStatus]) -> str:
+    worst = [problem for cluster in clusters for problem in _problems(cluster)[:1]]
+    verdict = f"OK: all {len(clusters)} clusters are backed up."
+    if worst:
+        verdict = f"{_label(worst[0])}: the backups of {len(worst)} of {len(clusters)} clusters need attention."
+    rows = [
+        (
+            cluster.cluster,
+            "-" if cluster.lost_now is None else span_text(cluster.lost_now),
+            "-" if cluster.newest is None else time_plain(cluster.newest),
+            next(map(str, _problems(cluster)), "OK"),
+        )
+        for cluster in clusters
+    ]
+    table = columns(("CLUSTER", "AT RISK", "LAST BACKUP", "STATE"), rows)
+    return f"{verdict}\n\n{table}\n\nTo see everything about one cluster, add --cluster NAME."
+
+
+def _cluster_text(cluster: ClusterStatus, *, verbose: bool) -> str:
+    problems = _problems(cluster)
+    parts = [
+        "\n".join(paragraph(printable(line)) for line in _verdict(cluster, problems)),
+        pairs(list(_facts(cluster))),
+        columns(("REPOSITORY", "NEWEST BACKUP", "VERIFIED"), [_row(copy, verbose=verbose) for copy in cluster.copies]),
+    ]
+    if verbose:
+        parts.append(findings_table(cluster.findings))
+    elif hidden := problems[_PROBLEMS_SHOWN:]:
+        parts.append(f"-v shows {counted(len(hidden), 'more problem')}, and the next step for each.")
+    elif len({problem.remedy for problem in problems}) > 1:
+        parts.append("-v shows the next step for each problem.")
+    elif notes := len(cluster.findings) - len(problems):
+        parts.append(f"-v shows {counted(notes, 'note')} on how to make the backups safer.")
+    return "\n\n".join(filter(None, parts))
+
+
+def _verdict(cluster: ClusterStatus, problems: Sequence[Finding]) -> Iterator[str]:
+    for problem in problems[:_PROBLEMS_SHOWN]:
+        yield f"{_label(problem)}: {problem.subject}: {problem.evidence} [{problem.code}]"
+        if problem is problems[0] and problem.remedy:
+            yield f"NEXT: {problem.remedy}"
+    if problems:
+        return
+    if cluster.newest is None:
+        yield "No backups yet."
+        return
+    age = span_text(max(cluster.now - cluster.newest, timedelta()))
+    unchecked = " Without backstay.toml, any age counts as OK." if cluster.promised is None else ""
+    yield f"OK: the last backup is {age} old.{unchecked}"
+
+
+def _facts(cluster: ClusterStatus) -> Iterator[tuple[str, object]]:
+    yield "Cluster", cluster.cluster
+    yield "At risk", _at_risk(cluster)
+    yield "Last drill", _last_drill(cluster)
+    if cluster.archived is not None:
+        yield "Archive", f"every change up to {time_plain(cluster.archived)}"
+    if encrypted := [copy for copy in cluster.copies if copy.state and copy.state.is_encrypted]:
+        yield "Secret key", _key_use(encrypted)
+    if store_keys := sorted({name for copy in cluster.copies if copy.state for name in copy.state.store_keys}):
+        yield "Encryption", f"`backstay serve` encrypts the values; a restore needs {' and '.join(store_keys)}"
+    if cluster.promised is not None:
+        start = "as soon as `backstay run` starts" if cluster.next_start is None else time_plain(cluster.next_start)
+        yield "Next backup", "a backup is being made now" if cluster.is_running else start
+
+
+def _at_risk(cluster: ClusterStatus) -> str:
+    if cluster.lost_now is None:
+        return "unknown, because no backup was found"
+    limit = "" if cluster.promised is None else f"; the limit is {span_text(cluster.promised.rpo)} (RPO)"
+    return f"the changes of the last {span_text(cluster.lost_now)}{limit}"
+
+
+def _last_drill(cluster: ClusterStatus) -> str:
+    if failures := [copy.state.failed_drill.time for copy in cluster.copies if copy.state and copy.state.failed_drill]:
+        return f"failed on {max(failures):%Y-%m-%d}"
+    drill = cluster.rebuilt
+    if drill is None or drill.seconds is None:
+        return "none yet"
+    result = "passed" if drill.level == DRILLED else "restored a file, but started no etcd,"
+    limit = "" if cluster.promised is None else f"; the limit is {span_text(cluster.promised.rto)} (RTO)"
+    return f"{result} on {drill.time:%Y-%m-%d} in {span_text(timedelta(seconds=drill.seconds))}{limit}"
+
+
+def _key_use(copies: Sequence[CopyStatus]) -> str:
+    """Drills use the host's own key, so they do not show that anybody still has the secret key."""
+    used = {copy.name: copy.state.key_used for copy in copies if copy.state and copy.state.key_used}
+    if not used:
+        return f"not tested yet: `{suggest(OWN, 'backstay recipient test {} --identity FILE', copies[0].name)}`"
+    text = f"last opened a backup on {max(used.values()):%Y-%m-%d}"
+    untested = [copy.name for copy in copies if copy.name not in used]
+    return f"{text}; not tested yet with {', '.join(untested)}" if untested else text
+
+
+def _row(copy: CopyStatus, *, verbose: bool) -> Sequence[object]:
+    name = f"{copy.name} ({copy.place.site})" if copy.place.site else copy.name
+    if copy.state is None:
+        return (name, "does not answer", "?")
+    newest = "-" if copy.state.newest is None else time_plain(copy.state.newest)
+    return (name, newest, _verification(copy.state.verified, verbose=verbose))
+
+
+def _verification(verified: Verified | None, *, verbose: bool) -> str:
+    if verified is None:
+        return "never"
+    text = f"{verified.level} {verified.time:%Y-%m-%d}"
+    return f"{verified.point}: {text} by {verified.engine}" if verbose else text
