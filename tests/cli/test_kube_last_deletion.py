@@ -187,6 +187,20 @@ def test_an_overwritten_object_gets_its_state_before_the_last_edit_by_a_person(k
     assert history.value("shop/a") == "good", "a second run neither undoes the first one, nor goes further back"
 
 
+@pytest.mark.parametrize("kept_in", ["nothing", "history", "archive"])
+def test_another_edited_object_is_named_and_not_overwritten(kept_in: str, history: History) -> None:
+    history.edit("shop/b", "edited")
+    history.edit("shop/a", "bad")
+    if kept_in == "archive":
+        history.archive()
+    elif kept_in == "history":
+        history.back_up(compacts=False)
+    history.start()
+    assert history.restore("-n", "shop", "--overwrite", "cm/a") == {"a"}
+    assert history.value("shop/b") == "edited"
+    assert json.loads(history.said.splitlines()[-1])["why"] == "configmaps/b"
+
+
 def test_newer_backups_are_passed_over_only_for_a_named_object_or_after_a_question(history: History) -> None:
     history.days_pass(4)
     history.start()

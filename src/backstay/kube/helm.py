@@ -24,6 +24,11 @@ class HelmRelease(NamedTuple):
     namespace: str
     name: str
 
+    @property
+    def record_prefix(self) -> str:
+        """What the names of its records begin with."""
+        return f"sh.helm.release.v1.{self.name}.v"
+
 
 def revision_of(obj: JsonObject | None) -> int:
     """The revision that a record describes; 0 for any other object."""

@@ -8,6 +8,7 @@ A loss counts even if the object is back by now. So a second run of a restore ch
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
@@ -16,7 +17,8 @@ from itertools import cycle, pairwise
 from pathlib import Path
 from weakref import WeakKeyDictionary
 
-from backstay.kube.history.accidents import Accident, accidents
+from backstay.kube.export.references import Reference
+from backstay.kube.history.accidents import Accident, EarlierChanges, accidents
 from backstay.kube.history.losses import Loss, Losses, Present, Scope
 from backstay.kube.objects import Objects, Settings, open_objects
 from backstay.repository.archive.timeline import State, Timeline
@@ -45,6 +47,7 @@ class WholeState:
     time: datetime | None
     backup_time: datetime
     accident: str = ""
+    earlier: EarlierChanges | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -63,6 +66,7 @@ class StateSearch:
     ) -> None:
         self._repository, self._timeline, self._newest, self._read = repository, timeline, newest, read
         self._ends: WeakKeyDictionary[Losses, State] = WeakKeyDictionary()
+        self._starts: WeakKeyDictionary[Losses, Revision] = WeakKeyDictionary()
 
     def newest(self) -> WholeState:
         """The newest state of the repository."""
@@ -81,6 +85,7 @@ class StateSearch:
             if not passed:
                 return StateChoice(likely=self.newest())
             accident, passed = passed[0], []
+        likely = self._before(accident)
         undone = (
             next((earlier for earlier in found if earlier.has_overwritten), None) if accident.may_be_restore else None
         )
@@ -88,23 +93,54 @@ class StateSearch:
             listed = [self._before(each) for each in (*passed, accident, undone)]
         elif self._passes_over_backups(accident) and (passed or not accident.is_named):
             listed = [self.newest(), *(self._before(each) for each in (*passed, accident))]
+        elif (scope.overwritten or scope.prunes) and (backup := self._backup_within(accident)) is not None:
+            listed = [backup, likely]
         else:
             listed = []
-        return StateChoice(
-            likely=self._before(accident), alternatives=tuple({state.at: state for state in listed}.values())
-        )
+        return StateChoice(likely=likely, alternatives=tuple({state.at: state for state in listed}.values()))
 
     def _passes_over_backups(self, accident: Accident) -> bool:
         last = self._timeline.points[-1]
         is_after_last = self._ends[accident.first.losses].point.id == last.id
         return not is_after_last or accident.first.revision < self._timeline.facts(last).revision
 
+    def _backup_within(self, accident: Accident) -> WholeState | None:
+        """The backup that ran after the accident began, and before it hit an object to overwrite. It may be the good one."""
+        begin, hit = accident.first, accident.first_overwritten
+        point = self._ends[hit.losses].point
+        if not begin.revision < self._timeline.facts(point).revision <= hit.revision:
+            return None
+        return WholeState(at=point.id, time=None, backup_time=point.time, accident=str(Accident(hit)))
+
+    def _earlier_changes(self, accident: Accident) -> EarlierChanges | None:
+        """A state in the history can lie in the middle of a bad change. A backup counts as good."""
+        losses, revision = accident.first.losses, accident.first.revision
+        end = self._ends[losses]
+        if revision == self._timeline.facts(end.point).revision:
+            return None
+        start = self._starts.get(losses, revision)
+
+        def is_near(older: int) -> bool:
+            return accident.first.follows(_timed(accident.first._replace(revision=Revision(older)), end))
+
+        near = start + bisect_left(range(start, revision), True, key=is_near)
+        changes = (_timed(change, end) for change in losses.edits_and_additions(Revision(near), revision))
+        found = list(filter(accident.may_begin_with, changes))
+        if not found:
+            return None
+        objects = {Reference.to(change.object.identity): change.change for change in reversed(found)}
+        return EarlierChanges(objects=objects, at=self._name(end, found[0].revision))
+
     def _before(self, accident: Accident) -> WholeState:
         first = accident.first
         end = self._ends[first.losses]
         time = first.time if end.window is not None and first.revision > end.window.start else None
         return WholeState(
-            at=self._name(end, first.revision), time=time, backup_time=end.point.time, accident=str(accident)
+            at=self._name(end, first.revision),
+            time=time,
+            backup_time=end.point.time,
+            accident=str(accident),
+            earlier=self._earlier_changes(accident),
         )
 
     def _name(self, end: State, revision: int | None) -> str:
@@ -119,10 +155,8 @@ class StateSearch:
         for end, older in self._intervals(losses, scope):
             if self._ends[losses] != end:
                 losses = self._open(end, scope)
-            first = self._first_own(end, losses.objects, older)
-            for loss in losses.after(first):
-                time = State.within(end.window, loss.revision + 1).time if end.window is not None else None
-                yield loss._replace(time=time)
+            first = self._starts[losses] = self._first_own(end, losses.objects, older)
+            yield from (_timed(loss, end) for loss in losses.after(first))
             if older is not None:
                 later, losses = losses.objects, self._open(older, scope)
                 if histories[older.point.id] != histories[end.point.id] or first > losses.objects.revision:
@@ -208,6 +242,11 @@ def state_search(
                 return open_objects(decrypted(open_state(repository, state), keys), settings)
 
             yield StateSearch(repository, timeline, newest, read)
+
+
+def _timed(loss: Loss, end: State) -> Loss:
+    """A loss in the history of `end`, with its time if the archive has one."""
+    return loss._replace(time=State.within(end.window, loss.revision + 1).time if end.window is not None else None)
 
 
 def _at_end(found: Iterator[Loss], end: State) -> Iterator[Loss]:

@@ -34,6 +34,8 @@ class Reference(NamedTuple):
         return f"{self.kind} {self.namespace}/{self.name}" if self.namespace else f"{self.kind} {self.name}"
 
 
+CONTAINERS = ("Namespace", "CustomResourceDefinition")
+"""The kinds whose deletion takes all objects in them, or of their type."""
 FIRST_NAMESPACE = Reference("", "Namespace", "", "kube-system")
 """Every cluster has this namespace from the start, so the uid of the namespace identifies the cluster."""
 

@@ -11,14 +11,22 @@ It has only the last edit of each object.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
+from typing import NamedTuple
 
 from backstay.kube.compare import Change
-from backstay.kube.export.references import Reference
+from backstay.kube.export.references import CONTAINERS, Reference
 from backstay.kube.helm import revision_of
 from backstay.kube.history.edits import may_be_restore
-from backstay.kube.history.losses import CONTAINERS, Loss
+from backstay.kube.history.losses import Loss
 from backstay.text.plural import counted
+
+
+class EarlierChanges(NamedTuple):
+    """The objects that people changed or added just before a state, and the --at of the state before all of that."""
+
+    objects: Mapping[Reference, Change]
+    at: str
 
 
 class Accident:
@@ -26,6 +34,8 @@ class Accident:
 
     def __init__(self, last: Loss) -> None:
         self.first = last
+        self.first_overwritten = last
+        """Its earliest loss of an object to overwrite; without one, its last loss."""
         self.is_named = self.has_overwritten = False
         self._keys: set[bytes] = set()
         self._edits: dict[bytes, Loss] = {}
@@ -49,10 +59,19 @@ class Accident:
         pairs = ((earlier._edits[key], self._edits[key]) for key in self._edits.keys() & earlier._edits.keys())
         return any(not old.losses.differs(old.object, new.after) for old, new in pairs)
 
+    def may_begin_with(self, change: Loss) -> bool:
+        """Whether an earlier edit or addition may be a part of this accident, although it has not decided the state."""
+        obj = change.object
+        is_deleted_later = obj.key in self._keys and obj.key not in self._edits
+        return self._is_near(change) and not is_deleted_later and not change.losses.is_named(obj.identity)
+
+    def _is_near(self, loss: Loss) -> bool:
+        return self.first.follows(loss) and loss.revision >= self._created
+
     def reach_back(self, loss: Loss) -> bool:
         """Take the next older loss if it belongs to this accident. Returns False if the accident began after it."""
         is_again = loss.change is Change.CHANGED and loss.object.key in self._edits
-        is_near = self.first.follows(loss) and loss.revision >= self._created
+        is_near = self._is_near(loss)
         if not is_near or (is_again and not revision_of(loss.object.json)):
             # An owner that was missing for long is no cause. A namespace may be Terminating for any time.
             self._causes = {cause for cause in self._causes if cause.kind in CONTAINERS}
@@ -71,7 +90,8 @@ class Accident:
         self.is_named |= losses.is_named(obj.identity)
         if loss.change is Change.CREATED:
             return
-        self.has_overwritten |= losses.is_overwritten(obj.identity)
+        if losses.is_overwritten(obj.identity):
+            self.has_overwritten, self.first_overwritten = True, loss
         if not revision_of(obj.json):  # Helm creates its record first, and changes it last
             self._created = max(self._created, obj.create_revision)
         if loss.change is Change.CHANGED:

@@ -18,11 +18,11 @@ from backstay.formats.mvcc import KeyValue
 from backstay.kube.compare import Change
 from backstay.kube.compare.changes import differing
 from backstay.kube.export import ExportContext, left_out
-from backstay.kube.export.creators import Creator, creator_of
-from backstay.kube.export.drift import drift
+from backstay.kube.export.creators import Creator, controller_of, creator_of
+from backstay.kube.export.drift import drift, is_authored
 from backstay.kube.export.exclusions import is_record
 from backstay.kube.export.facts import look_up, selects_pods
-from backstay.kube.export.references import Reference, deleted_with, needs
+from backstay.kube.export.references import CONTAINERS, Reference, deleted_with, needs
 from backstay.kube.finalizers import is_same_and_whole, is_terminating
 from backstay.kube.helm import release_of
 from backstay.kube.history.edits import is_edit
@@ -34,7 +34,6 @@ from backstay.kube.values import Identity, JsonObject, KubernetesObject
 from backstay.sources.selection import Selection
 from backstay.text.values import Revision
 
-CONTAINERS = ("Namespace", "CustomResourceDefinition")
 _NEAR, _NEAR_WRITES = timedelta(minutes=1), 100
 """The longest pause within one accident: in time, or in writes if the times are unknown."""
 
@@ -88,8 +87,9 @@ class Losses:
         if self._requests[1:] and not all(resources or name for resources, name in self._requests[1:]):
             self._requests = [(self._requests[0][0], word) for word, _ in scope.requests[1:]]  # `configmap app web`
         self._overwritten = [(self._resources(word), name) for word, name in scope.overwritten]
+        self._single_overwritten = [request for request in self._overwritten if request[1]]
         if any(name for _, name in self._requests):
-            self._requests += [request for request in self._overwritten if request[1]]
+            self._requests += self._single_overwritten
         self._at = lru_cache(maxsize=1)(objects.at)
         self._context = ExportContext(
             exists=lambda *_: True, has_selector=selects_pods(objects), release=objects.release
@@ -100,10 +100,10 @@ class Losses:
         identity, labels = obj.identity, self._scope.labels
         if not identity.resource:
             return self._scope.with_other_keys
-        if not self._fits(identity) or (
-            labels is not None and not labels.fits(mapping(obj.json, "metadata", "labels"))
-        ):
+        if not self._fits(identity):
             return False
+        if labels is not None and not labels.fits(mapping(obj.json, "metadata", "labels")):
+            return _is_requested(identity, self._single_overwritten)
         creator = creator_of(identity, obj.json or {}, left_out(identity, obj.json, self._context), self._context)
         return creator in (Creator.NOBODY, Creator.STARTING_SERVER) or bool(self._requests) or self.is_named(identity)
 
@@ -185,6 +185,30 @@ class Losses:
             elif new is not None:
                 yield Loss(self.objects.decode(new), before, self, change=Change.CREATED)
 
+    def edits_and_additions(self, first: Revision, last: Revision) -> Iterator[Loss]:
+        """What people changed or added in the scope after the revision `first`, up to `last`, oldest first."""
+        source = self.objects.source
+        for revision, item in source.records(Selection(), Revision(first + 1)):
+            if revision.main > last:
+                return
+            if revision.tombstone or not self.concerns(item.key):
+                continue
+            new, before = self.objects.decode(item), Revision(revision.main - 1)
+            if not self.includes(new) or not is_authored(new.identity, new.json, self._context):
+                continue
+            if (stored := source.get(item.key, before)) is None:
+                if not controller_of(new.json):
+                    yield Loss(new, before, self, change=Change.CREATED)
+                continue
+            old = self.objects.decode(stored)
+            if (
+                old.json
+                and new.json
+                and self.differs(old, new.json)
+                and is_edit(old.identity, old.json, new.json, self._context)
+            ):
+                yield Loss(old, before, self, change=Change.CHANGED, after=new.json)
+
     def _loss(self, obj: KubernetesObject, after: JsonObject | None, revision: Revision) -> Iterator[Loss]:
         """The loss, if it is one that `obj` has become `after`."""
         if is_terminating(obj.json) or after == {}:
@@ -254,6 +278,8 @@ class Losses:
         if not identity.resource or is_record(identity.group, identity.resource):
             return False
         wanted = self._scope.namespace
+        if _is_requested(identity, self._single_overwritten):
+            return wanted is None or identity.namespace in ("", wanted)
         place = identity.name if identity.group_resource == "namespaces" else identity.namespace
         if wanted is not None and place != wanted and (place or not self._requests):
             return False

@@ -56,7 +56,7 @@ def _missing(api: ApiServer, everywhere: Right, rights: list[Right]) -> list[Rig
 
 
 def _needed(plan: Plan) -> Iterator[Right]:
-    for identity in (addition.identity for addition in plan.pruned):
+    for identity in (addition.identity for addition in plan.pruned if not addition.is_dependent):
         yield Right("delete", identity.group, identity.resource, identity.namespace)
     for step in plan.writing:
         identity = step.identity

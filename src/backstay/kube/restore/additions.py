@@ -2,29 +2,35 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import replace
 
 from backstay import errors
 from backstay.kube.api_server import ApiServer, Endpoint, Served
-from backstay.kube.compare import compare_objects
-from backstay.kube.compare.noise import STANDARD
 from backstay.kube.export import ExportContext
 from backstay.kube.export.creators import Creator, controller_of, creator_of
+from backstay.kube.export.drift import is_authored
 from backstay.kube.export.exclusions import is_record, left_out
-from backstay.kube.export.references import Reference, owners
+from backstay.kube.export.references import CONTAINERS, Reference
 from backstay.kube.finalizers import pending_deletion
 from backstay.kube.objects.cluster import Objects
+from backstay.kube.restore.cascade import Cascade
+from backstay.kube.restore.conflicts import CHANGED_SINCE_PLAN, has_changed
 from backstay.kube.restore.live_objects import Living
 from backstay.kube.restore.selection import Wanted
 from backstay.kube.restore.steps import Addition, Plan
-from backstay.kube.safe_access import mapping, text
+from backstay.kube.safe_access import mapping, mappings, text
 from backstay.kube.values import Identity, JsonObject
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.wait import poll
 
 _TRIES = 5
-_CLAIM, _DEFINITION = "PersistentVolumeClaim", "CustomResourceDefinition"
-_HOLD_DATA = (_CLAIM, "PersistentVolume", "VolumeSnapshot", "VolumeSnapshotContent", "Namespace", _DEFINITION)
+_DEFINITION = "CustomResourceDefinition"
+STORAGE = ("PersistentVolumeClaim", "PersistentVolume", "VolumeSnapshot", "VolumeSnapshotContent")
+HOLD_DATA = (*STORAGE, *CONTAINERS)
+_ONLY_IF_NAMED = "so --prune deletes it only if you name it as TYPE/NAME"
+_API_SERVERS = ("kube-apiserver", "k3s", "kubelite")
+"""The field managers that create the built-in roles."""
 
 
 class Additions:
@@ -34,26 +40,53 @@ class Additions:
         self._objects, self._wanted, self._living, self._served = objects, wanted, living, served
         self._stored = {_name(head.identity) for head in objects.heads()}
         self._named = {_name(identity) for identity in map(objects.layout.identify, wanted.keys) if identity}
-        self._context = ExportContext(has_selector=self._has_selector, release=served.release)
+        self._context = ExportContext(exists=lambda *_: True, has_selector=self._has_selector, release=served.release)
+        self._cascade = Cascade(())
 
     def find(self, plan: Plan, *, prunes: bool) -> None:
         """Fill `plan.added` and `plan.unlisted`."""
-        for group in self._groups():
+        plan.added += filter(
+            self._is_added, self._list(self._living, self._groups(), self._has_chosen_type, plan.unlisted)
+        )
+        if prunes and plan.added:
+            is_local = all(addition.identity.namespace for addition in plan.added)
+            living = self._living if is_local else self._living.in_all_namespaces()
+
+            def may_depend(kind: str, endpoint: Endpoint) -> bool:
+                return (endpoint.namespaced or not is_local) and self._is_backed_up(kind, endpoint)
+
+            self._cascade = Cascade(self._list(living, self._served.groups(), may_depend, plan.unknown_dependents))
+            for addition in plan.added:
+                addition.why = self._why_kept(addition, plan)
+                addition.is_pruned = not addition.why
+
+    def add_dependents(self, plan: Plan) -> None:
+        """Add what Kubernetes deletes together with the pruned objects, so that it is shown and saved too."""
+        listed = {addition.reference: addition for addition in plan.added}
+        for obj in self._cascade.taken(plan.pruned):
+            if obj.identity.kind in HOLD_DATA or self._creator(obj) in (Creator.NOBODY, Creator.HISTORY):
+                listed[obj.reference] = replace(obj, is_pruned=True, is_dependent=True)
+        plan.added = list(listed.values())
+
+    def _list(
+        self, living: Living, groups: Sequence[str], is_wanted: Callable[[str, Endpoint], bool], unlisted: list[str]
+    ) -> Iterator[Addition]:
+        """The objects of the wanted types. Types that cannot be listed are appended to `unlisted`."""
+        for group in groups:
             try:
                 types = list(self._served.stored_types(group))
             except (errors.ApiForbidden, errors.ApiUnreachable):
                 types = []
-                plan.unlisted += [group] if any(resource.group == group for resource in self._objects.resources) else []
+                unlisted += [group] if any(resource.group == group for resource in self._objects.resources) else []
             for kind, endpoint in types:
                 try:
-                    plan.added += self._of_type(kind, endpoint)
+                    for obj in living.in_namespace(endpoint, kind) if is_wanted(kind, endpoint) else ():
+                        identity = _identity(kind, endpoint, obj)
+                        yield Addition(
+                            identity=identity, living=obj, path=endpoint.path(identity.namespace, identity.name)
+                        )
                 except (errors.ApiForbidden, errors.ApiUnreachable):
-                    plan.unlisted.append(_identity(kind, endpoint, {}).group_resource)
-        if prunes and plan.added:
-            protected = self._owners_of_data(plan)
-            for addition in plan.added:
-                addition.why = self._why_kept(addition, protected)
-                addition.is_pruned = not addition.why
+                    unlisted.append(_identity(kind, endpoint, {}).group_resource)
 
     def _groups(self) -> Sequence[str]:
         resources = self._wanted.resources
@@ -65,15 +98,22 @@ class Additions:
     def _names_containers(self) -> bool:
         return any(resource.startswith(("namespaces", "customresourcedefinitions")) for resource, _, _ in self._named)
 
-    def _of_type(self, kind: str, endpoint: Endpoint) -> Iterator[Addition]:
-        if is_record(endpoint.group, endpoint.resource) or not self._has_chosen_type(kind, endpoint):
-            return
-        for living in self._living.in_namespace(endpoint, kind):
-            identity = _identity(kind, endpoint, living)
-            if _name(identity) in self._stored or not self._is_chosen(identity, living) or controller_of(living):
-                continue
-            if creator_of(identity, living, left_out(identity, living, self._context), self._context) is Creator.NOBODY:
-                yield Addition(identity=identity, living=living, path=endpoint.path(identity.namespace, identity.name))
+    def _is_added(self, obj: Addition) -> bool:
+        if _name(obj.identity) in self._stored or not self._is_chosen(obj.identity, obj.living):
+            return False
+        if _name(obj.identity) in self._named:
+            return True
+        return not controller_of(obj.living) and self._creator(obj) is Creator.NOBODY
+
+    def _creator(self, obj: Addition) -> Creator:
+        """Who has created the object. An object that is being deleted is still in force, so it counts like any other."""
+        identity, metadata = obj.identity, mapping(obj.living, "metadata")
+        whole = {**obj.living, "metadata": {**metadata, "deletionTimestamp": ""}}
+        creator = creator_of(identity, whole, left_out(identity, whole, self._context), self._context)
+        managers = {text(entry, "manager") for entry in mappings(metadata, "managedFields")}
+        if managers and managers.isdisjoint(_API_SERVERS) and is_authored(identity, whole, self._context):
+            return Creator.NOBODY  # also a copy of a built-in role, which has its label
+        return creator
 
     def _has_chosen_type(self, kind: str, endpoint: Endpoint) -> bool:
         wanted, resource = self._wanted, _identity(kind, endpoint, {}).group_resource
@@ -83,6 +123,12 @@ class Additions:
             return any(chosen.group_resource == resource for chosen in wanted.resources)
         if wanted.namespace is not None and not endpoint.namespaced and not wanted.keys:
             return False
+        return self._is_backed_up(kind, endpoint)
+
+    def _is_backed_up(self, kind: str, endpoint: Endpoint) -> bool:
+        if is_record(endpoint.group, endpoint.resource):
+            return False
+        resource = _identity(kind, endpoint, {}).group_resource
         # An aggregated API may keep its objects outside this etcd. Then no backup has them, however old they are.
         is_known = self._objects.resources.of_kind(endpoint.group, kind) is not None
         return is_known or bool(self._living.referred(Reference("apiextensions.k8s.io", _DEFINITION, "", resource)))
@@ -97,31 +143,22 @@ class Additions:
         }
         return not wanted.keys or not self._named.isdisjoint({_name(identity), *containers})
 
-    def _why_kept(self, addition: Addition, protected: set[str]) -> str:
+    def _why_kept(self, addition: Addition, plan: Plan) -> str:
+        if "persistentvolumeclaims" in plan.unknown_dependents:
+            return "claims cannot be listed, so backstay cannot tell whether one would be deleted with it"
+        at_risk = self._cascade.at_risk(addition)
+        namespace = self._wanted.namespace
+        for obj in at_risk if namespace is not None else ():
+            if obj.identity.namespace not in ("", namespace):
+                return f"{obj.reference} would be deleted with it, and is not in the namespace {namespace}"
         if _name(addition.identity) in self._named:
             return ""
-        if addition.identity.kind in _HOLD_DATA:
-            return "it may hold data, so --prune deletes it only if you name it as TYPE/NAME"
-        if text(addition.living, "metadata", "uid") in protected:
-            return "it owns a claim or an object of the backup, so --prune deletes it only if you name it as TYPE/NAME"
+        if addition.identity.kind in HOLD_DATA:
+            return f"it may hold data, {_ONLY_IF_NAMED}"
+        for obj in at_risk:
+            if obj.identity.kind in HOLD_DATA or _name(obj.identity) in self._stored:
+                return f"{obj.reference} would be deleted with it, {_ONLY_IF_NAMED}"
         return ""
-
-    def _owners_of_data(self, plan: Plan) -> set[str]:
-        """The uids of the objects whose deletion would make Kubernetes delete a claim, or an object of the source."""
-        waiting = [(step.identity, step.living) for step in plan.steps if step.living]
-        waiting += [(added.identity, added.living) for added in plan.added if added.identity.kind in _HOLD_DATA]
-        if (claims := self._served.find("v1", _CLAIM)) is not None:
-            waiting += [
-                (_identity(_CLAIM, claims, claim), claim) for claim in self._living.in_namespace(claims, _CLAIM)
-            ]
-        uids: set[str] = set()
-        while waiting:
-            identity, living = waiting.pop()
-            for owner, references in owners(identity, living):
-                if text(owner, "uid") not in uids:
-                    uids.add(text(owner, "uid"))
-                    waiting += [(identity, found) for found in map(self._living.referred, references) if found]
-        return uids
 
     def _has_selector(self, namespace: str, name: str) -> bool:
         return bool(mapping(self._living.referred(Reference("", "Service", namespace, name)), "spec", "selector"))
@@ -131,7 +168,7 @@ def prune(api: ApiServer, additions: Sequence[Addition], wait_seconds: float) ->
     """Delete the objects, and wait until they are gone. An object that stays gets the reason as `why`."""
     waiting = []
     for addition in additions:
-        addition.why = _delete(api, addition)
+        addition.why = "" if addition.is_dependent else _delete(api, addition)
         waiting += [] if addition.why else [addition]
     for _ in poll(SystemClock(), timeout=wait_seconds, interval=0.5):
         for addition in waiting:
@@ -139,6 +176,8 @@ def prune(api: ApiServer, additions: Sequence[Addition], wait_seconds: float) ->
             addition.is_gone = found is None
             if (deletion := pending_deletion(found)) is not None:
                 addition.why = f"it is still being deleted; {deletion}"
+            elif found is not None and addition.is_dependent:
+                addition.why = "Kubernetes has not deleted it with its owner"
             else:
                 addition.why = "" if found is None else "somebody has created it again"
         waiting = [addition for addition in waiting if not addition.is_gone]
@@ -152,8 +191,8 @@ def _delete(api: ApiServer, addition: Addition) -> str:
         found = api.get(addition.path)
         if found is None:
             return ""
-        if compare_objects(addition.living, found, STANDARD):
-            return "somebody changed the object after the restore was planned"
+        if has_changed(addition.living, found):
+            return CHANGED_SINCE_PLAN
         version = {name: text(found, "metadata", name) for name in ("uid", "resourceVersion")}
         answer = api.call("DELETE", addition.path, {"preconditions": version, "propagationPolicy": "Background"})
         if answer.status != 409:

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from backstay.kube.compare import MISSING, FieldChange
+from backstay.kube.compare import MISSING, FieldChange, compare_objects
+from backstay.kube.compare.noise import STANDARD
 from backstay.kube.export import ExportContext
 from backstay.kube.export.drift import drift, written_fields
 from backstay.kube.restore.steps import Action
@@ -13,6 +14,8 @@ from backstay.kube.values import Identity, JsonObject
 
 UNFINISHED = "backstay-unfinished"
 """The field manager of an object that does not have its status and its former field managers back yet."""
+
+CHANGED_SINCE_PLAN = "somebody changed the object after the restore was planned"
 
 _AGGREGATION_CONTROLLER = "clusterrole-aggregation-controller"
 
@@ -49,6 +52,11 @@ def judge(identity: Identity, stored: JsonObject, living: JsonObject | None, con
             return Verdict(Action.FINISH, "it was created again without these parts", lacks)
     why = "the object has changed since the backup" if is_same else "somebody created another object with this name"
     return Verdict(Action.CONFLICT, why, fields)
+
+
+def has_changed(planned: JsonObject, found: JsonObject) -> bool:
+    """Whether an object has other content than the plan has shown and saved. Controllers may write its status at any time."""
+    return bool(compare_objects(planned, found, STANDARD))
 
 
 def is_unfinished(living: JsonObject) -> bool:

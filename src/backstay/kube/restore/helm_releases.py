@@ -8,16 +8,18 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from backstay import errors
-from backstay.errors.suggest import ROUTINE, suggest
+from backstay.errors.suggest import ROUTINE, Command, suggest
 from backstay.kube.helm import RECORD_KINDS, HelmRelease, manifests_of, release_of, revision_of
 from backstay.kube.objects.cluster import Choice, Objects
+from backstay.kube.objects.excerpt import is_excerpt
+from backstay.kube.restore.additions import HOLD_DATA
 from backstay.kube.restore.live_objects import Living
 from backstay.kube.restore.steps import Action, Addition, Plan, Step
 from backstay.kube.safe_access import text
-from backstay.kube.values import Identity, JsonObject
+from backstay.kube.values import Identity, JsonObject, KubernetesObject
 
 
-def keep_releases_whole(plan: Plan, objects: Objects, living: Living) -> None:
+def keep_releases_whole(plan: Plan, objects: Objects, living: Living, helm_options: Command) -> None:
     """Take partial rollbacks out of `plan`, and fill `plan.helm_advice`. Raises `ApiForbidden` if records cannot be listed."""
     replaced = [step.stored for step in plan.of(Action.OVERWRITE, Action.CONFLICT)]
     replaced += [step.stored for step in plan.of(Action.CREATE) if revision_of(step.stored)]
@@ -25,7 +27,8 @@ def keep_releases_whole(plan: Plan, objects: Objects, living: Living) -> None:
     for release in sorted(set(filter(None, map(release_of, replaced)))):
         steps = [step for step in plan.steps if release_of(step.stored) == release]
         added = [addition for addition in plan.added if release_of(addition.living) == release]
-        stored = _records(release, _stored_candidates(objects, release))
+        candidates = list(_stored_candidates(objects, release))
+        stored = _records(release, (obj.json or {} for obj in candidates))
         try:
             present = _records(
                 release, (obj for kind in RECORD_KINDS for obj in living.of_kind(kind, release.namespace))
@@ -36,14 +39,24 @@ def keep_releases_whole(plan: Plan, objects: Objects, living: Living) -> None:
             continue
         if not present or (stored and stored[-1].get("data") == present[-1].get("data")):
             continue
-        if not _goes_back_whole(release, steps, added, stored, present):
+        name = f"the Helm release {release.name} in {release.namespace}"
+        if is_excerpt(objects):  # it has only the records that a restore has replaced
+            has_moved_on = bool(stored) and revision_of(present[-1]) >= revision_of(stored[-1])
+            advice = "was upgraded after these objects were saved; change it with Helm" if has_moved_on else ""
+        elif any(obj.json is None and obj.identity.name.startswith(release.record_prefix) for obj in candidates):
+            advice = "has records that cannot be read in the backup; encrypted ones need --encryption-config"
+        elif _goes_back_whole(release, steps, added, stored, present):
+            advice = ""
+        else:
+            advice = _advice(release, stored, present, helm_options)
+        if advice:
             _hold_back(release, steps, added)
-            plan.helm_advice.append(_advice(release, stored, present))
+            plan.helm_advice.append(f"{name} {advice}")
 
 
-def _stored_candidates(objects: Objects, release: HelmRelease) -> Iterable[JsonObject]:
+def _stored_candidates(objects: Objects, release: HelmRelease) -> Iterable[KubernetesObject]:
     for kind in RECORD_KINDS:
-        yield from (obj.json or {} for obj in objects.objects(Choice(objects.find(kind.lower()), release.namespace)))
+        yield from objects.objects(Choice(objects.find(kind.lower()), release.namespace))
 
 
 def _records(release: HelmRelease, candidates: Iterable[JsonObject]) -> list[JsonObject]:
@@ -79,13 +92,20 @@ def _hold_back(release: HelmRelease, steps: list[Step], added: list[Addition]) -
         addition.is_pruned, addition.why = False, why
 
 
-def _advice(release: HelmRelease, stored: list[JsonObject], present: list[JsonObject]) -> str:
-    name = f"the Helm release {release.name} in {release.namespace}"
+def _advice(release: HelmRelease, stored: list[JsonObject], present: list[JsonObject], helm_options: Command) -> str:
     if not stored:
-        return f"{name} was installed after the backup; to remove it, uninstall it with Helm"
+        return "was installed after the backup; to remove it, uninstall it with Helm"
     deployed = [record for record in stored if text(record, "metadata", "labels", "status") == "deployed"] or stored
     revision, manifests = revision_of(deployed[-1]), manifests_of(deployed[-1])
     if not any(revision_of(record) == revision and manifests_of(record) == manifests for record in present):
-        return f"{name} no longer has the revision of the backup; select all of it, with --prune and --overwrite"
-    rollback = suggest(ROUTINE, "helm rollback {} {} -n {}", release.name, revision, release.namespace)
-    return f"{name} has revision {revision_of(present[-1])} now; return to that of the backup with `{rollback}`"
+        return "no longer has the revision of the backup; select all of it, with --prune and --overwrite"
+    rollback = suggest(ROUTINE, "helm rollback {} {} -n {}{}", release.name, revision, release.namespace, helm_options)
+    lost = sorted(_with_data(manifests_of(present[-1])) - _with_data(manifests))
+    warning = f"first save the data of {', '.join(lost)}, which a rollback deletes, and then " if lost else ""
+    return f"has revision {revision_of(present[-1])} now; {warning}return to that of the backup with `{rollback}`"
+
+
+def _with_data(manifests: list[JsonObject] | None) -> set[str]:
+    return {
+        f"{obj['kind']} {text(obj, 'metadata', 'name')}" for obj in manifests or () if text(obj, "kind") in HOLD_DATA
+    }

@@ -92,6 +92,10 @@ class Living:
         """All objects of a type. If one namespace is restored, those of other namespaces are left out."""
         return list(self._listed(endpoint, kind).values())
 
+    def in_all_namespaces(self) -> Living:
+        """The same objects, without the limit to one namespace."""
+        return self if self._namespace is None else Living(self._api, self._served)
+
     def of_kind(self, kind: str, namespace: str) -> list[JsonObject]:
         """All objects of a kind of the core group in any one namespace."""
         step = Step(

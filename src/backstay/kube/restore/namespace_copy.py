@@ -20,6 +20,7 @@ from backstay.kube.export.exclusions import is_record
 from backstay.kube.export.facts import look_up
 from backstay.kube.export.references import FIRST_NAMESPACE, Reference, needs, pod_of
 from backstay.kube.export.strip_by_kind import LAST_APPLIED
+from backstay.kube.finalizers import is_terminating
 from backstay.kube.objects.cluster import Choice, Objects
 from backstay.kube.objects.excerpt import open_excerpt
 from backstay.kube.resources import is_of_kubernetes
@@ -64,6 +65,11 @@ def copy_namespace(objects: Objects, old: str, new: str) -> NamespaceCopy:
         resource = objects.resources.of_kind(identity.group, identity.kind)
         if is_record(identity.group, identity.resource):
             continue
+        if not identity.namespace and is_terminating(obj.json):
+            raise errors.RestoreRefused(
+                f"the namespace {old} was already being deleted in this state, so it cannot be copied",
+                next_step="choose an earlier state with --at, or an earlier backup",
+            )
         if obj.json is None or resource is None:
             raise errors.RestoreRefused(
                 f"{obj.identity} cannot be read, so the namespace cannot be copied",

@@ -20,7 +20,7 @@ from backstay.kube.export.drift import status_for
 from backstay.kube.export.references import Reference
 from backstay.kube.finalizers import is_terminating, pending_deletion
 from backstay.kube.resources import is_of_kubernetes
-from backstay.kube.restore.conflicts import UNFINISHED, Verdict, is_unfinished
+from backstay.kube.restore.conflicts import CHANGED_SINCE_PLAN, UNFINISHED, Verdict, has_changed, is_unfinished
 from backstay.kube.restore.live_objects import Living
 from backstay.kube.restore.request_bodies import MANAGER, managers, missing_parts, replacement
 from backstay.kube.restore.service_addresses import without
@@ -169,10 +169,15 @@ class Writer:
 
     def _replace(self, step: Step, endpoint: Endpoint, uids: Mapping[str, str]) -> None:
         path = endpoint.path(step.identity.namespace, step.identity.name)
-        changed = replacement(step.identity, step.body, step.living or {})
-        answer = self._api.call("PUT", f"{path}?fieldManager={UNFINISHED}", changed)
-        if answer.status == 409:
-            raise Refused("somebody changed the object after the restore was planned")
+        living = planned = step.living or {}
+        for _ in range(_TRIES):
+            changed = replacement(step.identity, step.body, living)
+            answer = self._api.call("PUT", f"{path}?fieldManager={UNFINISHED}", changed)
+            if answer.status != 409:
+                break
+            living = self._api.get(path) or {}
+            if has_changed(planned, living):
+                raise Refused(CHANGED_SINCE_PLAN)
         if not answer.is_success:
             raise _failure(answer)
         self._give_fields_back(step, endpoint, answer.body, uids)

@@ -20,6 +20,7 @@ from backstay.kube.export.references import Reference, deleted_with, needs, owne
 from backstay.kube.export.strip_by_kind import LAST_APPLIED
 from backstay.kube.finalizers import is_terminating, pending_deletion
 from backstay.kube.objects.cluster import Choice, Objects
+from backstay.kube.objects.excerpt import is_excerpt
 from backstay.kube.objects.existence import Names
 from backstay.kube.resources import is_of_kubernetes
 from backstay.kube.restore.conflicts import Verdict, has_lost_aggregation, is_unfinished, judge
@@ -53,6 +54,7 @@ class Planner:
         is_other_cluster: bool = False,
     ) -> None:
         self._objects = objects
+        self._is_undo = is_excerpt(objects) and not is_other_cluster
         self._living = living
         self._served = served
         self._overwrite = overwrite
@@ -67,6 +69,7 @@ class Planner:
             release=served.release,
         )
         self._wanted = Wanted()
+        self._single_overwritten: set[Reference] = set()
         self._steps: dict[Reference, Step] = {}
         self._referred: dict[Reference, None] = {}
         """The objects that other objects need, in the order in which they were found."""
@@ -81,6 +84,8 @@ class Planner:
     def plan(self, wanted: Wanted) -> Plan:
         """The steps for the chosen objects, for the objects that were deleted with them, and for what they all need."""
         self._wanted = wanted
+        single = self._overwrite if self._is_undo else wanted.overwritten
+        self._single_overwritten = {Reference.to(obj.identity) for obj in map(self._objects.read, single) if obj}
         for obj in choose(self._objects, wanted):
             self._consider(obj)
         deleted = [reference for reference, step in self._steps.items() if _was_deleted(step)]
@@ -163,6 +168,10 @@ class Planner:
             step.why, step.is_expected, step.was_missing = "its disk belongs to another cluster", False, True
         elif why in _IMPOSSIBLE:
             self._give_up(step, str(why))
+            version = text(self._living.referred(step.reference), "metadata", "resourceVersion")
+            if version != str(obj.mod_revision):
+                step.left = why
+                step.problem = step.why if obj.key in self._overwrite else step.problem
         elif why is None or (creator is Creator.NOBODY and why is not Left.DATA):
             self._compare(step, may_overwrite=obj.key in self._overwrite)
         else:
@@ -266,6 +275,8 @@ class Planner:
             return True
         if controller_of(step.stored):  # also if it is an orphan now
             return False
+        if step.reference in self._single_overwritten:
+            return True
         return any(is_authored(step.identity, version, self.context) for version in (step.stored, living))
 
     def _why_not_needed(self, step: Step) -> str:
@@ -382,11 +393,14 @@ class Planner:
         )
 
     def _owners(self, identity: Identity, stored: JsonObject) -> Iterator[tuple[JsonObject, Reference]]:
-        """The owners that the source contains."""
+        """The owners that the source contains. An undo file may lack an owner that the cluster has."""
         for owner, references in owners(identity, stored):
             for reference in references:
                 found, uid = self.stored(reference), text(owner, "uid")
-                if found is not None and uid and text(found.json, "metadata", "uid") == uid:
+                known = found.json if found is not None else None
+                if known is None and self._is_undo:
+                    known = self._living.referred(reference)
+                if uid and text(known, "metadata", "uid") == uid:
                     yield owner, reference
                     break
 

@@ -79,6 +79,8 @@ def replacement(identity: Identity, made: JsonObject, living: JsonObject) -> Jso
     spec = mapping(living, "spec")
     if identity.group_resource == "pods":
         changed["spec"] = _with_images(spec, mapping(made, "spec"))
+    elif identity.group_resource == "persistentvolumes" and text(living, "status", "phase") == "Bound":
+        changed["spec"] = {**mapping(made, "spec"), "claimRef": spec.get("claimRef")}  # or its claim would be Lost
     elif fixed := {name: spec[name] for name in _FIXED.get(identity.group_resource, ()) if name in spec}:
         changed["spec"] = {**mapping(made, "spec"), **fixed}
     return changed

@@ -8,9 +8,10 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.durable import LocalDisk
-from backstay.errors.suggest import READ_ONLY, fragment, suggest
+from backstay.errors.suggest import READ_ONLY, Command, fragment, suggest
 from backstay.kube.api_server import ApiServer, Served
 from backstay.kube.export.references import FIRST_NAMESPACE
+from backstay.kube.history.accidents import EarlierChanges
 from backstay.kube.objects.cluster import Objects
 from backstay.kube.objects.excerpt import is_excerpt
 from backstay.kube.restore.access_review import require_rights
@@ -54,8 +55,12 @@ class Restore:
         is_other_cluster: bool = False,
         is_copy: bool = False,
         prunes: bool = False,
+        earlier: EarlierChanges | None = None,
+        helm_options: Command,
     ) -> None:
-        """`is_copy`: `objects` come from `copy_namespace`."""
+        """`is_copy`: `objects` come from `copy_namespace`. `helm_options` make Helm use the cluster of `api`."""
+        self._earlier = earlier
+        self._helm_options = helm_options
         self._objects = objects
         self._prunes = prunes
         self._api = api
@@ -94,15 +99,19 @@ class Restore:
             self._require_same_cluster()
         plan = self._planner.plan(self._wanted)
         # Otherwise objects would count as added only because the source is incomplete, or is not from Kubernetes at all.
-        if is_excerpt(self._objects) or self._planner.stored(FIRST_NAMESPACE) is None:
-            if self._prunes:
-                raise errors.USAGE.error(
-                    "--prune needs a backup of the whole cluster, but SOURCE has only some objects"
-                )
-            return plan
-        if not self._is_other_cluster and self._wanted.missing_in is None:
-            Additions(self._objects, self._wanted, self._living, self._served).find(plan, prunes=self._prunes)
-        keep_releases_whole(plan, self._objects, self._living)
+        is_whole = not is_excerpt(self._objects) and self._planner.stored(FIRST_NAMESPACE) is not None
+        if self._prunes and not is_whole:
+            raise errors.USAGE.error("--prune needs a backup of the whole cluster, but SOURCE has only some objects")
+        additions = Additions(self._objects, self._wanted, self._living, self._served)
+        if is_whole and not self._is_other_cluster and self._wanted.missing_in is None:
+            additions.find(plan, prunes=self._prunes)
+        keep_releases_whole(plan, self._objects, self._living, self._helm_options)
+        additions.add_dependents(plan)
+        earlier = self._earlier.objects if self._earlier is not None else {}
+        for step in plan.steps:
+            if step.reference in earlier and not step.was_missing and step.action is not Action.CONFLICT:
+                step.is_in_doubt = True
+                step.why = f"it was {earlier[step.reference].value} just before the chosen state"
         return plan
 
     def prepare(self, plan: Plan, undo_file: Path) -> None:
@@ -174,6 +183,13 @@ class Restore:
                 next_step="the API server, a webhook or a controller has changed these fields; check that the new values are right",
             )
         self._require_nothing_added(plan)
+        if self._earlier is not None and (doubted := [step for step in plan.steps if step.is_in_doubt]):
+            raise errors.RestoreConflict(
+                f"{counted(len(doubted), 'object was', 'objects were')} changed or added just before the restored state",
+                why=", ".join(map(_name, doubted[:_MOST_NAMED])),
+                next_step="if that was intended, nothing is left to do. If it was a part of the accident, repeat the command "
+                f"with {fragment('--at {}', self._earlier.at)} to see the differences",
+            )
 
     def _require_nothing_added(self, plan: Plan) -> None:
         if left := [addition for addition in plan.added if not addition.is_gone]:

@@ -30,6 +30,8 @@ class Wanted:
     labels: LabelSelector | None = None
     missing_in: Objects | None = None
     """A later state of the cluster. If it is given, only objects that are missing there are restored."""
+    overwritten: frozenset[bytes] = frozenset()
+    """The objects that --overwrite names as TYPE/NAME. They are restored whatever the other fields say."""
 
 
 def choose(objects: Objects, wanted: Wanted) -> Iterator[KubernetesObject]:
@@ -37,6 +39,7 @@ def choose(objects: Objects, wanted: Wanted) -> Iterator[KubernetesObject]:
 
     If the user names a Namespace or a CustomResourceDefinition, its objects are included, because they were deleted with it.
     """
+    yield from filter(None, map(objects.read, sorted(wanted.overwritten)))
     for obj in _chosen(objects, wanted):
         yield obj
         if obj.key in wanted.keys:

@@ -82,6 +82,8 @@ class Step:
     """Whether the object exists, and only has to be connected with its owner or its claim (`links`)."""
     held: str = ""
     """What delays the deletion of the cluster's object of this name, and what happens when the deletion goes on."""
+    is_in_doubt: bool = False
+    """Whether somebody changed or added the object just before the state of the source, perhaps in the same accident."""
 
     @property
     def is_awaited(self) -> bool:
@@ -93,7 +95,7 @@ class Step:
         """The result, after the verification."""
         if self.problem:
             return Outcome.FAILED
-        if self.action is Action.CONFLICT or self.lasting_differences:
+        if self.action is Action.CONFLICT or self.lasting_differences or self.is_in_doubt:
             return Outcome.DIFFERENT
         if self.is_done:
             return Outcome.RESTORED
@@ -122,9 +124,15 @@ class Addition:
     path: str
     is_pruned: bool = False
     """Whether the plan deletes it."""
+    is_dependent: bool = False
+    """Whether Kubernetes deletes it together with another pruned object."""
     is_gone: bool = False
     why: str = ""
     """Why --prune leaves it."""
+
+    @property
+    def reference(self) -> Reference:
+        return Reference.to(self.identity)
 
 
 @dataclass(slots=True)
@@ -137,6 +145,8 @@ class Plan:
     added: list[Addition] = field(default_factory=list)
     unlisted: list[str] = field(default_factory=list)
     """The types that could not be searched for added objects."""
+    unknown_dependents: list[str] = field(default_factory=list)
+    """The types that could not be searched for objects that Kubernetes deletes together with the pruned ones."""
     helm_advice: list[str] = field(default_factory=list)
     """What to do about each Helm release that the plan does not take back."""
 

@@ -9,6 +9,7 @@ from backstay.durable.atomic_write import make_directories
 from backstay.durable.os_errors import translated
 from backstay.kube.crds import resources_of
 from backstay.kube.export.references import FIRST_NAMESPACE, Reference, needs
+from backstay.kube.keys import Layout
 from backstay.kube.objects.cluster import Objects
 from backstay.kube.objects.excerpt import encode_excerpt
 from backstay.kube.restore.live_objects import Living
@@ -23,11 +24,12 @@ def save_replaced(plan: Plan, objects: Objects, living: Living, file: Path, disk
     definitions = {reference for reference in needed if reference.kind == "CustomResourceDefinition"}
     context = {reference: obj for reference in (FIRST_NAMESPACE, *definitions) if (obj := living.referred(reference))}
     objects.learn(resources_of(context[reference] for reference in definitions & context.keys()))
+    layout = Layout()  # with the default prefix, so that the file can be read without options
     by_key: dict[bytes, JsonObject] = {}
     for reference, obj in (context | saved).items():
         resource = objects.resources.of_kind(reference.group, reference.kind)
         assert resource is not None  # the plan has only types of the source, and types with a definition
-        by_key[objects.layout.key(resource, reference.name, reference.namespace)] = obj
+        by_key[layout.key(resource, reference.name, reference.namespace)] = obj
     with translated(file):
         make_directories(disk, file.parent, 0o700)
     with durable_file(disk, file) as written:

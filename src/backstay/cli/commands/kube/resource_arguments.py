@@ -217,7 +217,7 @@ def replaced(
     for word in (part for argument in words for part in _parts(argument)):
         found = chosen((word,), objects, namespace)
         single |= found.keys
-        for resource in found.resources:
+        for resource in () if found.keys else found.resources:
             scope = namespace if resource.namespaced else None
             whole |= {head.key for head in objects.heads(Choice(resource, scope))}
     return frozenset(single), frozenset(whole)

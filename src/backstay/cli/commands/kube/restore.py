@@ -17,7 +17,7 @@ from backstay.cli.options.shared import Duration
 from backstay.cli.output.line_wrap import wrapped_lines
 from backstay.cli.output.result import show_text
 from backstay.errors import ExitStatus
-from backstay.errors.suggest import OWN, options, suggest
+from backstay.errors.suggest import OWN, Command, fragment, options, suggest
 from backstay.text.plural import counted
 from backstay.text.values import duration_seconds
 
@@ -25,6 +25,7 @@ if TYPE_CHECKING:
     from backstay.cli.output.json_yaml import Plain
     from backstay.kube.history.losses import Present, Scope
     from backstay.kube.restore.steps import Plan
+    from backstay.resolve.last_whole_state import WholeState
 
 _UNDO = "kube-restore"
 _NAMESPACE = re.compile(r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?")
@@ -110,6 +111,7 @@ def command(
     If the API server is down, use `backstay recover`; for keys without Kubernetes, `backstay restore-keys`.
     """
     from backstay.cli.commands.kube.restore_report import plan_text, result_text, warnings_of
+    from backstay.cli.commands.kube.state_choice import use_state
     from backstay.cli.output.tables import printable
     from backstay.kube.api_server import ApiServer, Served, read_access
     from backstay.kube.history.losses import Scope
@@ -129,6 +131,7 @@ def command(
     with ExitStack() as opened:
         api = opened.enter_context(ApiServer(access, call.environment))
         living = Living(api, Served(api), namespace)
+        earlier = None
         if missing_in is None:
             scope = Scope(
                 requests=requests_of(words),
@@ -138,7 +141,9 @@ def command(
                 prunes=prune,
             )
             is_elsewhere = into_other_cluster or to_namespace is not None
-            kube = _with_state(kube, source, None if is_elsewhere else scope, living.present, call)
+            found = _find_state(kube, source, None if is_elsewhere else scope, living.present, call)
+            if found is not None:
+                kube, earlier = use_state(kube, found, call.reporting), found.earlier
         objects, later = opened.enter_context(kube.with_other(source, missing_in, call.reporting))
         heading = f"{source}, revision {objects.revision}  ->  {access.server} ({access.context})"
         head: dict[str, Plain] = {
@@ -158,10 +163,18 @@ def command(
             objects, namespace = copy.objects, to_namespace
         named = chosen(words, objects, namespace, living.has if prune else None)
         single, whole_types = replaced(overwrite, objects, namespace)
-        wanted = Wanted(named.resources, named.keys | single if named.keys else named.keys, namespace, labels, later)
+        wanted = Wanted(
+            resources=named.resources,
+            keys=named.keys | single if named.keys else named.keys,
+            namespace=namespace,
+            labels=labels,
+            missing_in=later,
+            overwritten=single,
+        )
         restore = Restore(
             api, objects, wanted, overwrite=single | whole_types, wait_seconds=duration_seconds(wait),
-            is_other_cluster=into_other_cluster, is_copy=copy is not None, prunes=prune,
+            is_other_cluster=into_other_cluster, is_copy=copy is not None, prunes=prune, earlier=earlier,
+            helm_options=_cluster_options(kubeconfig, "--kube-context", context),
         )  # fmt: skip
         if not call.dry_run:
             try:
@@ -192,7 +205,9 @@ def command(
                 _plain(plan, head, is_verified=False),
                 lambda: wrapped_lines(f"{printable(heading)}\n\n{plan_text(plan)}"),
             )
-            is_whole = not any(step.problem or step.held or step.action is Action.CONFLICT for step in plan.steps)
+            is_whole = not any(
+                step.problem or step.held or step.is_in_doubt or step.action is Action.CONFLICT for step in plan.steps
+            )
             return None if is_whole and plan.added == plan.pruned else ExitStatus.WARNINGS
         count = len(plan.writing)
         if count or plan.pruned:
@@ -204,7 +219,7 @@ def command(
         head["undo"] = undo = _undo_command(plan, undo_file, kubeconfig, context)
         if undo:
             call.reporting.note(
-                f"the objects that are replaced or deleted are saved in {undo_file}, without encryption"
+                f"the objects that are replaced or deleted are saved, without encryption; `{undo}` puts them back"
             )
         try:
             with call.reporting.waiting(f"restoring {count} objects"):
@@ -241,18 +256,26 @@ def _refuse_contradictions(
         )
 
 
-def _with_state(kube: KubeSettings, source: str, scope: Scope | None, present: Present, call: Call) -> KubeSettings:
-    """`kube` with the state of a repository before the last accident in `scope`; without a scope, with its newest state."""
-    from backstay.cli.commands.kube.state_choice import ask_for_state, use_state
+def _find_state(
+    kube: KubeSettings, source: str, scope: Scope | None, present: Present, call: Call
+) -> WholeState | None:
+    """The state of a repository before the last accident in `scope`, or its newest one. None if there is no choice to make."""
+    from backstay.cli.commands.kube.state_choice import ask_for_state
 
     with kube.state_search(source, call.reporting) as search:
         if search is None:
-            return kube
+            return None
         if scope is None:
-            return use_state(kube, search.newest(), call.reporting)
+            return search.newest()
         with call.reporting.waiting("looking for the last accident"):
             choice = search.choose(scope, present)
-    return use_state(kube, ask_for_state(choice, call), call.reporting)
+    return ask_for_state(choice, call)
+
+
+def _cluster_options(kubeconfig: Path | None, context_option: str, context: str) -> Command:
+    """The options with which another command reaches the same cluster."""
+    file = options("--kubeconfig", [kubeconfig] if kubeconfig else [])
+    return fragment("{}{}", file, options(context_option, [context] if context else []))
 
 
 def _undo_command(plan: Plan, file: Path, kubeconfig: Path | None, context: str) -> str:
@@ -263,12 +286,11 @@ def _undo_command(plan: Plan, file: Path, kubeconfig: Path | None, context: str)
     namespaces = {identity.namespace for identity, _ in plan.replaced}
     return suggest(
         OWN,
-        "backstay kube restore {} --overwrite {}{}{}{}",
+        "backstay kube restore {} --overwrite {}{}{}",
         file,
         ",".join(types),
         options("-n", namespaces - {""} if len(namespaces) == 1 else []),
-        options("--kubeconfig", [kubeconfig] if kubeconfig else []),
-        options("--context", [context] if context else []),
+        _cluster_options(kubeconfig, "--context", context),
     )
 
 

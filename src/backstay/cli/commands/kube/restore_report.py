@@ -10,10 +10,12 @@ from backstay.cli.output.object_changes import value_text
 from backstay.cli.output.tables import printable
 from backstay.kube.compare import MISSING, FieldChange
 from backstay.kube.compare.redaction import hidden_field
+from backstay.kube.export import Left
 from backstay.kube.export.creators import Creator
 from backstay.kube.gitops import gitops_tool
 from backstay.kube.redaction import is_secret
 from backstay.kube.resources import is_of_kubernetes
+from backstay.kube.restore.additions import STORAGE
 from backstay.kube.restore.namespace_copy import NamespaceCopy
 from backstay.kube.restore.steps import Action, Addition, Outcome, Plan, Step
 from backstay.kube.restore.volumes import Fate
@@ -45,7 +47,12 @@ def plan_text(plan: Plan) -> str:
     if overwritten := list(plan.of(Action.OVERWRITE)):
         lines += ["OVERWRITE  now -> afterwards", *(line for step in overwritten for line in _overwrite_lines(step))]
     if plan.pruned:
-        lines += ["DELETE  added since the backup", *(f"  {_title(addition)}" for addition in plan.pruned)]
+        lines += [
+            "DELETE  added since the backup",
+            *(f"  {_title(addition)}" for addition in plan.pruned if not addition.is_dependent),
+        ]
+    if dependents := [addition for addition in plan.pruned if addition.is_dependent]:
+        lines += ["DELETED WITH THEM  by Kubernetes", *(f"  {_title(addition)}" for addition in dependents)]
     if kept := sum(1 for _ in plan.of(Action.KEEP)):
         lines.append(f"KEEP    {kept} {plural(kept, 'is', 'are')} as in the backup")
     if awaited := [step for step in plan.steps if step.is_awaited and step.is_expected and step.was_missing]:
@@ -63,6 +70,8 @@ def plan_text(plan: Plan) -> str:
         lines += ["", "CONFLICT  stays as it is, unless you add --overwrite TYPE/NAME", *_differing(conflicts)]
     if staying := [addition for addition in plan.added if not addition.is_pruned]:
         lines += ["", "ADDED  since the backup; only --prune deletes such objects", *_addition_lines(staying)]
+    if doubted := [_title(step) for step in plan.steps if step.is_in_doubt]:
+        lines += ["", f"EARLIER  {_named(doubted)}: changed or added just before this state, which is not undone"]
     if plan.volumes:
         lines += ["", "VOLUMES", *_volumes(plan)]
     again = [_title(step) for step in create if step.identity.group_resource == "jobs.batch"]
@@ -112,7 +121,7 @@ def result_text(plan: Plan, whole: int) -> str:
     for step in plan.steps:
         if step.problem:
             lines.append(f"  {_title(step)}  {printable(step.problem.partition(chr(10))[0])}")
-        elif step.fields or step.action is Action.CONFLICT:
+        elif step.fields or step.is_in_doubt or step.action is Action.CONFLICT:
             lines += _step_lines(step)
     uids = {written.reference: text(written.living, "metadata", "uid") for written in done}
     for step in done:
@@ -133,6 +142,12 @@ def warnings_of(plan: Plan, copy: NamespaceCopy | None) -> Iterator[str]:
         yield f"{tool} manages {names}, and may undo the restore: revert the change in git, or suspend the synchronization"
     if plan.unlisted:
         yield f"these types could not be searched for added objects: {_named(plan.unlisted)}"
+    if plan.pruned and plan.unknown_dependents:
+        yield f"these types could not be searched for objects that go with the deleted ones: {_named(plan.unknown_dependents)}"
+    if storage := [_title(addition) for addition in plan.pruned if addition.identity.kind in STORAGE]:
+        yield f"the files in {_named(storage)} are not saved: with the policy Delete, the storage deletes them for good"
+    if unread := sum(step.left is Left.NOT_READ and not step.problem for step in plan.steps):
+        yield f"{counted(unread, 'object')} may differ from the backup, which cannot be decoded (try --encryption-config)"
     if copy is not None:
         yield from (f"{reference} is not copied: {why}" for reference, why in copy.left_out.items())
         yield from (f"{_title(step)} {note}" for step in plan.writing for note in copy.notes.get(step.reference, ()))
