@@ -51,8 +51,10 @@ def _request(mark: bytes, lease: int, chosen: random.Random) -> Message:
         return requests.Txn((condition,), (_put(key, mark),), (_put(other, mark), Operation(range=requests.Range(key))))
     writes = [_put(each, mark) for each in chosen.sample(KEYS, 3)]
     if kind < 0.96:  # several keys at once
-        return requests.Txn((), (*writes, Operation(range=requests.Range(*EVERYTHING))))
-    return requests.Txn((), (Operation(delete_range=requests.DeleteRange(*EVERYTHING)), _put(b"deleted", mark)))
+        writes.insert(chosen.randrange(4), Operation(range=requests.Range(*EVERYTHING)))
+        return requests.Txn((), tuple(writes))
+    deletion = requests.DeleteRange(*EVERYTHING, prev_kv=chosen.random() < 0.5)
+    return requests.Txn((), (Operation(delete_range=deletion), _put(b"deleted", mark)))
 
 
 def _put(key: bytes, value: bytes) -> Operation:

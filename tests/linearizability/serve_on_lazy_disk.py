@@ -5,7 +5,8 @@
 What is written to the log stays in this process until the sync that belongs to it, which takes its time. So whatever is told
 to anybody too early - an answer, a read of a fresh write, an event of a watch - was told of something that is lost.
 
-Every range of several keys counts as large here, and is answered one key at a time, between the writes of other clients.
+Every range, deletion and batch of events with several keys counts as large here. It is read one key at a time, between the writes
+of other clients.
 """
 
 from __future__ import annotations
@@ -18,8 +19,9 @@ from backstay.cli.app import run
 from backstay.server import startup
 from backstay.server.calls import inbox
 from backstay.server.handler import long_reads
-from backstay.store import range_slices
+from backstay.store import range_slices, state
 from backstay.store.durable import LocalStoreDisk
+from backstay.store.watch import hub
 
 SYNC_SECONDS = 0.004
 
@@ -48,6 +50,6 @@ class LazyDisk(LocalStoreDisk):
 
 if __name__ == "__main__":
     startup.LocalStoreDisk = LazyDisk  # type: ignore[misc]
-    long_reads.MANY_KEYS = range_slices.SLICE_KEYS = 1
+    long_reads.MANY_KEYS = range_slices.SLICE_KEYS = hub.MANY_EVENTS = state.MANY_RECORDS = 1
     inbox.JOINED_AT_ONCE_BYTES = 100
     sys.exit(run(sys.argv[1:]))

@@ -67,8 +67,6 @@ mod _native {
     #[pymodule_export]
     use super::record::{encode_found, find_record, find_records};
     #[pymodule_export]
-    use super::replies::JoinedMessage;
-    #[pymodule_export]
     use super::tables::{newest_of, prefetch_records};
     #[pymodule_export]
     use super::tls::PyTlsConfig;

@@ -1,32 +1,31 @@
 //! Encodes the replies to a list of calls while Python's lock is held, because Python may free them afterwards.
 
 use crate::key_value::KeyValue;
-use crate::wire::{Answer, Header, PREFIX, Rows, Status, framed, prefix, range_response};
+use crate::wire::{Answer, Header, Rows, Status, framed, prefix, range_response};
 use bytes::Bytes;
 use pyo3::exceptions::PyTypeError;
 use pyo3::prelude::*;
 use pyo3::pybacked::PyBackedBytes;
 use pyo3::types::{PyBytes, PyInt, PyList, PyTuple};
 
-/// A large response, joined without Python's lock. The store's thread can pass it on without a copy.
-#[pyclass(frozen)]
-pub struct JoinedMessage(Bytes);
+/// A smaller message is joined, so that it has as few DATA frames as any other message.
+const JOINED_BYTES: usize = 1 << 20;
 
-#[pymethods]
-impl JoinedMessage {
-    #[new]
-    #[allow(clippy::needless_pass_by_value)] // this converts the list only once
-    fn new(py: Python<'_>, parts: Vec<PyBackedBytes>) -> Self {
-        py.detach(|| {
-            let length = parts.iter().map(|part| part.len()).sum();
-            let mut whole = Vec::with_capacity(PREFIX + length);
-            whole.extend_from_slice(&prefix(length));
-            for part in &parts {
-                whole.extend_from_slice(part);
-            }
-            Self(whole.into())
-        })
+/// A message with its gRPC prefix, without a copy of large `parts`. Python frees each part after it was sent. An error if gRPC
+/// cannot express the length.
+pub fn framed_parts(parts: Vec<PyBackedBytes>) -> Result<Vec<Bytes>, Status> {
+    let length: usize = parts.iter().map(|part| part.len()).sum();
+    if u32::try_from(length).is_err() {
+        let text = format!("grpc: message too large ({length} bytes)").into();
+        return Err(Status { code: 8, text });
     }
+    let mut framed = vec![Bytes::copy_from_slice(&prefix(length))];
+    let filled = parts.into_iter().filter(|part| !part.is_empty());
+    framed.extend(filled.map(Bytes::from_owner));
+    if length < JOINED_BYTES {
+        framed = vec![framed.concat().into()];
+    }
+    Ok(framed)
 }
 
 /// Reads a reply: a revision (for a Put), the parts of a range response, a protobuf message, or an error. None if the answer
@@ -41,10 +40,7 @@ pub fn read_reply(header: &Header, reply: &Bound<'_, PyAny>) -> PyResult<Option<
     if reply.is_none() {
         return Ok(None);
     }
-    let Ok(parts) = reply.cast::<PyTuple>() else {
-        let joined = reply.cast::<JoinedMessage>()?.get();
-        return Ok(Some(Answer::Message(joined.0.clone())));
-    };
+    let parts = reply.cast::<PyTuple>()?;
     match parts.len() {
         2 => Ok(Some(Answer::Refusal(read_status(parts)?))),
         4 => {

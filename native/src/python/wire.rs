@@ -5,12 +5,12 @@ use super::call_tuples::Operations;
 use super::journal::Gate;
 use super::notices;
 use super::options::{read_kind, read_options};
-use super::replies::read_reply;
+use super::replies::{framed_parts, read_reply};
 use super::store_thread::StoreThread;
 use super::tls::PyTlsConfig;
 use crate::wire::{
-    Header, ListenerServices, Method, Methods, Names, Output, Server, Shared, Status, Stream,
-    cancel, framed, lock, produce,
+    Answer, Header, ListenerServices, Method, Methods, Names, Output, Server, Shared, Status,
+    Stream, cancel, framed, lock, produce,
 };
 use pyo3::exceptions::{PyOSError, PyValueError};
 use pyo3::prelude::*;
@@ -196,6 +196,30 @@ impl Wire {
         let answer = answer.ok_or_else(|| PyValueError::new_err("the answer must not be None"))?;
         self.add_output(Output::AnswerLater(number, answer));
         Ok(())
+    }
+
+    /// Like `answer`, for a large message.
+    fn answer_in_parts(&self, number: u64, parts: Vec<PyBackedBytes>) {
+        let answer = framed_parts(parts).map_or_else(Answer::Refusal, Answer::Parts);
+        self.add_output(Output::AnswerLater(number, answer));
+    }
+
+    /// Like `send`, for a large message.
+    fn send_in_parts(&self, stream: u64, parts: Vec<PyBackedBytes>) -> usize {
+        let Some(stream) = self.stream(stream) else {
+            return 0;
+        };
+        match framed_parts(parts) {
+            Ok(parts) => {
+                let waiting = stream.will_send(parts.iter().map(|part| part.len()).sum());
+                self.add_output(Output::Parts(stream, parts));
+                waiting
+            }
+            Err(status) => {
+                self.add_output(Output::Abort(stream, status));
+                usize::MAX // no later message may take its place
+            }
+        }
     }
 
     /// Adds a message to a stream; returns how many bytes are now waiting on it.

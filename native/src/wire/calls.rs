@@ -50,6 +50,8 @@ pub enum Answer {
     Put(i64),
     /// A message with its gRPC prefix.
     Message(Bytes),
+    /// A message in parts, the first of which has the gRPC prefix.
+    Parts(Vec<Bytes>),
     /// An error.
     Refusal(Status),
 }

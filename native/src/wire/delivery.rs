@@ -79,6 +79,13 @@ impl Delivery<'_> {
             }
             Output::Message(stream, message) => self.send(&stream, message, 1),
             Output::Messages(stream, messages, count) => self.send(&stream, messages, count),
+            Output::Parts(stream, parts) => {
+                let size: usize = parts.iter().map(Bytes::len).sum();
+                shared.traffic.sent(stream.method.place, 1, size - PREFIX);
+                self.with_session(stream.conn.number, |session| {
+                    session.send_parts(stream.id, parts)
+                });
+            }
             Output::End(stream, status) => {
                 self.with_session(stream.conn.number, |session| session.end(stream.id, status));
             }
@@ -115,6 +122,7 @@ impl Delivery<'_> {
         let (status, size) = match &answer {
             Answer::Put(revision) => (0, put_length(&shared.header, *revision)),
             Answer::Message(message) => (0, message.len()),
+            Answer::Parts(parts) => (0, parts.iter().map(Bytes::len).sum()),
             Answer::Refusal(status) => (status.code, 0),
         };
         self.with_session(waiting.conn.number, |session| {
@@ -126,6 +134,10 @@ impl Delivery<'_> {
                     session.answer(stream, size, |out| shared.header.write_put(out, revision));
                 }
                 Answer::Message(message) => session.answer_with(stream, &message),
+                Answer::Parts(parts) => {
+                    session.send_parts(stream, parts);
+                    session.end(stream, Status::OK);
+                }
                 Answer::Refusal(status) => session.refuse(stream, &status),
             }
             session.wake();

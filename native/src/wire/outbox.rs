@@ -25,6 +25,8 @@ pub enum Output {
     Message(Arc<Stream>, Bytes),
     /// Several messages on a stream, one after the other, and their number.
     Messages(Arc<Stream>, Bytes, usize),
+    /// One message on a stream, in parts.
+    Parts(Arc<Stream>, Vec<Bytes>),
     /// The end of a stream, after its messages.
     End(Arc<Stream>, Status),
     /// The end of a stream now, without the messages that were not sent.

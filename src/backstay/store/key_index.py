@@ -77,6 +77,18 @@ class KeyIndex:
         elif before is None or key in lives.dead:
             lives.created(key, packed)
 
+    def add_tombstones(self, keys: list[bytes], revisions: list[int]) -> None:
+        """The same as `add_packed` for the deletions of many keys that exist."""
+        histories, compactable = self._histories, self._compactable
+        for key, packed in zip(keys, revisions, strict=True):
+            before = histories[key]
+            if isinstance(before, int):
+                histories[key] = [before, packed]
+                compactable[key] = None
+            else:
+                before.append(packed)
+        self._lives.deleted_all(keys, revisions)
+
     def add_all(self, heads: Iterable[tuple[int, bytes, int]]) -> None:
         """The same as `add_packed` for many records, to load a store.
 
@@ -298,6 +310,15 @@ class KeyLives:
         """Note that a key was deleted at this revision."""
         self.mark_dead(key)
         self._note(key, packed)
+
+    def deleted_all(self, keys: list[bytes], revisions: list[int]) -> None:
+        """The same as `deleted` for many keys that exist."""
+        self.dead.update(keys)
+        self._in_order.add_all(keys)
+        self._revisions += revisions
+        self._keys += keys
+        if len(self._revisions) > MOST_CHANGES:
+            self.forget_before(self._revisions[-MOST_CHANGES // 2])
 
     def mark_dead(self, key: bytes) -> None:
         """Note that a key is deleted, without the revision."""

@@ -23,6 +23,11 @@ class LeaseTable:
             self._lease_of[key] = LeaseId(lease)
             self._keys.setdefault(LeaseId(lease), set()).add(key)
 
+    def detach_all(self, keys: list[bytes]) -> None:
+        """Detach `keys` from their leases."""
+        for key in self._lease_of.keys() & keys:
+            self._keys[self._lease_of.pop(key)].discard(key)
+
     def keys(self, lease: LeaseId) -> list[bytes]:
         """The keys attached to `lease`, in order."""
         return sorted(self._keys.get(lease, ()))

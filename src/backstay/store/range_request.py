@@ -116,6 +116,15 @@ def stops_at_limit(request: requests.Range) -> bool:
     return request.sort_order == SortOrder.NONE or is_in_key_order(request)
 
 
+def most_keys(state: StoreState, request: requests.Range) -> int:
+    """How many keys `request` reads at most. A single key does not count."""
+    if request.count_only or not request.range_end:
+        return 0
+    within = key_range(request.key, request.range_end)
+    keys = state.index.count_known(*within) if request.revision > 0 else state.index.count(*within)
+    return min(keys, request.limit) if stops_at_limit(request) else keys
+
+
 def read_piece(
     state: StoreState, within: KeyRange, at: Revision | None, limit: int, *, keys_only: bool
 ) -> tuple[bytes, bytes | None]:

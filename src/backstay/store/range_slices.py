@@ -1,7 +1,6 @@
 """Answers a range over many keys in slices, with the same result as `range_request.read_range`.
 
-A generator yields after each slice. The store may change in between, because every slice is read at the same revision. The caller
-must drop the generator if that revision is compacted.
+A generator yields after each slice. The store may change in between, because every slice is read from the same `ReadView`.
 
 A sorted range first ranks its keys, and then loads only the values that belong to the answer.
 """
@@ -9,24 +8,25 @@ A sorted range first ranks its keys, and then loads only the values that belong 
 from __future__ import annotations
 
 import heapq
-from collections.abc import Generator, Iterator
+import sys
+from collections.abc import Callable, Generator, Iterator
 from itertools import chain, islice
 from operator import itemgetter
-from typing import NamedTuple
+from typing import NamedTuple, TypeVar
 
 from backstay.formats import requests
-from backstay.formats.mvcc import KeyValue, encode_rows
+from backstay.formats.mvcc import KeyValue, encode_key_value, encode_rows
+from backstay.formats.protowire import bytes_field
 from backstay.formats.requests import SortOrder, SortTarget
-from backstay.store.key_index import MAIN_SHIFT
 from backstay.store.key_ranges import KeyRange, key_range
 from backstay.store.range_request import SORT_KEYS, has_filters, is_in_key_order, passes_filters, stops_at_limit
-from backstay.store.state import StoreState
-from backstay.text.values import Revision
+from backstay.store.read_view import ReadView, UnreadRows
 
 SLICE_KEYS = 500
 SLICE_BYTES = 1 << 20
 """If values are large, a slice of the answer has fewer keys, so that it has about this size."""
 
+_Item = TypeVar("_Item")
 _Ranked = tuple[int | bytes, bytes]
 """What a key is sorted by, and the key."""
 _RANK = itemgetter(0)
@@ -39,39 +39,57 @@ class EncodedRows(NamedTuple):
     more: bool
 
 
-def read_in_slices(state: StoreState, request: requests.Range, at: Revision) -> Generator[None, None, EncodedRows]:
-    """The rows for a checked `request` at revision `at`. Raises `FormatError` and `Refused`."""
+def read_in_slices(rows: UnreadRows) -> Generator[None, None, EncodedRows]:
+    """The rows of a RangeResponse. Raises `FormatError` and `Refused`."""
+    view, request = rows
     if request.count_only:
         return EncodedRows([], more=False)
-    keys: Iterator[bytes] = chain.from_iterable(_key_slices(state, request, at))
+    keys: Iterator[bytes] = chain.from_iterable(_key_slices(view, request))
     if not is_in_key_order(request):
-        keys = yield from _sorted_keys(state, request, at)
-
+        keys = yield from _sorted_keys(view, request)
     wanted = islice(keys, request.limit if request.limit > 0 else None)
-    slices: list[bytes] = []
-    size = 1
-    while some := list(islice(wanted, size)):
-        slices.append(_encode(state, request, some, at))
-        size = min(4 * size, SLICE_KEYS, 1 + size * SLICE_BYTES // len(slices[-1]))
-        yield
+    slices = yield from encode_in_slices(wanted, lambda some: _encode(view, request, some))
     return EncodedRows(slices, more=next(keys, None) is not None)
 
 
-def _key_slices(state: StoreState, request: requests.Range, at: Revision) -> Iterator[list[bytes]]:
+def read_deleted_in_slices(rows: UnreadRows) -> Generator[None, None, list[bytes]]:
+    """The rows of a DeleteRangeResponse. Raises `FormatError` and `Refused`."""
+
+    def encode(keys: list[bytes]) -> bytes:
+        items = rows.view.state.opened_all(rows.view.read_all(keys))
+        return b"".join(bytes_field(3, encode_key_value(item)) for item in items)
+
+    return encode_in_slices(chain.from_iterable(_key_slices(*rows)), encode)
+
+
+def encode_in_slices(
+    items: Iterator[_Item], encode: Callable[[list[_Item]], bytes]
+) -> Generator[None, None, list[bytes]]:
+    """Encode `items`, at most `SLICE_KEYS` or about `SLICE_BYTES` at a time."""
+    slices: list[bytes] = []
+    size = 1
+    while some := list(islice(items, size)):
+        slices.append(encode(some))
+        size = min(4 * size, SLICE_KEYS, 1 + size * SLICE_BYTES // len(slices[-1]))
+        yield
+    return slices
+
+
+def _key_slices(view: ReadView, request: requests.Range) -> Iterator[list[bytes]]:
     """The keys that matter for the answer, in key order. Each slice is looked up anew, because writes change the index."""
     start, end = key_range(request.key, request.range_end)
-    left = request.limit + 1 if stops_at_limit(request) else len(state.index)
-    while keys := list(islice(state.keys(KeyRange(start, end), at), min(SLICE_KEYS, left))):
+    left = request.limit + 1 if stops_at_limit(request) else sys.maxsize
+    while keys := list(islice(view.keys(KeyRange(start, end)), min(SLICE_KEYS, left))):
         yield keys
         start, left = keys[-1] + b"\0", left - len(keys)
 
 
-def _sorted_keys(state: StoreState, request: requests.Range, at: Revision) -> Generator[None, None, Iterator[bytes]]:
+def _sorted_keys(view: ReadView, request: requests.Range) -> Generator[None, None, Iterator[bytes]]:
     """The keys that pass the filters, in the order of the answer. Keys of equal rank stay in key order."""
     descends = request.sort_order == SortOrder.DESCEND
     runs: list[list[_Ranked]] = []
-    for keys in _key_slices(state, request, at):
-        ranked = _rank(state, request, keys, at)
+    for keys in _key_slices(view, request):
+        ranked = _rank(view, request, keys)
         if 0 < request.limit <= SLICE_KEYS:  # keep only the best so far, and one more
             runs = [sorted(chain(*runs, ranked), key=_RANK, reverse=descends)[: request.limit + 1]]
         else:
@@ -80,24 +98,24 @@ def _sorted_keys(state: StoreState, request: requests.Range, at: Revision) -> Ge
     return (key for _, key in heapq.merge(*runs, key=_RANK, reverse=descends))
 
 
-def _rank(state: StoreState, request: requests.Range, keys: list[bytes], at: Revision) -> list[_Ranked]:
+def _rank(view: ReadView, request: requests.Range, keys: list[bytes]) -> list[_Ranked]:
     """Those of `keys` that pass the filters, with their ranks. Records are read only if the index does not know enough."""
     target = request.sort_target
     if target in (SortTarget.KEY, SortTarget.MOD) and not (request.min_create_revision or request.max_create_revision):
-        revisions = [packed >> MAIN_SHIFT for packed in state.index.newest_of(keys, at)]
+        revisions = view.mod_revisions(keys)
         if not has_filters(request):
             return list(zip(keys if target == SortTarget.KEY else revisions, keys, strict=True))
         items = [KeyValue(key, mod_revision=revision) for key, revision in zip(keys, revisions, strict=True)]
     else:
-        items = state.read_all(keys, at)
+        items = view.read_all(keys)
     if has_filters(request):
         items = [item for item in items if passes_filters(item, request)]
     if target == SortTarget.VALUE:
-        items = state.opened_all(items)
+        items = view.state.opened_all(items)
     return [(SORT_KEYS[target](item), item.key) for item in items]
 
 
-def _encode(state: StoreState, request: requests.Range, keys: list[bytes], at: Revision) -> bytes:
+def _encode(view: ReadView, request: requests.Range, keys: list[bytes]) -> bytes:
     if request.keys_only and request.sort_target == SortTarget.VALUE:  # only then does etcd show the leases
-        return encode_rows(item._replace(value=b"") for item in state.read_all(keys, at))
-    return state.encode_all(keys, at, keys_only=request.keys_only)
+        return encode_rows(item._replace(value=b"") for item in view.read_all(keys))
+    return view.encode_all(keys, keys_only=request.keys_only)

@@ -10,6 +10,7 @@ from typing import NamedTuple
 
 from backstay.formats.mvcc import KeyValue
 from backstay.formats.schema import Alarm, Lease, Permission
+from backstay.store.read_view import UnreadRows
 from backstay.text.values import Revision
 
 
@@ -27,6 +28,8 @@ class RangeAnswer(NamedTuple):
     items: tuple[KeyValue, ...] = ()
     more: bool = False
     total: int = 0
+    unread: UnreadRows | None = None
+    """Stands for `items` and `more` if the request's `ReadBudget` was too small."""
 
 
 class DeleteAnswer(NamedTuple):
@@ -35,6 +38,8 @@ class DeleteAnswer(NamedTuple):
     revision: Revision
     deleted: int = 0
     previous: tuple[KeyValue, ...] = ()
+    unread: UnreadRows | None = None
+    """Stands for `previous` if the request's `ReadBudget` was too small."""
 
 
 class TxnAnswer(NamedTuple):

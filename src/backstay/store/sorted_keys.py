@@ -34,7 +34,7 @@ class SortedKeys:
             self._settle()
 
     def add_all(self, keys: Iterable[bytes]) -> None:
-        """Add many new keys, while a store is loaded."""
+        """Add many new keys."""
         self._unsorted += keys
 
     def remove(self, key: bytes) -> None:

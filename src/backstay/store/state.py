@@ -11,7 +11,8 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import partial
-from itertools import takewhile
+from itertools import groupby, takewhile
+from operator import attrgetter
 
 from backstay.formats import membership, mvcc, schema
 from backstay.formats.encryption_metadata import SealingNote, encode_sealing_note
@@ -32,6 +33,8 @@ DEFAULT_MINIMUM_LEASE_TTL = 2
 
 EMPTY_STORE = Revision(1)
 
+MANY_RECORDS = 1_000
+"""In a larger revision, the deletions are added together."""
 _RECORDS_PER_STEP = 1_000
 """Records to remove from memory in one step, which takes a few milliseconds."""
 
@@ -220,6 +223,27 @@ class StoreState:
 
     def append(self, records: list[Record]) -> None:
         """Add `records`, which all belong to the next revision."""
+        if len(records) <= MANY_RECORDS:
+            self._append_each(records)
+            return
+        for is_deletion, run in groupby(records, attrgetter("revision.tombstone")):
+            if is_deletion:
+                self._append_tombstones(list(run))
+            else:
+                self._append_each(run)
+
+    def _append_tombstones(self, records: list[Record]) -> None:
+        """The same as `_append_each` for consecutive deletions of existing keys, several times faster."""
+        revisions = list(range(pack(records[0].revision), pack(records[-1].revision) + 1, 1 << SUB_SHIFT))
+        items = [record.item for record in records]
+        keys = [item.key for item in items]
+        self._recent.update(zip(revisions, items, strict=True))
+        self._recent_revisions += revisions
+        self.index.add_tombstones(keys, revisions)
+        self.leases.detach_all(keys)
+        self.revision = Revision(records[0].revision.main)
+
+    def _append_each(self, records: Iterable[Record]) -> None:
         for revision, item in records:
             packed = pack(revision)
             self._recent[packed] = item

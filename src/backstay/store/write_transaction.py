@@ -11,14 +11,16 @@ from __future__ import annotations
 
 import heapq
 from collections.abc import Iterable, Iterator
+from dataclasses import replace
 
 from backstay.formats import requests
 from backstay.formats.mvcc import KeyValue, Record, RevisionKey
 from backstay.formats.requests import Message, Operation
-from backstay.store import request_errors
+from backstay.store import range_request, request_errors
 from backstay.store.key_ranges import KeyRange, key_range
+from backstay.store.read_view import ReadBudget, ReadView, UnreadRows
 from backstay.store.request_errors import Refused
-from backstay.store.responses import DeleteAnswer, PutAnswer
+from backstay.store.responses import DeleteAnswer, PutAnswer, RangeAnswer
 from backstay.store.state import StoreState
 from backstay.text.values import LeaseId, Revision
 
@@ -26,7 +28,8 @@ from backstay.text.values import LeaseId, Revision
 class WriteBatch:
     """Writes on top of `state`, all with the next main revision and sub revisions 0, 1, 2, ... in order."""
 
-    def __init__(self, state: StoreState) -> None:
+    def __init__(self, state: StoreState, budget: ReadBudget | None = None) -> None:
+        self._budget = budget
         self.records: list[Record] = []
         self._state = state
         self._main = state.revision + 1
@@ -82,6 +85,22 @@ class WriteBatch:
         """See `StoreState.opened`."""
         return self._state.opened_all(items)
 
+    def read_range(self, request: requests.Range) -> RangeAnswer:
+        """Answer a range. Its rows stay unread if they exceed the budget. Raises `Refused`."""
+        view = self if self._newest else self._state
+        if (unread := self._postpone(request)) is None:
+            return range_request.read_range(view, request)
+        return range_request.read_range(view, replace(request, count_only=True))._replace(unread=unread)
+
+    def _postpone(self, request: requests.Range) -> UnreadRows | None:
+        if self._budget is None:
+            return None
+        is_past = request.revision > 0
+        at = Revision(request.revision) if is_past else self._state.revision
+        if self._budget.spend(range_request.most_keys(self._state, request), at):
+            return None
+        return UnreadRows(view=ReadView(self._state, at, {} if is_past else self._newest), request=request)
+
     def put(self, request: requests.Put) -> PutAnswer:
         """Write one key. Raises `Refused`."""
         if request.lease and LeaseId(request.lease) not in self._state.leases.granted:
@@ -97,7 +116,8 @@ class WriteBatch:
             value=self._value(request, before),
             lease=before.lease if before and request.ignore_lease else request.lease,
         )
-        self._write(item, tombstone=False)
+        self.records.append(Record(RevisionKey(self._main, len(self.records), False), item))
+        self._newest[item.key] = item
         if self._state.sealing is not None:
             self._done.append(Operation(put=requests.Put(item.key, item.value, item.lease)))
         return PutAnswer(self.revision, self._state.opened(before) if request.prev_kv and before else None)
@@ -111,23 +131,22 @@ class WriteBatch:
     def delete_range(self, request: requests.DeleteRange) -> DeleteAnswer:
         """Delete the keys of a range, in key order."""
         keys = list(self.keys(key_range(request.key, request.range_end)))
-        previous = [self.read(key) for key in keys] if request.prev_kv else []
+        unread = self._postpone(requests.Range(request.key, request.range_end)) if request.prev_kv else None
+        previous = self.opened_all(self.read_all(keys)) if request.prev_kv and unread is None else []
         self.delete(keys)
         if self._state.sealing is not None:
             self._done.append(Operation(delete_range=requests.DeleteRange(request.key, request.range_end)))
-        return DeleteAnswer(
-            self.revision, len(keys), tuple(self._state.opened(item) for item in previous if item is not None)
-        )
+        return DeleteAnswer(self.revision, len(keys), tuple(previous), unread)
 
     def delete(self, keys: list[bytes]) -> None:
         """Delete `keys`, all of which exist."""
-        for key in keys:
-            self._write(KeyValue(key), tombstone=True)
+        main, new = self._main, tuple.__new__  # three times as fast as calling the classes
+        self.records += [
+            new(Record, (new(RevisionKey, (main, sub, True)), new(KeyValue, (key, 0, 0, 0, b"", 0))))
+            for sub, key in enumerate(keys, len(self.records))
+        ]
+        self._newest |= dict.fromkeys(keys)
 
     def commit(self) -> None:
         """Make the writes part of the store."""
         self._state.append(self.records)
-
-    def _write(self, item: KeyValue, *, tombstone: bool) -> None:
-        self.records.append(Record(RevisionKey(self._main, len(self.records), tombstone), item))
-        self._newest[item.key] = None if tombstone else item

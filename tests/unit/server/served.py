@@ -47,6 +47,9 @@ class NotingTransport:
         self.sent.setdefault(stream, []).append(body)
         return self.backlog + len(body)
 
+    def send_in_parts(self, stream: StreamId, parts: list[bytes]) -> int:
+        return self.send(stream, b"".join(parts))
+
     def send_all(self, streams: Sequence[StreamId], start: bytes, middles: Sequence[bytes], end: bytes) -> int:
         return max(self.send(stream, start + middle + end) for stream in streams for middle in middles)
 

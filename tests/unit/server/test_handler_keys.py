@@ -297,7 +297,7 @@ def test_a_long_range_read_in_pieces_is_the_range(asked: dict[str, int]) -> None
     assert rpc.RangeResponse.FromString(reply) == range_response(header, expected)
 
 
-def test_a_long_range_that_a_compaction_overtakes_begins_again_or_is_refused() -> None:
+def test_a_long_range_is_not_overtaken_by_a_compaction() -> None:
     served = _filled(2_500)
     for number, revision in ((5, 0), (6, 3_000)):
         asked = rpc.RangeRequest(key=b"0", range_end=b"9", revision=revision)
@@ -306,11 +306,11 @@ def test_a_long_range_that_a_compaction_overtakes_begins_again_or_is_refused() -
     newest = served.engine.state.revision
     served.ask(Op.COMPACT, rpc.CompactionRequest(revision=newest), rpc.CompactionResponse)
     served.run_posted()
-    assert served.transport.answered[CallId(6)] == (11, "etcdserver: mvcc: required revision has been compacted")
-    reply = served.transport.answered[CallId(5)]
-    assert isinstance(reply, bytes)
-    response = rpc.RangeResponse.FromString(reply)
-    assert (response.header.revision, response.count, len(response.kvs)) == (newest, 2_501, 2_501)
+    for number, keys in ((5, 2_500), (6, 2_249)):
+        reply = served.transport.answered[CallId(number)]
+        assert isinstance(reply, bytes)
+        response = rpc.RangeResponse.FromString(reply)
+        assert (response.header.revision, response.count, len(response.kvs)) == (newest - 1, keys, keys)
 
 
 @pytest.mark.parametrize("revision", [0, 90], ids=["newest", "earlier"])

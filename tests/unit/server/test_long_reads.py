@@ -9,17 +9,29 @@ import pytest
 
 from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.formats import requests
-from backstay.server.calls.contract import CallId
+from backstay.server.calls.contract import CallId, StreamId
 from backstay.server.calls.methods import Op
 from backstay.server.handler import long_reads
 from backstay.server.handler.request_decoder import request_of
 from backstay.server.handler.response_encoder import encode_txn_response, range_response
+from backstay.server.handler.watch import SLOW_BYTES
 from backstay.store import range_slices
 from backstay.store.responses import RangeAnswer, TxnAnswer
+from backstay.store.watch import hub
+from backstay.text.values import LeaseId
+from tests.support.sampling import few
 from tests.unit.server.served import CONN, HandlerWithStore, grant_everything_to_root, log_in
 
 CALL = CallId(5)
+STREAM = StreamId(99)
 LEASE = 7
+WATCHES: list[dict[str, Any]] = [
+    {"key": b"0", "range_end": b"\0", "prev_kv": True, "start_revision": 1},
+    {"key": b"0", "range_end": b"1"},
+    {"key": b"0", "range_end": b"1", "fragment": True},
+    {"key": b"04", "range_end": b"13", "filters": ["NOPUT"]},
+    {"key": b"06", "filters": ["NODELETE"], "start_revision": 3},
+]
 EVERYTHING = rpc.RangeRequest(key=b"0", range_end=b"9")
 
 
@@ -87,13 +99,91 @@ def test_a_transaction_in_slices_equals_the_transaction_at_once(served: HandlerW
         assert answer_between_writes(served, Op.TXN, asked.SerializeToString(), random) == expected, asked
 
 
+def any_operations(random: Random, newest: int, keys: list[int]) -> list[rpc.RequestOp]:
+    """Ranges between writes. Each write takes one of `keys`, which are even."""
+    operations = []
+    for kind in random.choices(("range", "range", "put", "delete", "txn"), k=5):
+        if kind == "range" or not keys:
+            operations.append(rpc.RequestOp(request_range=any_range(random, newest)))
+            continue
+        key = keys.pop()
+        if kind == "put":
+            put = rpc.PutRequest(key=b"%02d" % key, value=b"new", lease=random.choice((0, LEASE)))
+            operations.append(rpc.RequestOp(request_put=put))
+        elif kind == "delete":
+            deletion = rpc.DeleteRangeRequest(key=b"%02d" % key, range_end=b"%02d" % (key + 2), prev_kv=True)
+            operations.append(rpc.RequestOp(request_delete_range=deletion))
+        else:
+            operations.append(rpc.RequestOp(request_txn=rpc.TxnRequest(success=any_operations(random, newest, keys))))
+    return operations
+
+
+def history_of(seed: int) -> tuple[object, ...]:
+    """The answers, the events and the last state of writes and compactions that do not wait for each other's answers."""
+    served, random = HandlerWithStore(), Random(seed)
+    state, transport = served.engine.state, served.transport
+    served.engine.execute(requests.LeaseGrant(50, LEASE))
+    for _ in range(25):
+        write(served, random)
+    served.handle((Op.OPEN, CONN, None, STREAM, Op.WATCH, b""))
+    for options in WATCHES:
+        create = rpc.WatchRequest(create_request=rpc.WatchCreateRequest(**options))
+        served.handle((Op.MESSAGE, CONN, None, STREAM, Op.WATCH, create.SerializeToString()))
+    is_slow = seed % 2
+    if not is_slow:
+        served.run_posted()
+    for call in map(CallId, range(30)):
+        txn = rpc.TxnRequest(success=any_operations(random, state.revision, random.sample(range(0, 20, 2), 10)))
+        deletion = rpc.DeleteRangeRequest(key=b"05", range_end=b"15", prev_kv=True)
+        op, body = (Op.TXN, txn) if call % 8 else (Op.DELETE_RANGE, deletion)
+        (transport.answered[call],) = served.handle((op, CONN, None, body.SerializeToString(), call))
+        served.put(b"%02d" % random.randrange(20))
+        write(served, random)
+        if is_slow:
+            transport.backlog = random.choice((0, 0, SLOW_BYTES))
+            served.tick()
+        elif call > 24:
+            served.engine.execute(requests.Compaction(state.revision))
+            served.engine.drop_history()
+        for _ in range(random.randrange(40)):
+            if transport.posted:
+                transport.posted.pop(0)()
+    transport.backlog = 0
+    served.tick()
+    served.run_posted()
+    events: dict[int, list[object]] = {}
+    for response in map(rpc.WatchResponse.FromString, transport.sent[STREAM]):
+        assert not response.canceled
+        events.setdefault(response.watch_id, []).extend(response.events)
+    return transport.answered, events, list(state.records()), state.leases.keys(LeaseId(LEASE))
+
+
+@pytest.mark.parametrize("seed", few(range(100), 8))
+def test_writes_and_their_events_in_slices_equal_those_at_once(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    at_once = history_of(seed)
+    monkeypatch.setattr(long_reads, "MANY_KEYS", 3)
+    monkeypatch.setattr(range_slices, "SLICE_KEYS", 4)
+    monkeypatch.setattr(hub, "MANY_EVENTS", 3)
+    monkeypatch.setattr("backstay.store.state.MANY_RECORDS", 1)
+    assert history_of(seed) == at_once
+
+
+def test_a_compaction_waits_for_a_range_while_others_are_served(served: HandlerWithStore) -> None:
+    served.handle((Op.RANGE, CONN, None, EVERYTHING.SerializeToString(), CALL))
+    served.put(b"other")
+    compaction = rpc.CompactionRequest(revision=served.engine.state.revision).SerializeToString()
+
+    assert served.handle((Op.COMPACT, CONN, None, compaction, CallId(6))) == [None]
+    assert served.put(b"other") and not served.transport.answered
+    served.run_posted()
+    assert list(served.transport.answered) == [CALL, 6]
+
+
 def test_constant_compactions_do_not_starve_a_range(served: HandlerWithStore) -> None:
     served.handle((Op.RANGE, CONN, None, EVERYTHING.SerializeToString(), CALL))
 
-    for _ in range(long_reads.MAX_RESTARTS):
-        served.put(b"other")
-        served.engine.execute(requests.Compaction(served.engine.state.revision))
-        served.transport.posted.pop(0)()
+    served.put(b"other")
+    served.engine.execute(requests.Compaction(served.engine.state.revision))
 
     assert isinstance(served.transport.answered[CALL], bytes)
 

@@ -90,7 +90,7 @@ pub(super) struct Sending {
     pub is_blocked: bool,
     /// Python wants a notice when the client has read most of the `messages`.
     pub wants_room: bool,
-    /// Each entry has one message, or several for watches of one stream.
+    /// Each entry has one message, a part of one, or several for watches of one stream.
     pub messages: VecDeque<Bytes>,
     /// How much is left of a message whose beginning is sent.
     pub unfinished: usize,

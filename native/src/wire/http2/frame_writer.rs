@@ -83,6 +83,13 @@ impl Session {
         }
     }
 
+    /// Sends one message. The first of its `parts` has the gRPC prefix, and none is empty.
+    pub fn send_parts(&mut self, stream: u32, parts: Vec<Bytes>) {
+        for part in parts {
+            self.send(stream, part);
+        }
+    }
+
     /// Sends the header fields of an answer that is not gRPC. `send` and `end` send its body.
     pub fn send_http_headers<'a>(
         &mut self,
@@ -245,7 +252,7 @@ impl Session {
                     message.len()
                 };
             }
-            let part = left.min(sending.unfinished);
+            let part = left.min(sending.unfinished).min(message.len());
             write_frame_header(&mut self.out, part, kind::DATA, 0, stream);
             self.out.extend_from_slice(&message[..part]);
             message.advance(part);

@@ -115,6 +115,10 @@ class Transport(Protocol):
         """Send a message on a stream; returns how many bytes the client has not taken yet. 0 if the stream does not exist."""
         ...
 
+    def send_in_parts(self, stream: StreamId, parts: list[bytes]) -> int:
+        """Like `send`, for a message that may be so large that it should not be copied."""
+        ...
+
     def send_all(self, streams: Sequence[StreamId], start: bytes, middles: Sequence[bytes], end: bytes) -> int:
         """Send the same messages on each of `streams`: one for each of `middles`, between `start` and `end`.
 

@@ -213,6 +213,9 @@ class Inbox:
         self._give(open_call.outgoing.release, body)
         return open_call.outgoing.waiting_bytes
 
+    def send_in_parts(self, stream: StreamId, parts: list[bytes]) -> int:
+        return self.send(stream, b"".join(parts))
+
     def send_all(self, streams: Sequence[StreamId], start: bytes, middles: Sequence[bytes], end: bytes) -> int:
         bodies = [b"".join((start, middle, end)) for middle in middles]
         return max(self.send(stream, body) for stream in streams for body in bodies)
@@ -241,25 +244,22 @@ class Inbox:
             self.answer(call, b"".join(parts))
             return
 
-        def joined(answer: Future[Callable[[], None]]) -> None:
+        def joined(answer: Future[bytes]) -> None:
             self._joining.discard(call)
             if not answer.cancelled():
-                answer.result()()
+                self.answer(call, answer.result())
 
         self._joining.add(call)
         with contextlib.suppress(RuntimeError):  # the workers have stopped, because the server is shutting down
-            joining = self._workers.submit(self._join_and_free, call, parts)
+            joining = self._workers.submit(self._join_and_free, parts)
             joining.add_done_callback(lambda answer: self.post(partial(joined, answer)))
 
-    def _join_and_free(self, call: CallId, parts: list[bytes]) -> Callable[[], None]:
-        answer = self._join(call, parts)
+    @staticmethod
+    def _join_and_free(parts: list[bytes]) -> bytes:
+        whole = b"".join(parts)  # without Python's lock
         while parts:
             parts.pop()  # one at a time, so that the store's thread can run in between
-        return answer
-
-    def _join(self, call: CallId, parts: list[bytes]) -> Callable[[], None]:
-        """Runs on a worker, without Python's lock. Returns the function that answers the call."""
-        return partial(self.answer, call, b"".join(parts))
+        return whole
 
     def delay(self) -> float:
         return self._delay.seconds(monotonic())

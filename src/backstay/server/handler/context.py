@@ -19,6 +19,7 @@ from backstay.store.apply.permissions import Login
 from backstay.store.engine import Engine, Outcome
 from backstay.store.engine.engine import NOBODY
 from backstay.store.engine.validation import check_shape
+from backstay.store.read_view import ReadBudget
 from backstay.store.request_errors import Refused
 
 VERSION: Final = "3.7.3"
@@ -67,10 +68,12 @@ class HandlerContext:
                 check_shape(body, self.engine.options.max_operations)
             raise
 
-    def execute(self, body: Message, identity: Login = NOBODY, encoded: bytes | None = None) -> Outcome:
-        """Execute a request, and add its log entry to `entries`. See `Engine.execute` for `encoded`. Raises `Refused`."""
+    def execute(
+        self, body: Message, identity: Login = NOBODY, encoded: bytes | None = None, budget: ReadBudget | None = None
+    ) -> Outcome:
+        """Execute a request, and add its log entry to `entries`. See `Engine.execute`. Raises `Refused`."""
         try:
-            outcome = self.engine.execute(body, identity, encoded)
+            outcome = self.engine.execute(body, identity, encoded, budget)
         except Refused:
             self.note_raised()
             raise

@@ -21,6 +21,7 @@ from backstay.server.handler.kv import KvService
 from backstay.server.handler.lease import LeaseService
 from backstay.server.handler.lock import LockService
 from backstay.server.handler.lock_queue import LockQueue
+from backstay.server.handler.long_reads import LongReads
 from backstay.server.handler.maintenance import MaintenanceService
 from backstay.server.handler.range_stream import RangeStream
 from backstay.server.handler.service import Answer, Service, StreamMethod
@@ -42,10 +43,12 @@ class StoreHandler:
     def __init__(self, engine: Engine, hosting: Hosting, member: ServedMember, term: int) -> None:
         self.context = HandlerContext(engine, hosting, member, term)
         self.times = RequestTimes()
-        self.watching = Watching(self.context)
+        self._long_reads = LongReads(self.context)
+        engine.before_compaction = self._finish_reads
+        self.watching = Watching(self.context, self._long_reads)
         self._range_stream = RangeStream(self.context)
         hashes = CompactionHashes()
-        self._kv = KvService(self.context, hashes)
+        self._kv = KvService(self.context, hashes, self._long_reads)
         self.auto_compact = self._kv.auto_compact
         self.forget_hashes = hashes.forget
         self._queue = LockQueue(self.context, self.watching)
@@ -116,11 +119,15 @@ class StoreHandler:
     def submitted(self) -> None:
         self.watching.hand_out()
 
+    def _finish_reads(self, revision: int) -> None:
+        self.watching.hand_out()  # the hub may hold unread events
+        self._long_reads.finish_below(revision)
+
     def _stream_event(self, call: Call) -> None:
         event, conn, token, stream, method, body = call  # type: ignore[misc] # the operation decides the length
         if method <= _LAST_WITH_ONE_ANSWER:
             self._queue.give_up(CallId(stream))
-            self._kv.long_reads.give_up(CallId(stream))
+            self._long_reads.give_up(CallId(stream))
             return
         handled = self._streams.get(method)
         if handled is None:

@@ -6,7 +6,7 @@ Simple puts, reads of one key, and Kubernetes' update transaction use faster met
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from google.protobuf.message import DecodeError
@@ -34,15 +34,23 @@ from backstay.server.calls.contract import (
     Token,
 )
 from backstay.server.calls.methods import Op
+from backstay.server.handler import long_reads
 from backstay.server.handler.compaction_hashes import CompactionHashes
-from backstay.server.handler.context import HandlerContext
-from backstay.server.handler.long_reads import MANY_KEYS, LongReads
+from backstay.server.handler.context import HandlerContext, status_of
 from backstay.server.handler.request_decoder import check_nesting, request_of
-from backstay.server.handler.response_encoder import delete_response, encode_txn_response, put_response
+from backstay.server.handler.response_encoder import (
+    delete_response,
+    encode_txn_response,
+    put_response,
+    response_in_slices,
+)
 from backstay.server.handler.service import Answer, StreamMethod
 from backstay.server.handler.update_replies import UpdateReplies
 from backstay.store import range_request
 from backstay.store.apply.permissions import Login
+from backstay.store.engine import Outcome
+from backstay.store.read_view import ReadBudget
+from backstay.store.request_errors import Refused
 from backstay.store.responses import DeleteAnswer, PutAnswer, RangeAnswer, TxnAnswer
 from backstay.text.values import Revision
 
@@ -50,12 +58,12 @@ from backstay.text.values import Revision
 class KvService:
     """Answers the methods of KV."""
 
-    def __init__(self, context: HandlerContext, hashes: CompactionHashes) -> None:
+    def __init__(self, context: HandlerContext, hashes: CompactionHashes, reads: long_reads.LongReads) -> None:
         self._context = context
         self._hashes = hashes
         self._engine = context.engine
         self._access_of = context.engine.state
-        self.long_reads = LongReads(context)
+        self._long_reads = reads
         self._recognise_update = recogniser()
         self._update_replies = UpdateReplies(context)
         self._compactions: list[CallId] = []
@@ -129,20 +137,24 @@ class KvService:
         """Range, for a call that arrives as protobuf: over many keys, sorted, with revision bounds, or with unknown options."""
         asked = request_of(requests.Range, rpc.RangeRequest.FromString(body))
         identity = self._context.identify(conn, token, asked)
-        if self.long_reads.is_long(asked):
-            self.long_reads.begin(call, asked, identity)
-            return None
-        is_page = 0 < asked.limit <= MANY_KEYS
-        if asked.range_end and not is_page and range_request.is_in_key_order(asked):
-            return self._engine.page(replace(asked, limit=MANY_KEYS), identity)  # the whole range fits on this page
-        answer = self._engine.execute(asked, identity).answer
+        budget = ReadBudget(long_reads.MANY_KEYS)
+        is_list = asked.range_end and not 0 < asked.limit <= budget.keys and range_request.is_in_key_order(asked)
+        if is_list and range_request.most_keys(self._engine.state, asked) <= budget.keys:
+            return self._engine.page(replace(asked, limit=budget.keys), identity)  # the whole range fits on this page
+        outcome = self._engine.execute(asked, identity, budget=budget)
+        if budget.oldest_unread is not None:
+            return self._answer_later(call, outcome, budget.oldest_unread)
+        answer = outcome.answer
         assert isinstance(answer, RangeAnswer)
         return answer.revision, list(answer.items), answer.more, answer.total
 
-    def delete_range(self, conn: Conn, token: Token, body: bytes, _: CallId) -> Reply:
+    def delete_range(self, conn: Conn, token: Token, body: bytes, call: CallId) -> Reply:
         """DeleteRange."""
         asked = request_of(requests.DeleteRange, rpc.DeleteRangeRequest.FromString(body))
-        outcome = self._context.execute(asked, self._context.identify(conn, token, asked))
+        budget = ReadBudget(long_reads.MANY_KEYS)
+        outcome = self._context.execute(asked, self._context.identify(conn, token, asked), budget=budget)
+        if budget.oldest_unread is not None:
+            return self._answer_later(call, outcome, budget.oldest_unread)
         assert isinstance(outcome.answer, DeleteAnswer)
         return delete_response(self._context.header(outcome.revision), outcome.answer).SerializeToString()
 
@@ -155,28 +167,45 @@ class KvService:
         try:
             message = rpc.TxnRequest.FromString(body)
         except DecodeError:
-            return self._deep_txn(conn, token, body)
+            return self._deep_txn(conn, token, body, call)
         message.DiscardUnknownFields()
         txn = request_of(requests.Txn, message)
-        if self.long_reads.is_long(txn):
-            self.long_reads.begin(call, txn, self._context.identify(conn, token, txn))
-            return None
         # The protobuf library writes the same bytes as the log's own encoder, several times faster.
-        return self._execute(conn, token, txn, message.SerializeToString())
+        return self._execute(conn, token, txn, call, message.SerializeToString())
 
-    def _deep_txn(self, conn: Conn, token: Token, body: bytes) -> Reply:
+    def _deep_txn(self, conn: Conn, token: Token, body: bytes, call: CallId) -> Reply:
         """Decode a transaction that the protobuf library has refused. It may be valid, but nested too deep for that library."""
         try:
             check_nesting(body)  # first, because `decode` copies the content of each level
             txn = decode(requests.Txn, body)
         except FormatError:
             raise DecodeError("not a transaction") from None
-        return self._execute(conn, token, txn)
+        return self._execute(conn, token, txn, call)
 
-    def _execute(self, conn: Conn, token: Token, txn: requests.Txn, encoded: bytes | None = None) -> Reply:
-        outcome = self._context.execute(txn, self._context.identify(conn, token, txn), encoded)
+    def _execute(
+        self, conn: Conn, token: Token, txn: requests.Txn, call: CallId, encoded: bytes | None = None
+    ) -> Reply:
+        budget = ReadBudget(long_reads.MANY_KEYS)
+        outcome = self._context.execute(txn, self._context.identify(conn, token, txn), encoded, budget)
+        if budget.oldest_unread is not None:
+            return self._answer_later(call, outcome, budget.oldest_unread)
         assert isinstance(outcome.answer, TxnAnswer)
         return encode_txn_response(self._context.header(outcome.revision), outcome.answer)
+
+    def _answer_later(self, call: CallId, outcome: Outcome, oldest: Revision) -> Reply:
+        self._long_reads.begin(call, self._answer_in_slices(call, outcome), oldest)
+        return None
+
+    def _answer_in_slices(self, call: CallId, outcome: Outcome) -> Iterator[None]:
+        assert isinstance(outcome.answer, RangeAnswer | DeleteAnswer | TxnAnswer)
+        try:
+            parts = yield from response_in_slices(self._context.header_bytes(outcome.revision), outcome.answer)
+        except (Refused, FormatError) as problem:
+            code, text = status_of(problem)
+            note = "; the writes of the request were applied" if outcome.entry is not None else ""
+            self._context.transport.answer(call, (code, text + note))
+        else:
+            self._context.transport.answer_in_parts(call, parts)
 
     def _update(self, update: Update, body: bytes) -> Reply:
         key, mod_revision, value, reads = update
@@ -191,8 +220,23 @@ class KvService:
     def compact(self, conn: Conn, token: Token, body: bytes, call: CallId) -> Reply:
         """Compact. With `physical`, the answer comes when the compacted records have been removed from memory."""
         asked = rpc.CompactionRequest.FromString(body)
+        identity = self._context.identify(conn, token)
+
+        def compact_later() -> None:
+            try:
+                reply = self._compact(asked, identity, call)
+            except Refused as refused:
+                reply = status_of(refused)
+            if reply is not None:
+                self._context.transport.answer(call, reply)
+
+        if asked.revision <= self._engine.state.revision and self._long_reads.postpone(asked.revision, compact_later):
+            return None
+        return self._compact(asked, identity, call)
+
+    def _compact(self, asked: rpc.CompactionRequest, identity: Login, call: CallId) -> Reply:
         compaction, before = requests.Compaction(asked.revision, asked.physical), self._engine.state.compact_revision
-        outcome = self._context.execute(compaction, self._context.identify(conn, token))
+        outcome = self._context.execute(compaction, identity)
         if asked.physical:
 
             def hashed() -> None:

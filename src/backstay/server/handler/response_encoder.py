@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Generator
+
 from backstay.etcd.pb import kv_pb2
 from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.formats.mvcc import KeyValue
-from backstay.formats.protowire import bytes_field
-from backstay.store.responses import DeleteAnswer, PutAnswer, RangeAnswer, TxnAnswer
+from backstay.formats.protowire import bytes_field, optional_int, varint
+from backstay.store.range_slices import read_deleted_in_slices, read_in_slices
+from backstay.store.responses import DeleteAnswer, OperationAnswer, PutAnswer, RangeAnswer, TxnAnswer
 
 
 def encode_pair(item: KeyValue) -> kv_pb2.KeyValue:
@@ -34,6 +37,38 @@ def delete_response(header: rpc.ResponseHeader, answer: DeleteAnswer) -> rpc.Del
 def encode_txn_response(header: rpc.ResponseHeader, answer: TxnAnswer) -> bytes:
     """The encoded response to a transaction. The protobuf library is not used, because it fails if a message is nested too deep."""
     return _encode_txn(header.SerializeToString(), answer)
+
+
+def response_in_slices(
+    header: bytes, answer: RangeAnswer | DeleteAnswer | TxnAnswer
+) -> Generator[None, None, list[bytes]]:
+    """The parts of a response with unread rows. Yields after each slice. Raises `FormatError` and `Refused`."""
+    parts = [bytes_field(1, header)]
+    if isinstance(answer, TxnAnswer):
+        parts.append(optional_int(2, answer.succeeded))
+        for inner in answer.answers:
+            parts += _message_field(3, (yield from _operation_in_slices(inner)))
+        return parts
+    assert answer.unread is not None
+    if isinstance(answer, DeleteAnswer):
+        previous = yield from read_deleted_in_slices(answer.unread)
+        return [*parts, optional_int(2, answer.deleted), *previous]
+    rows = yield from read_in_slices(answer.unread)
+    return [*parts, *rows.slices, optional_int(3, rows.more), optional_int(4, answer.total)]
+
+
+def _operation_in_slices(answer: OperationAnswer | None) -> Generator[None, None, list[bytes]]:
+    if isinstance(answer, TxnAnswer):
+        return _message_field(4, (yield from response_in_slices(b"", answer)))
+    if answer is None or isinstance(answer, PutAnswer) or answer.unread is None:
+        return [_operation(answer)]
+    response = yield from response_in_slices(optional_int(3, answer.revision), answer)
+    return _message_field(1 if isinstance(answer, RangeAnswer) else 3, response)
+
+
+def _message_field(number: int, parts: list[bytes]) -> list[bytes]:
+    """Like `bytes_field`, without a copy of the content."""
+    return [varint(number << 3 | 2), varint(sum(map(len, parts))), *parts]
 
 
 def _encode_txn(header: bytes, answer: TxnAnswer) -> bytes:

@@ -3,21 +3,26 @@
 After every batch of calls, the events from the hub are encoded and sent. If more than `SLOW_BYTES` are waiting on a stream, its
 client is too slow, and gets no further events. When less than half of `SLOW_BYTES` is waiting, the client gets the missing events
 from history. So memory is bounded, and no event is lost.
+
+A batch of many events is encoded in slices. Meanwhile, the later batches of the same stream wait in a queue.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from collections import deque
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, field
 
 from backstay.etcd.messages.watch import SEALED
 from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.server.calls.contract import Conn, StreamId, Token
 from backstay.server.handler.context import HandlerContext
+from backstay.server.handler.long_reads import LongReads
 from backstay.server.handler.watch_messages import WatchMessages, watch_id_field
 from backstay.store.engine.engine import NOBODY
 from backstay.store.request_errors import Refused
 from backstay.store.watch import Created, WatchBatch, Watcher, WatchSpec, WatchStream
+from backstay.store.watch.events import UnreadEvents
 from backstay.store.watch.hub import Delivery, joined
 from backstay.store.watch.watcher_index import WatcherGroup
 
@@ -33,6 +38,15 @@ Sink = Callable[[WatchBatch], None]
 
 
 @dataclass(slots=True)
+class _Queued:
+    """A batch that waits for its turn. If it has unread events, it also waits for its `messages`."""
+
+    watcher: Watcher
+    batch: WatchBatch
+    messages: list[list[bytes]] | None = None
+
+
+@dataclass(slots=True)
 class _Client:
     """A client's stream. Its id in the transport is `stream`, and its object in the hub is `watched`."""
 
@@ -40,18 +54,23 @@ class _Client:
     conn: Conn
     token: Token
     watched: WatchStream
+    queue: deque[_Queued] = field(default_factory=deque)
+    wants_progress: bool = False
+    """Whether a progress request waits until the queue is empty."""
 
 
 class Watching:
     """Serves the method Watch, and sends all events."""
 
-    def __init__(self, context: HandlerContext) -> None:
+    def __init__(self, context: HandlerContext, long_reads: LongReads) -> None:
+        self._long_reads = long_reads
         self._context = context
         self._hub = context.engine.hub
         self._clients: dict[StreamId, _Client] = {}
         self._of_watched: dict[WatchStream, _Client] = {}
         self._sinks: dict[WatchStream, Sink] = {}
         self._stalled: set[StreamId] = set()
+        self._busy: set[StreamId] = set()
         self._is_going_on = False
 
     # --- the client's stream ---
@@ -81,6 +100,7 @@ class Watching:
         client = self._clients.pop(stream, None)
         if client is not None:
             self._stalled.discard(stream)
+            self._busy.discard(stream)
             del self._of_watched[client.watched]
             self._hub.close_stream(client.watched)
 
@@ -116,14 +136,15 @@ class Watching:
         self._context.transport.send(client.stream, response.SerializeToString())
 
     def _cancel(self, client: _Client, watch_id: int) -> None:
-        self.hand_out()  # the client must get all earlier events before this answer
+        self.hand_out()  # no event may follow the answer; those in the queue are dropped
         if self._hub.cancel(client.watched, watch_id):
             response = rpc.WatchResponse(header=self._context.header(), watch_id=watch_id, canceled=True)
             self._context.transport.send(client.stream, response.SerializeToString())
 
     def _progress(self, client: _Client) -> None:
         self.hand_out()
-        if client.watched.is_stalled:
+        client.wants_progress = client.watched.is_busy
+        if not client.watched.is_ready:
             return
         revision = self._hub.progress(client.watched)
         if revision is not None:
@@ -172,7 +193,10 @@ class Watching:
         messages = WatchMessages(self._context)
         late: set[Watcher] = set()
         for watchers, batch in joined(deliveries):
-            if isinstance(watchers, WatcherGroup) and not self._stalled and (routes := self._routes(watchers)):
+            are_all_ready = not (self._stalled or self._busy)
+            if batch.unread is not None:
+                self._begin_to_read(watchers, batch, batch.unread, late)
+            elif isinstance(watchers, WatcherGroup) and are_all_ready and (routes := self._routes(watchers)):
                 self._send_together(routes, batch, messages)
             else:
                 self._send_one_by_one(watchers, batch, messages, late)
@@ -218,6 +242,8 @@ class Watching:
                 sink = self._sinks.get(watcher.stream)
                 if sink is not None:
                     sink(batch)
+            elif watcher.stream.is_busy:
+                client.queue.append(_Queued(watcher=watcher, batch=batch))
             elif not watcher.stream.is_stalled or batch.compact_revision is not None:
                 if watcher.spec.fragment:
                     for message in messages.fragments(watcher, batch):
@@ -228,9 +254,60 @@ class Watching:
                         whole = same[watcher.watch_id] = messages.whole(watcher.watch_id, batch)
                     waiting = transport.send(client.stream, whole)
                 self._stall_if_slow(client, waiting)
-            elif batch.events and watcher not in late:
-                late.add(watcher)
-                self._hub.fall_behind(watcher, batch.events[0].item.mod_revision)
+            else:
+                self._fall_behind(watcher, batch, late)
+
+    def _fall_behind(self, watcher: Watcher, batch: WatchBatch, late: set[Watcher]) -> None:
+        if batch.first_revision and watcher not in late:
+            late.add(watcher)
+            self._hub.fall_behind(watcher, batch.first_revision)
+
+    def _begin_to_read(
+        self, watchers: Sequence[Watcher], batch: WatchBatch, unread: UnreadEvents, late: set[Watcher]
+    ) -> None:
+        waiting: list[_Queued] = []
+        for watcher in watchers:
+            client = self._of_watched.get(watcher.stream)
+            if client is None:
+                if (sink := self._sinks.get(watcher.stream)) is not None:
+                    sink(WatchBatch(batch.revision, tuple(unread.read())))
+            elif watcher.stream.is_stalled:
+                self._fall_behind(watcher, batch, late)
+            else:
+                waiting.append(_Queued(watcher=watcher, batch=batch))
+                client.queue.append(waiting[-1])
+                client.watched.is_busy = True
+                self._busy.add(client.stream)
+        if waiting:
+            self._long_reads.begin(unread, self._read(waiting, batch.revision, unread), unread.first - 1)
+
+    def _read(self, waiting: list[_Queued], revision: int, unread: UnreadEvents) -> Iterator[None]:
+        watchers = [queued.watcher for queued in waiting]
+        messages = yield from WatchMessages(self._context).read_in_slices(watchers, revision, unread)
+        for queued in waiting:
+            queued.messages = messages.get(queued.watcher, [])
+            if (client := self._of_watched.get(queued.watcher.stream)) is not None:
+                self._send_queued(client)
+
+    def _send_queued(self, client: _Client) -> None:
+        """Send the queue up to the first batch that is still unread. A client that turns out to be slow loses its queue."""
+        messages, queue, watched = WatchMessages(self._context), client.queue, client.watched
+        late: set[Watcher] = set()
+        watched.is_busy = False
+        while queue and (watched.is_stalled or queue[0].batch.unread is None or queue[0].messages is not None):
+            queued = queue.popleft()
+            if not queued.watcher.is_open or queued.watcher in late:
+                continue
+            if queued.messages is None or watched.is_stalled:
+                self._send_one_by_one((queued.watcher,), queued.batch, messages, late)
+                continue
+            for parts in queued.messages:
+                self._stall_if_slow(client, self._context.transport.send_in_parts(client.stream, parts))
+        watched.is_busy = bool(queue)
+        if not queue:
+            self._busy.discard(client.stream)
+            if client.wants_progress:
+                self._context.post(lambda: self._progress(client))
 
     def _stall_if_slow(self, client: _Client, waiting: int) -> None:
         """Send no further events to a client if more than `SLOW_BYTES` are waiting on its stream."""

@@ -6,13 +6,15 @@ EVENT      [08 01: deletion]  12 KEYVALUE  [1a KEYVALUE: previous]
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Generator, Iterable, Iterator, Sequence
 
 from backstay.formats import mvcc
 from backstay.formats.protowire import bytes_field, int_field, varint
 from backstay.runtime import native
 from backstay.server.handler.context import MESSAGE_ALLOWANCE, HandlerContext
+from backstay.store.range_slices import encode_in_slices
 from backstay.store.watch import WatchBatch, Watcher, WatchEvent
+from backstay.store.watch.events import UnreadEvents
 
 _CANCELLED = b"\x20\x01"
 _FRAGMENT = b"\x38\x01"
@@ -31,7 +33,7 @@ class WatchMessages:
 
     def whole(self, watch_id: int, batch: WatchBatch) -> bytes:
         """The message with `batch` for the watcher with the id `watch_id`."""
-        revision, events, compact_revision = batch
+        revision, events, compact_revision, _ = batch
         start = self._start(watch_id, revision)
         if compact_revision is not None:
             return b"".join((start, _CANCELLED, int_field(5, compact_revision)))
@@ -43,21 +45,36 @@ class WatchMessages:
 
     def fragments(self, watcher: Watcher, batch: WatchBatch) -> Iterator[bytes]:
         """The messages for a watcher with fragments: as few as the size limit allows. All but the last have the fragment flag."""
-        revision, events, compact_revision = batch
+        revision, events, compact_revision, _ = batch
         if compact_revision is not None:
             yield self.whole(watcher.watch_id, batch)
             return
-        start = self._start(watcher.watch_id, revision)
+        fragments = self._fragments(watcher, revision)
+        fragments.add(events)
+        yield from map(b"".join, fragments.messages)
+
+    def read_in_slices(
+        self, watchers: Sequence[Watcher], revision: int, unread: UnreadEvents
+    ) -> Generator[None, None, dict[Watcher, list[list[bytes]]]]:
+        """The messages of each watcher, in parts. Yields after each slice."""
+        messages: dict[Watcher, list[list[bytes]]] = {}
+        events: list[bytes] = []
+        for watcher in watchers:
+            if not watcher.is_open:
+                continue
+            if watcher.spec.fragment:
+                fragments = self._fragments(watcher, revision)
+                yield from encode_in_slices(unread.read(), fragments.add)
+                messages[watcher] = fragments.messages
+                continue
+            if not events:
+                events = yield from encode_in_slices(unread.read(), lambda some: encode_events(tuple(some)))
+            messages[watcher] = [[self._start(watcher.watch_id, revision), *events]]
+        return messages
+
+    def _fragments(self, watcher: Watcher, revision: int) -> _Fragments:
         limit = self._context.engine.options.max_request_bytes + MESSAGE_ALLOWANCE
-        part: list[bytes] = []
-        size = len(start)
-        for event in (encode_events((watch_event,)) for watch_event in events):
-            if part and size + len(event) >= limit:
-                yield b"".join((start, _FRAGMENT, *part))
-                part, size = [], len(start) + len(_FRAGMENT)
-            part.append(event)
-            size += len(event)
-        yield b"".join((start, *part))
+        return _Fragments(self._start(watcher.watch_id, revision), limit)
 
     def _start(self, watch_id: int, revision: int) -> bytes:
         return self._header(revision) + watch_id_field(watch_id)
@@ -74,6 +91,31 @@ class WatchMessages:
             found = self._events[id(events)] = encode_events(events)
             self._kept.append(events)
         return found
+
+
+class _Fragments:
+    """Packs events into messages below `limit` bytes. Each of the `messages` is a list of parts, and begins with `start`."""
+
+    def __init__(self, start: bytes, limit: int) -> None:
+        self._start, self._limit = start, limit
+        self._size = len(start)
+        self.messages = [[start]]
+
+    def add(self, events: Iterable[WatchEvent]) -> bytes:
+        """Add the next events; returns their encoding."""
+        encoded = [encode_events((event,)) for event in events]
+        whole = b"".join(encoded)
+        begin = end = 0
+        for size in map(len, encoded):
+            if self._size > len(self._start) and self._size + size >= self._limit:
+                self.messages[-1].insert(1, _FRAGMENT)
+                self.messages[-1].append(whole[begin:end])
+                self.messages.append([self._start])
+                begin, self._size = end, len(self._start) + len(_FRAGMENT)
+            end += size
+            self._size += size
+        self.messages[-1].append(whole[begin:])
+        return whole
 
 
 def watch_id_field(watch_id: int) -> bytes:

@@ -15,7 +15,6 @@ from time import perf_counter
 from typing import TYPE_CHECKING
 
 from backstay.errors import BackstayError
-from backstay.runtime import native
 from backstay.server.calls.contract import CallId, Conn, Handler, Journal, Peer, Reply, Status, StreamId
 from backstay.server.calls.inbox import LIST_LIMIT, Inbox
 from backstay.server.calls.status_codes import OK, UNKNOWN, status_of
@@ -74,6 +73,11 @@ class WireInbox(Inbox):
     def send(self, stream: StreamId, body: bytes) -> int:
         return self._wire.send(stream, body) if stream >= FIRST_NUMBER else super().send(stream, body)
 
+    def send_in_parts(self, stream: StreamId, parts: list[bytes]) -> int:
+        if stream >= FIRST_NUMBER:
+            return self._wire.send_in_parts(stream, parts)
+        return super().send_in_parts(stream, parts)
+
     def send_all(self, streams: Sequence[StreamId], start: bytes, middles: Sequence[bytes], end: bytes) -> int:
         if self._open:  # some streams may come over HTTP
             return super().send_all(streams, start, middles, end)
@@ -100,10 +104,11 @@ class WireInbox(Inbox):
         else:
             super().answer(call, reply)
 
-    def _join(self, call: CallId, parts: list[bytes]) -> Callable[[], None]:
-        if call < FIRST_NUMBER:
-            return super()._join(call, parts)
-        return partial(self._wire.answer, call, native.extension.JoinedMessage(parts))
+    def answer_in_parts(self, call: CallId, parts: list[bytes]) -> None:
+        if call >= FIRST_NUMBER:
+            self._wire.answer_in_parts(call, parts)
+        else:
+            super().answer_in_parts(call, parts)
 
     def peer(self, conn: Conn) -> Peer:
         if conn < FIRST_NUMBER:

@@ -22,6 +22,7 @@ from backstay.store import range_request, request_errors
 from backstay.store.apply import auth, cluster, leases
 from backstay.store.apply.permissions import Login, check_permission
 from backstay.store.apply.transactions import operations_of, run_txn
+from backstay.store.read_view import ReadBudget
 from backstay.store.request_errors import Refusal, Refused
 from backstay.store.responses import Answer
 from backstay.store.state import StoreState
@@ -59,9 +60,9 @@ def apply_entry(state: StoreState, entry: LogEntry) -> Applied:
     return applied
 
 
-def apply_request(state: StoreState, request: Request) -> Applied:
+def apply_request(state: StoreState, request: Request, budget: ReadBudget | None = None) -> Applied:
     """Apply one request."""
-    batch = WriteBatch(state)
+    batch = WriteBatch(state, budget)
     body = request.body
     try:
         if body is None:

@@ -120,7 +120,7 @@ def _run(batch: WriteBatch, path: _Path) -> TxnAnswer:
     answers: list[OperationAnswer | None] = []
     for operation in path.operations:
         if operation.range is not None:
-            answers.append(range_request.read_range(batch, operation.range))
+            answers.append(batch.read_range(operation.range))
         elif operation.put is not None:
             answers.append(batch.put(operation.put))
         elif operation.delete_range is not None:

@@ -38,6 +38,7 @@ from backstay.store.lessor import Lessor
 from backstay.store.membership_entry import MembershipEntry
 from backstay.store.quota import PUT_OVERHEAD, cost, effective_quota
 from backstay.store.range_cache import RepeatedLists
+from backstay.store.read_view import ReadBudget
 from backstay.store.request_errors import Refused
 from backstay.store.responses import LeaseAnswer, RangeAnswer, TxnAnswer
 from backstay.store.state import StoreState
@@ -75,6 +76,8 @@ class Engine:
         self.options = options
         self.size = 0
         self.hub = WatchHub(state)
+        self.before_compaction: Callable[[int], None] = lambda _: None
+        """Is called with the revision of each compaction, so that the server can read the unread rows and events below it."""
         self.tokens = tokens or NoTokens()
         self.passwords = passwords
         self._clock = clock
@@ -98,10 +101,13 @@ class Engine:
 
     # Requests.
 
-    def execute(self, body: Message, identity: Login = NOBODY, encoded: bytes | None = None) -> Outcome:
+    def execute(
+        self, body: Message, identity: Login = NOBODY, encoded: bytes | None = None, budget: ReadBudget | None = None
+    ) -> Outcome:
         """Execute a request. Raises `Refused`. If the refusal raises an alarm, `take_raised` returns the log entry of the alarm.
 
-        If `body` is a transaction, `encoded` may contain its protobuf encoding, so that it is not encoded again.
+        If `body` is a transaction, `encoded` may contain its protobuf encoding, so that it is not encoded again. With a
+        `budget`, the answer may have unread rows.
         """
         if self.options.read_only:
             refuse_writes(body)
@@ -109,11 +115,11 @@ class Engine:
         check_shape(body, self.options.max_operations)
         if isinstance(body, requests.Range):
             check_permission(self.state, identity, body)
-            answer = range_request.read_range(self.state, body)
+            answer = WriteBatch(self.state, budget).read_range(body)
             return Outcome(answer.revision, answer)
         if isinstance(body, requests.Txn) and is_read_only(body):
             check_permission(self.state, identity, body)
-            return Outcome(self.state.revision, run_txn(self.state, body, WriteBatch(self.state)))
+            return Outcome(self.state.revision, run_txn(self.state, body, WriteBatch(self.state, budget)))
         check_rights(self.state, identity, body)
         body = completed(body, self.state, self._random, self.passwords)
         request = Request(body, self._entries.take_number(), identity.username, identity.auth_revision)
@@ -125,7 +131,9 @@ class Engine:
                 raise Refused(request_errors.REQUEST_TOO_LARGE)
         if isinstance(body, requests.Compaction):
             self.hub.wake_resting()
-        applied = apply_request(self.state, request)
+            if self.state.compact_revision < body.revision <= self.state.revision:
+                self.before_compaction(body.revision)
+        applied = apply_request(self.state, request, budget)
         if applied.refused is not None:
             raise Refused(applied.refused)
         if entry is not None and applied.sealed is not None:

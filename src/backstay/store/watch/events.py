@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
 from typing import NamedTuple
 
 from backstay.formats.mvcc import KeyValue
@@ -43,6 +45,14 @@ class WatchEvent(NamedTuple):
     previous: KeyValue | None = None
 
 
+@dataclass(frozen=True, slots=True, eq=False)
+class UnreadEvents:
+    """Many events, from the revision `first` on. Call `read` before the next compaction that reaches `first`."""
+
+    first: int
+    read: Callable[[], Iterator[WatchEvent]]
+
+
 class WatchBatch(NamedTuple):
     """One response; `revision` is for its header. Without events, it is a progress notification.
 
@@ -52,6 +62,15 @@ class WatchBatch(NamedTuple):
     revision: Revision
     events: tuple[WatchEvent, ...] = ()
     compact_revision: Revision | None = None
+    unread: UnreadEvents | None = None
+    """Stands for `events` if making them at once would hold up the store."""
+
+    @property
+    def first_revision(self) -> int:
+        """The revision of the first event; 0 if there is none."""
+        if self.unread is not None:
+            return self.unread.first
+        return self.events[0].item.mod_revision if self.events else 0
 
 
 class Created(NamedTuple):

@@ -13,7 +13,9 @@ A revision is never split into two batches, and never sent twice to a watcher.
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections.abc import Collection, Iterable, Iterator, Sequence
+from functools import partial
 from itertools import chain, islice
 from typing import NamedTuple
 
@@ -23,12 +25,14 @@ from backstay.store.key_index import MAIN_SHIFT, unpack
 from backstay.store.key_ranges import KeyRange
 from backstay.store.request_errors import Refused
 from backstay.store.state import StoreState
-from backstay.store.watch.events import Created, WatchBatch, WatchEvent, WatchSpec
+from backstay.store.watch.events import Created, UnreadEvents, WatchBatch, WatchEvent, WatchSpec
 from backstay.store.watch.streams import Watcher, WatchStream
 from backstay.store.watch.watcher_index import RangeWatchers, WatcherIndex
 from backstay.text.values import Revision
 
 REVISIONS_PER_BATCH = 1_000
+MANY_EVENTS = 1_000
+"""A batch with more events than this has `UnreadEvents`."""
 CATCHING_UP_AT_ONCE = 16
 """How many watchers get events from history in one call of `collect`."""
 EMPTY_RANGE = "mvcc: watcher range is empty"
@@ -161,6 +165,9 @@ class WatchHub:
         main = Revision(records[0].revision.main)
         self._start_future(main)
         self._count += 1
+        if len(records) > MANY_EVENTS:
+            self._publish_many(records, main)
+            return
         for revision, item in records:
             event: dict[bool, WatchEvent] = {}  # the event with the previous value, and without it
             for watcher in chain.from_iterable(watchers.watchers for watchers in self._index.matching(item.key)):
@@ -174,6 +181,28 @@ class WatchHub:
             watcher.last_event = self._count
             same.setdefault(tuple(map(id, events)), []).append(watcher)
         self._ready += [(watchers, WatchBatch(main, tuple(chosen[watchers[0]]))) for watchers in same.values()]
+
+    def _publish_many(self, records: Sequence[Record], main: Revision) -> None:
+        """Find the records of each watched range by bisection, instead of the watchers of each record."""
+        alike: dict[tuple[object, ...], list[Watcher]] = {}
+        for watcher in self._index:
+            spec = watcher.spec
+            alike.setdefault((watcher.within, spec.wants_puts, spec.wants_deletes, spec.previous), []).append(watcher)
+        key_at = [record.item.key for record in records].__getitem__
+        by_key = sorted(range(len(records)), key=key_at)
+        for watchers in alike.values():
+            spec, (start, end) = watchers[0].spec, watchers[0].within
+            low = bisect_left(by_key, start, key=key_at)
+            high = None if end is None else bisect_left(by_key, end, key=key_at)
+            chosen = [records[position] for position in sorted(by_key[low:high])]
+            if not (spec.wants_puts and spec.wants_deletes):
+                chosen = [record for record in chosen if watchers[0].wants(is_deletion=record.revision.tombstone)]
+            if not chosen:
+                continue
+            for watcher in watchers:
+                watcher.last_event = self._count
+            unread = UnreadEvents(first=main, read=partial(self._events, chosen, spec))
+            self._ready.append((watchers, WatchBatch(main, unread=unread)))
 
     def _start_future(self, main: int) -> None:
         """Change the state of watchers from future to synced if they start at revision `main`."""
@@ -194,7 +223,7 @@ class WatchHub:
             self.wake_resting()
         ready, self._ready = self._ready, []
         if self._behind:
-            waiting = (watcher for watcher in self._behind if not watcher.stream.is_stalled)
+            waiting = (watcher for watcher in self._behind if watcher.stream.is_ready)
             for watcher in list(islice(waiting, CATCHING_UP_AT_ONCE)):
                 del self._behind[watcher]
                 self._behind[watcher] = None  # put it at the end of the queue
@@ -219,7 +248,7 @@ class WatchHub:
         """Whether `collect` should be called again soon."""
         if self._ready or self._puts:
             return True
-        return bool(self._behind) and any(not watcher.stream.is_stalled for watcher in self._behind)
+        return bool(self._behind) and any(watcher.stream.is_ready for watcher in self._behind)
 
     @property
     def streams(self) -> Collection[WatchStream]:
@@ -275,7 +304,13 @@ class WatchHub:
         if not watcher.backlog:
             watcher.backlog, watcher.backlog_end = missed(self._state, watcher.within, watcher.next_revision)
             watcher.backlog.reverse()
-        events = self._read_backlog(watcher)
+        rows = self._take_backlog(watcher)
+        if (
+            len(rows) > MANY_EVENTS and rows[0][0] >> MAIN_SHIFT == compacted
+        ):  # the compaction goes on while they are read
+            rows = [
+                (packed, key) for packed, key in rows if packed & 1 or _is_kept(self._state, key, packed, compacted)
+            ]
         if not watcher.backlog:
             watcher.next_revision = watcher.backlog_end + 1
             if watcher.backlog_end == current:
@@ -284,29 +319,40 @@ class WatchHub:
                     self._resting[watcher] = self._state.sealing
                 else:
                     self._index.add(watcher)
-        if not events:
+        if not rows:
             return ()
         self._count += 1
         watcher.last_event = self._count
-        return [((watcher,), WatchBatch(current, tuple(events)))]
+        unread = UnreadEvents(
+            first=rows[0][0] >> MAIN_SHIFT, read=lambda: self._events(self._records(rows), watcher.spec)
+        )
+        # A change of keys replaces the sealed values, and one batch must not mix them.
+        if len(rows) > MANY_EVENTS and not (watcher.spec.sealed and self._state.sealing is not None):
+            return [((watcher,), WatchBatch(current, unread=unread))]
+        return [((watcher,), WatchBatch(current, tuple(unread.read())))]
 
-    def _read_backlog(self, watcher: Watcher) -> list[WatchEvent]:
-        events: list[WatchEvent] = []
-        revisions = 0
-        backlog = watcher.backlog
+    def _take_backlog(self, watcher: Watcher) -> list[tuple[int, bytes]]:
+        """Remove the next revisions from the backlog; returns those of their records that the watcher wants."""
+        rows: list[tuple[int, bytes]] = []
+        revisions, backlog = 0, watcher.backlog
+        is_wanted = watcher.spec.wants_puts, watcher.spec.wants_deletes
         while backlog and revisions < REVISIONS_PER_BATCH:
-            main = backlog[-1][0] >> MAIN_SHIFT
-            before = len(events)
-            while backlog and backlog[-1][0] >> MAIN_SHIFT == main:
-                packed, key = backlog.pop()
-                revision = unpack(packed)
-                if watcher.wants(is_deletion=revision.tombstone):
-                    item = KeyValue(key) if revision.tombstone else self._state.record(revision)
-                    spec = watcher.spec
-                    events.append(self._event(revision, item, previous=spec.previous, sealed=spec.sealed))
-            revisions += len(events) > before
-            watcher.next_revision = main + 1
-        return events
+            watcher.next_revision = (backlog[-1][0] >> MAIN_SHIFT) + 1
+            before, end = len(rows), watcher.next_revision << MAIN_SHIFT
+            while backlog and backlog[-1][0] < end:
+                row = backlog.pop()
+                if is_wanted[row[0] & 1]:
+                    rows.append(row)
+            revisions += len(rows) > before
+        return rows
+
+    def _records(self, rows: list[tuple[int, bytes]]) -> Iterator[tuple[RevisionKey, KeyValue]]:
+        for packed, key in rows:
+            revision = unpack(packed)
+            yield revision, KeyValue(key) if revision.tombstone else self._state.record(revision)
+
+    def _events(self, records: Iterable[tuple[RevisionKey, KeyValue]], spec: WatchSpec) -> Iterator[WatchEvent]:
+        return (self._event(revision, item, previous=spec.previous, sealed=spec.sealed) for revision, item in records)
 
     def _event(self, revision: RevisionKey, item: KeyValue, *, previous: bool, sealed: bool = False) -> WatchEvent:
         main = revision.main
@@ -365,10 +411,14 @@ def missed(state: StoreState, within: KeyRange, first: int) -> Missed:
             break
         if looked_at >= MOST_LOOKED_AT and main != before:
             return Missed(found, before)
-        # A compaction keeps only one record per key. If a transaction wrote a key twice at the compact revision, the first is gone.
-        if within.holds(key) and (main > compacted or state.index.has(key, packed)):
+        if within.holds(key) and _is_kept(state, key, packed, compacted):
             found.append((packed, key))
     return Missed(found, newest)
+
+
+def _is_kept(state: StoreState, key: bytes, packed: int, compacted: int) -> bool:
+    """A compaction keeps only one record per key. If a transaction wrote a key twice at the compact revision, the first is gone."""
+    return packed >> MAIN_SHIFT > compacted or state.index.has(key, packed)
 
 
 # --- batches of events ---

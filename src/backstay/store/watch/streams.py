@@ -28,6 +28,11 @@ class Watcher:
     backlog_end: int = 0
     """The revision up to which `backlog` reaches."""
 
+    @property
+    def is_open(self) -> bool:
+        """Whether the client has not cancelled it."""
+        return self.stream.watchers.get(self.watch_id) is self
+
     def wants(self, *, is_deletion: bool) -> bool:
         """Whether the watcher's filters allow such an event."""
         return self.spec.wants_deletes if is_deletion else self.spec.wants_puts
@@ -41,8 +46,15 @@ class WatchStream:
     next_id: int = 0
     is_stalled: bool = False
     """Set by the server while the client reads too slowly. Then the hub reads no history for the watchers of this stream."""
+    is_busy: bool = False
+    """Set by the server while it reads `UnreadEvents` for this stream. The hub then reads more history only if it must."""
     next_notes: float = 0.0
     """When the next round of progress notifications is due, on the engine's monotonic clock."""
+
+    @property
+    def is_ready(self) -> bool:
+        """Whether further messages would be sent at once."""
+        return not (self.is_stalled or self.is_busy)
 
     def free_id(self) -> int:
         """The next number that is not in use."""

@@ -8,6 +8,7 @@ another range    comparing each such range; they are rare
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -86,6 +87,11 @@ class WatcherIndex:
                 self._lengths[len(name)] -= 1
                 if not self._lengths[len(name)]:
                     del self._lengths[len(name)]
+
+    def __iter__(self) -> Iterator[Watcher]:
+        for table in (self._points, self._prefixes, self._ranges):
+            for found in table.values():
+                yield from found.watchers
 
     def same_range(self, watcher: Watcher) -> RangeWatchers | None:
         """All watchers of the same range as `watcher`."""
