@@ -40,6 +40,24 @@ secrets:
   pull: ""
   # Its files appear in /run/secrets/backstay-files, such as a key file of Google or the CA of Vault.
   files: ""
+  # The password of `user` in the configuration, as SECRET/KEY: etcd/etcd-root-password.
+  password: ""
+  # For an etcd behind a Service: the files with these names in the configuration, each as SECRET/KEY.
+  cacert: ""
+  cert: ""
+  key: ""
+
+# For an etcd behind a Service, whose endpoint is http://SERVICE.NAMESPACE.svc:2379. The pods are then ordinary ones, which pass the
+# Pod Security level `restricted`. They need `secrets.signingKey`; unless given, that Secret is backstay-CLUSTER-signing.
+service:
+  # The image of that etcd, which the drills start. Needs Kubernetes 1.29.
+  etcdImage: ""
+  # The existing claim with a repository that is a directory.
+  backupsClaim: ""
+  # The class of the claim for backstay's state.
+  storageClass: ""
+  # The user of the pods. With `backupsClaim`, take the user of etcd, as which a recovery reads the backups.
+  runAs: 1001
 
 # For workload identities, such as `eks.amazonaws.com/role-arn`, and the label `azure.workload.identity/use: "true"`.
 serviceAccount:

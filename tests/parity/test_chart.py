@@ -63,6 +63,37 @@ tier = "own"
 companions = ["k3s", "rke2"]
 repositories = ["near", "other"]
 """
+SERVICE = """
+[tiers.own]
+like = "production"
+archive = "7d"
+
+[repositories.near]
+location = "/backups"
+
+[clusters.shop]
+endpoints = ["https://etcd.shop.svc.cluster.local:2379"]
+user = "root"
+cacert = "/tls/ca.pem"
+cert = "/tls/client.pem"
+key = "/tls/client.key"
+tier = "own"
+maintain = true
+repositories = ["near"]
+"""
+SERVICE_SECRETS = {
+    "password": "etcd/etcd-root-password",
+    "cacert": "ca/ca.crt",
+    "cert": "tls/a.pem",
+    "key": "tls/b.pem",
+}
+SERVICE_WORDS = [
+    "--namespace",
+    "shop",
+    "--backups-claim",
+    "nfs",
+    *(f"--{name}-secret={key}" for name, key in SERVICE_SECRETS.items()),
+]
 CASES: dict[str, tuple[str, list[str], dict[str, Any]]] = {
     "kubeadm": (KUBEADM, [], {}),
     "node": (
@@ -84,6 +115,17 @@ CASES: dict[str, tuple[str, list[str], dict[str, Any]]] = {
         {"cluster": "Payments_FRA", "secrets": {"files": "google"}, "clusterDNS": True,
          "podLabels": {"azure.workload.identity/use": "true"},
          "serviceAccount": {"annotations": {"eks.amazonaws.com/role-arn": "arn:aws:iam::1:role/a"}}},
+    ),
+    "service": (
+        SERVICE,
+        [*SERVICE_WORDS, "--etcd-image", "etcd:3.6", "--identity-secret", "operator", "--storage-class", "fast", "--run-as", "7"],
+        {"secrets": SERVICE_SECRETS | {"identity": "operator"},
+         "service": {"backupsClaim": "nfs", "etcdImage": "etcd:3.6", "storageClass": "fast", "runAs": 7}},
+    ),
+    "service on openshift": (
+        SERVICE,
+        [*SERVICE_WORDS, "--openshift", "--tolerate", "dedicated", "--node", "n"],
+        {"secrets": SERVICE_SECRETS, "service": {"backupsClaim": "nfs"}, "openshift": True, "tolerate": ["dedicated"], "node": "n"},
     ),
     "word": (KUBEADM, ["--schedule", "@hourly"], {"schedule": "@hourly"}),
     "openshift": (
@@ -250,3 +292,10 @@ def test_every_value_is_explained_and_checked() -> None:
 
 def test_the_same_files_give_the_same_package(package: Path, tmp_path: Path) -> None:
     assert pack_chart(tmp_path, backstay.__version__, "registry.example/backstay").read_bytes() == package.read_bytes()
+
+
+def test_pods_that_would_lack_a_certificate_are_refused(package: Path, tmp_path: Path) -> None:
+    done = helm(package, {"configuration": SERVICE, "service": {"backupsClaim": "nfs"}})
+    assert "would lack /tls/ca.pem" in done.stderr
+    (tmp_path / "backstay.toml").write_text(SERVICE)
+    assert run(["deploy", "cronjob", "--config", str(tmp_path / "backstay.toml"), "--backups-claim", "nfs"], {}) == 2

@@ -436,6 +436,8 @@ class ContainerHost(_ProcessHost):
     def answer(self, program: str, *words: str) -> Printed:
         if program == "docker" and words[0] in ("start", "stop", "restart") and words[-1] == "etcd":
             return self._control_etcd(words[0])
+        if program == "docker" and "{{.State.Running}}" in words and program not in self.failing:
+            return Printed(0, json.dumps(self.process is not None))
         return super().answer(program, *words)
 
     def _install(self, flags: Sequence[str]) -> None:

@@ -18,10 +18,15 @@ from tools.release.packages import make_tree, write_deb
 SOURCES = tuple(ROOT / name for name in ("src", "deploy", "requirements/base.lock", "tools/image", "tools/release"))
 """The packages are built again when a file in one of these changes."""
 _SSH = ["openssh-server", "openssh-client", "libwrap0", "libnsl2", "libtirpc3"]
+_FOR_COMPOSE = (
+    "attr", "certifi", "chardet", "charset-normalizer", "distro", "distutils", "docker", "dockerpty", "docopt", "dotenv", "idna",
+    "jsonschema", "lib2to3", "pkg-resources", "pyrsistent", "requests", "six", "texttable", "urllib3", "websocket", "yaml",
+)  # fmt: skip
+COMPOSE = ["docker-compose", *(f"python3-{name}" for name in _FOR_COMPOSE)]
 
 
 def write_packages(target: Path, scratch: Path) -> None:
-    """Into the directory `target`: backstay_VERSION_amd64.deb, backstay-image.tar, the chart as a checkout has it, and OpenSSH."""
+    """Into the directory `target`: backstay_VERSION_amd64.deb, backstay-image.tar, the chart of a checkout, OpenSSH and compose."""
     files = make_files(scratch / "files", OWN_MACHINE, build_wheel(scratch / "wheel"), None)
     make_tree(scratch / "package", files.whole, epoch())
     write_deb(target, scratch / "package", OWN_MACHINE, backstay.__version__)
@@ -30,5 +35,5 @@ def write_packages(target: Path, scratch: Path) -> None:
     (target / "backstay-image.tar").write_bytes(tree_as_tar(scratch / "image", epoch()))
     shutil.copytree(CHART, target / "chart")
     (scratch / "ssh").mkdir()
-    for archive in download_debian(_SSH, scratch / "ssh"):
+    for archive in download_debian([*_SSH, *COMPOSE], scratch / "ssh"):
         shutil.copy(archive, target)

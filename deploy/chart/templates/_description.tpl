@@ -48,7 +48,7 @@ Each definition returns JSON.
 {{- /* Where the copies go: directories of the node, or storages that need credentials. */ -}}
 {{- $places := list -}}
 {{- $authorities := list -}}
-{{- $needsSecret := not (empty $cluster.user) -}}
+{{- $needsSecret := and (not (empty $cluster.user)) (empty .Values.secrets.password) -}}
 {{- range $cluster.repositories -}}
   {{- $repository := get ($configuration.repositories | default dict) . -}}
   {{- if not $repository }}{{ fail (printf "`configuration` has no repository %q, which the cluster %q names" . $chosen) }}{{ end -}}
@@ -66,6 +66,7 @@ Each definition returns JSON.
   {{- end -}}
 {{- end -}}
 
+{{- $isService := regexMatch "\\.[a-z0-9-]+\\.svc(\\.[a-z0-9.-]*local\\.?)?(:|/| |$)" (join " " $cluster.endpoints) -}}
 {{- $timing := include "backstay.timing" (dict "configuration" $configuration "tier" $cluster.tier "known" (.Files.Get "files/known.yaml" | fromYaml)) | fromJson -}}
 {{- merge $timing (dict
   "cluster" $chosen
@@ -74,6 +75,9 @@ Each definition returns JSON.
   "pki" (without (list $cluster.cacert $cluster.cert $cluster.key) nil "")
   "authorities" $authorities
   "places" $places
+  "isService" $isService
+  "signingKey" (.Values.secrets.signingKey | default (ternary (printf "backstay-%s-signing" $name) "" $isService))
+  "tlsFiles" (pick $cluster "cacert" "cert" "key")
   "needsSecret" $needsSecret
   "maintain" (eq (toString $cluster.maintain) "true")
   "companions" ($cluster.companions | default list)

@@ -9,6 +9,10 @@ The pods, as src/backstay/deploy/pod.py describes them. `backstay.pod` gets a di
 */}}
 
 {{- define "backstay.pod" -}}
+{{- include (.description.isService | default false | ternary "backstay.servicePod" "backstay.nodePod") . -}}
+{{- end -}}
+
+{{- define "backstay.nodePod" -}}
 {{- $values := .root.Values -}}
 {{- $volumes := include "backstay.volumes" . | fromJsonArray -}}
 serviceAccountName: {{ .description.name }}
@@ -37,7 +41,10 @@ containers:
     env:
       - {name: TMPDIR, value: /scratch}
       - {name: HOME, value: /scratch}
-      {{- if and .restarts $values.secrets.signingKey }}
+      {{- with $values.secrets.password }}
+      - {name: BACKSTAY_PASSWORD, valueFrom: {secretKeyRef: {name: {{ dir . | quote }}, key: {{ base . | quote }}}}}
+      {{- end }}
+      {{- if and .restarts .description.signingKey }}
       - {name: BACKSTAY_SIGNING_KEY, value: /run/secrets/backstay/signing.key}
       {{- end }}
     envFrom:
@@ -166,7 +173,7 @@ tolerations:
 {{- with $values.metricsDir -}}
   {{- $found = append $found (dict "name" "metrics" "path" . "source" (dict "hostPath" (dict "path" . "type" "Directory"))) -}}
 {{- end -}}
-{{- with $values.secrets.signingKey -}}
+{{- with $description.signingKey -}}
   {{- $found = append $found (dict "name" "signing-key" "path" "/run/secrets/backstay" "readOnly" true "source" (dict "secret" (dict "secretName" . "defaultMode" 0400))) -}}
 {{- end -}}
 {{- if .maintains -}}

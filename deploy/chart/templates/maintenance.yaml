@@ -1,7 +1,7 @@
 {{- if .Values.secrets.identity -}}
 {{- $description := include "backstay.description" . | fromJson -}}
 {{- $options := include "backstay.options" $description | fromJsonArray -}}
-{{- with .Values.secrets.signingKey }}{{ $options = concat $options (list "--signing-key" "/run/secrets/backstay/signing.key") }}{{ end -}}
+{{- with $description.signingKey }}{{ $options = concat $options (list "--signing-key" "/run/secrets/backstay/signing.key") }}{{ end -}}
 {{- with .Values.metricsDir }}{{ $options = concat $options (list "--metrics-file" (printf "%s/%s-maintain.prom" . $description.name)) }}{{ end -}}
 {{- include "backstay.cronjob" (dict
   "root" . "description" $description "component" "maintainer" "ending" "-maint" "maintains" true "restarts" false

@@ -1,5 +1,5 @@
-{{- if or .Values.openshift (.Capabilities.APIVersions.Has "security.openshift.io/v1") -}}
 {{- $description := include "backstay.description" . | fromJson -}}
+{{- if and (not $description.isService) (or .Values.openshift (.Capabilities.APIVersions.Has "security.openshift.io/v1")) -}}
 # What the pods use, for their ServiceAccount alone.
 apiVersion: security.openshift.io/v1
 kind: SecurityContextConstraints

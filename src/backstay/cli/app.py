@@ -89,6 +89,12 @@ def _run(root: command_groups.LazyGroup, arguments: Sequence[str], invocation: I
     try:
         if COMPLETION_VARIABLE in environment:
             return _complete(root, environment[COMPLETION_VARIABLE], invocation)
+        if list(arguments) == ["--await-session"]:
+            from backstay.remote.statefulset.lifetime import await_session
+            from backstay.runtime.clock import SystemClock
+
+            await_session(SystemClock())
+            return 0
         if list(arguments) == ["--remote-session"]:
             from backstay.cli.remote_session import serve_session
 

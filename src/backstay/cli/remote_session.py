@@ -10,11 +10,14 @@ from backstay.cli.invocation import Invocation
 from backstay.remote import deployment, diagnosis, lock
 from backstay.remote.recovery import inspection, journal, preview, steps
 from backstay.remote.session import Session, serve
+from backstay.remote.statefulset import volume
+from backstay.remote.statefulset.diagnosis import free_space
 from backstay.resolve.clusters import host_root
 from backstay.resolve.repositories import SYSTEM_STATE
 
 FUNCTIONS = (
     diagnosis.examine_host,
+    *(volume.enter_pod, volume.append_to_upload, free_space),
     deployment.read_setup,
     *(deployment.plan_host, deployment.create_key, deployment.store_trust, deployment.start_backups),
     *(lock.lock_host, lock.announce),

@@ -37,6 +37,7 @@ PUBLISHERS = frozenset(
         "docker.io/rancher/hardened-etcd",
         "docker.io/rancher/mirrored-coreos-etcd",
         "docker.io/bitnami/etcd",
+        "docker.io/bitnamilegacy/etcd",
     )
 )
 _PLACES_IN_IMAGES = ("/usr/local/bin/etcd", "/usr/bin/etcd", "/opt/bitnami/etcd/bin/etcd")

@@ -15,8 +15,8 @@ from backstay import errors
 from backstay.cluster.start_timeouts import WITHOUT_LEADER
 from backstay.defragment.plan import Round, Turn, round_of
 from backstay.etcd.client import Client
-from backstay.etcd.connection_options import ConnectionOptions, Endpoint
-from backstay.etcd.health import check_health
+from backstay.etcd.connection_options import ConnectionOptions
+from backstay.etcd.member_addresses import locate_members
 from backstay.etcd.messages.results import AlarmType, Member
 from backstay.etcd.messages.transactions import Compare, Operation
 from backstay.etcd.recipes.lock_and_election import Session
@@ -57,15 +57,23 @@ def plan_round(options: ConnectionOptions, clock: Clock) -> Round:
 
 
 def _planned(members: Sequence[Member], options: ConnectionOptions, clock: Clock) -> Round:
-    silent = [member for member in members if not member.client_urls]
+    located = locate_members(members, options, clock)
+    silent = [member for member in members if member.member_id not in located]
     if silent:
         raise errors.DEFRAGMENT_REFUSED.error(
             "cannot defragment the cluster, because a member is not healthy",
             where=silent[0].name or "a new member",
-            why="the member was added to the cluster, but never started",
+            why="it has no address with TLS"
+            if silent[0].client_urls
+            else "the member was added to the cluster, but never started",
         )
-    endpoints = tuple(Endpoint.parse(member.client_urls[0]) for member in members)
-    return round_of(members, check_health(replace(options, endpoints=endpoints), clock=clock))
+    return round_of(members, [located[member.member_id] for member in members])
+
+
+def require_permission(options: ConnectionOptions, planned: Round, clock: Clock) -> None:
+    """Raise `PERMISSION_DENIED` unless this user may defragment. Any user may compact, but HashKV needs the role root too."""
+    with Client(options.only(planned.turns[0].endpoint), clock=clock) as client:
+        client.maintenance.hash_kv()
 
 
 def compact(options: ConnectionOptions, revision: int, clock: Clock) -> None:
@@ -89,6 +97,12 @@ def _defragment(options: ConnectionOptions, turn: Turn, clock: Clock) -> Defragm
     """Defragment one member, and wait until it serves again. Raises `DEFRAGMENT_UNFINISHED` if it does not."""
     begun = clock.monotonic()
     with Client(replace(options.only(turn.endpoint), long_timeout_seconds=PATIENCE_SECONDS), clock=clock) as client:
+        if turn.member_id not in (None, client.maintenance.status().header.member_id):
+            raise errors.DEFRAGMENT_REFUSED.error(
+                f"another member than {turn.name} answers at its address now",
+                where=str(turn.endpoint),
+                next_step="give the address of each member with --endpoints, and not that of a load balancer",
+            )
         try:
             client.maintenance.defragment(timeout_seconds=PATIENCE_SECONDS)
         except _UNKNOWN_OUTCOMES as problem:
@@ -142,6 +156,7 @@ def run_round(
     """Defragment all members, and call `report` after each. Returns how many alarms were disarmed. Raises `CLUSTER_BUSY`."""
     with _alone(options, clock, can_write=not planned.has_no_space):
         if compacts:
+            require_permission(options, planned, clock)
             compact(options, planned.revision, clock)
         for turn in planned.turns:
             report(take_turn(options, planned, turn, clock))

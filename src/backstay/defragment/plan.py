@@ -24,6 +24,7 @@ class Turn:
     is_leader: bool
     size: int
     in_use: int
+    member_id: int | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,7 +59,7 @@ def round_of(members: Sequence[Member], healths: Sequence[EndpointHealth]) -> Ro
                 f"the member is {newest - status.raft_applied_index} log entries behind: wait until it has caught up",
             )
         sizes = status.database_size_bytes, status.database_in_use_bytes
-        turns.append(Turn(health.endpoint, member.name, status.is_leader, *sizes))
+        turns.append(Turn(health.endpoint, member.name, status.is_leader, *sizes, member.member_id))
     raised = {alarm.alarm for health in healths for alarm in health.alarms}
     turns.sort(key=lambda turn: turn.is_leader)
     return Round(tuple(turns), min(status.header.revision for status in statuses), AlarmType.NOSPACE in raised)

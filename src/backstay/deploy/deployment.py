@@ -12,6 +12,7 @@ from pathlib import PurePosixPath
 from backstay.formats.cron import Cron
 from backstay.policy.schedule import LATENESS
 
+_SERVICE = re.compile(r"\.([a-z0-9-]+)\.svc(\.[a-z0-9.-]*local\.?)?(:|/|$)")
 _NOT_IN_A_NAME = re.compile(r"[^a-z0-9]+")
 LONGEST_MAINTENANCE = timedelta(hours=12)
 """May be long, because maintenance never delays a backup."""
@@ -49,6 +50,10 @@ class Deployment:
     maintains: bool = False
     shares: frozenset[str] = frozenset()
     """The mount points of the host's network shares."""
+    service_namespace: str = ""
+    """If etcd is behind a Service of Kubernetes: its namespace. Then the pods need nothing of their node."""
+    tls_files: tuple[str, str, str] = ("", "", "")
+    """`cacert`, `cert` and `key`."""
 
     @property
     def name(self) -> str:
@@ -74,6 +79,11 @@ _VARIABLES = {
     "sftp": ("BACKSTAY_SFTP_PASSWORD",),
 }
 """The usual variables by scheme. docs/reference/storages.md lists all variables."""
+
+
+def service_namespace(endpoints: Iterable[str]) -> str:
+    """The namespace in an endpoint such as `http://etcd.shop.svc:2379`; empty if no endpoint is a name of Kubernetes."""
+    return next((found[1] for url in endpoints if (found := _SERVICE.search(url))), "")
 
 
 def above_shares(place: PurePosixPath, shares: Collection[str] = ()) -> PurePosixPath:

@@ -4,6 +4,7 @@
     ServiceAccount      without a token: the agent never uses the API server
     SecurityContext...  only for OpenShift, which otherwise refuses the pods
     ConfigMap           backstay.toml; it contains no secret
+    PersistentVolume... only for an etcd behind a Service, which needs neither the Namespace nor the rights for OpenShift
     CronJob             runs on the nodes with etcd, because these nodes have the client certificate for etcd
     CronJob             only with an identity: maintains the repositories once an hour
     Deployment          only for an archive: one pod that never ends; its settings are those of the CronJob's pods
@@ -29,6 +30,7 @@ from backstay.deploy.pod import (
     PodOptions,
     pod_spec,
 )
+from backstay.deploy.service_pod import state_claim, without_node
 
 _HOURLY = "0 * * * *"
 _KEPT_JOBS = 3
@@ -50,10 +52,13 @@ def cronjob_objects(deployment: Deployment, options: PodOptions) -> list[Kuberne
         ),
         _agent(deployment, options),
     ]
-    if options.namespace != SYSTEM:
+    if options.service is not None:
+        claim = {"spec": state_claim(options.service)}
+        objects.insert(-1, _object("v1", "PersistentVolumeClaim", _metadata(deployment, options), claim))
+    elif options.namespace != SYSTEM:
         labels = {"pod-security.kubernetes.io/enforce": "privileged"}
         objects.insert(0, _object("v1", "Namespace", {"name": options.namespace, "labels": labels}, {}))
-    if options.openshift:
+    if options.openshift and options.service is None:
         objects.insert(-2, _security_context(deployment, options))
     if options.identity_secret:
         objects.append(_maintainer(deployment, options))
@@ -62,17 +67,29 @@ def cronjob_objects(deployment: Deployment, options: PodOptions) -> list[Kuberne
     return objects
 
 
+def _pod(
+    deployment: Deployment,
+    options: PodOptions,
+    command: Sequence[str],
+    *,
+    maintains: bool = False,
+    drills: bool = False,
+) -> KubernetesObject:
+    pod = pod_spec(deployment, options, command, maintains=maintains, drills=drills)
+    return pod if options.service is None else without_node(pod, deployment, options, drills=drills or maintains)
+
+
 def _agent(deployment: Deployment, options: PodOptions) -> KubernetesObject:
     schedule = options.schedule or cron_text(deployment.minutes)
     starts_within = max(60 * deployment.minutes, _LEAST_DEADLINE_SECONDS)
-    pod = pod_spec(deployment, options, command_of(deployment, options), drills=deployment.maintains)
+    pod = _pod(deployment, options, command_of(deployment, options), drills=deployment.maintains)
     return _cronjob(deployment, options, "agent", pod, schedule, starts_within, deployment.longest)
 
 
 def _maintainer(deployment: Deployment, options: PodOptions) -> KubernetesObject:
     """The CronJob that runs drills, merges files and deletes expired backups."""
     words = [*command_of(deployment, options, "-maintain"), "--identity", str(IDENTITY)]
-    pod = pod_spec(deployment, options, words, maintains=True)
+    pod = _pod(deployment, options, words, maintains=True)
     return _cronjob(deployment, options, "maintainer", pod, _HOURLY, _HOUR_SECONDS, LONGEST_MAINTENANCE)
 
 
@@ -109,7 +126,7 @@ def _archive(deployment: Deployment, options: PodOptions) -> KubernetesObject:
     """The Deployment that runs the archive. An update ends the old pod before it starts the new pod (`Recreate`)."""
     labels = _labels(deployment.name, "archive")
     words = _words(deployment, ["backstay", "archive", "--cluster", deployment.cluster])
-    pod = pod_spec(deployment, options, words) | {"restartPolicy": "Always"}
+    pod = _pod(deployment, options, words) | {"restartPolicy": "Always"}
     # The archive reads its configuration only once. With another one, Kubernetes starts a new pod.
     annotations = {"checksum/configuration": hashlib.sha256(deployment.configuration.encode()).hexdigest()}
     if options.signing_key_secret:

@@ -27,6 +27,8 @@ from backstay.deploy.deployment import Deployment, above_shares, outermost
 KubernetesObject = dict[str, Any]
 
 SYSTEM = "kube-system"
+SERVICE_USER = 1001
+"""The user of most etcds in pods. A recovery reads the backups as the user of etcd."""
 CONFIGURATION = PurePosixPath("/etc/backstay")
 SIGNING_KEY = PurePosixPath("/run/secrets/backstay/signing.key")
 IDENTITY = PurePosixPath("/run/secrets/backstay-identity/operator.key")
@@ -41,6 +43,24 @@ _ROLE = "node-role.kubernetes.io"
 _ETCD, _CONTROL_PLANE, _MASTER = (f"{_ROLE}/{role}" for role in ("etcd", "control-plane", "master"))
 _HOST_NAME = "kubernetes.io/hostname"
 _TAINTS = (_CONTROL_PLANE, _MASTER, _ETCD, "CriticalAddonsOnly")
+
+
+class SecretKey(NamedTuple):
+    """One value of an existing Secret."""
+
+    name: str
+    key: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ServiceOptions:
+    """`tls` has the Secrets for `Deployment.tls_files`. `backups_claim` has the repositories that are directories."""
+
+    etcd_image: str = ""
+    tls: tuple[SecretKey | None, ...] = (None, None, None)
+    backups_claim: str = ""
+    storage_class: str = ""
+    user: int = SERVICE_USER
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,6 +88,9 @@ class PodOptions:
     cluster_dns: bool = False
     pod_labels: Mapping[str, str] = field(default_factory=dict)
     account_annotations: Mapping[str, str] = field(default_factory=dict)
+    password: SecretKey | None = None
+    service: ServiceOptions | None = None
+    """Set for an etcd behind a Service, whose pods `service_pod` creates."""
 
 
 def placement(node: str, taints: Sequence[str]) -> dict[str, Any]:
@@ -158,6 +181,10 @@ def pod_spec(
     }
     # Without the Secret, the pod still starts: it may have a role, and otherwise it serves the other copies and sends an alert.
     container["envFrom"] = [{"secretRef": {"name": options.secret or deployment.name, "optional": True}}]
+    if options.password is not None:
+        container["env"].append(
+            {"name": "BACKSTAY_PASSWORD", "valueFrom": {"secretKeyRef": options.password._asdict()}}
+        )
     pod: KubernetesObject = {
         "serviceAccountName": deployment.name,
         "automountServiceAccountToken": False,

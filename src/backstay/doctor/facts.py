@@ -167,6 +167,11 @@ class StoredFacts:
         """The members in the database."""
         return tuple(self.inspection.contents.members) if self.inspection is not None else ()
 
+    @property
+    def removed_members(self) -> tuple[int, ...]:
+        """The ids of the members that have left the cluster for good."""
+        return tuple(self.inspection.contents.removed_members) if self.inspection is not None else ()
+
 
 class History(NamedTuple):
     """Content of the data that other releases of etcd may refuse. `old_entry` is the index of an entry in the format of 3.5."""

@@ -22,7 +22,12 @@ from backstay.recover.bootstrap.survivors import IN_USE, Survivor, best
 from backstay.recover.distributions import distribution_of, stop_command
 from backstay.snapshot.opened.downloads import typed
 
-_RECOVERABLE = (InstallationKind.STATIC_POD, InstallationKind.SYSTEMD, InstallationKind.KUBEADM_FILES)
+_RECOVERABLE = (
+    InstallationKind.STATIC_POD,
+    InstallationKind.SYSTEMD,
+    InstallationKind.KUBEADM_FILES,
+    InstallationKind.STATEFULSET,
+)
 _STAND_BY = suggest(OWN, "sudo backstay recover --stand-by")
 
 
@@ -217,7 +222,10 @@ def continue_alone(facts: Facts, gone: Iterable[str], note: str = "") -> Command
 
 def is_recoverable(facts: Facts) -> bool:
     """Whether `recover` can stop and start this etcd."""
-    return facts.installation is not None and facts.kind in _RECOVERABLE and not facts.installation.process
+    etcd = facts.installation
+    if etcd is not None and etcd.container:
+        return not facts.is_data_unmounted and not etcd.stop_problem
+    return etcd is not None and etcd.kind in _RECOVERABLE and not etcd.process
 
 
 def listed(names: Iterable[str]) -> str:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable
 from pathlib import Path
 
@@ -20,6 +21,7 @@ from backstay.host.discovery import Installation, InstallationKind
 from backstay.host.member.find import data_directories_of
 from backstay.host.service_commands import ServiceManager, control, restart_changed, show_log
 
+_POD_ADDRESS = re.compile(r"(?P<statefulset>[^.]+)-\d+\.[^.]+\.(?P<namespace>[^.]+)\.svc(\..*)?")
 DOCTOR = suggest(OWN, "sudo backstay doctor")
 
 
@@ -117,10 +119,17 @@ def restart(facts: Facts) -> Advice:
 
 
 def doctor_on(host: str, facts: Facts) -> Command:
-    """Run doctor on another host."""
+    """Run doctor on another host, or on the StatefulSet of a pod."""
+    if pod := _POD_ADDRESS.fullmatch(host):
+        return suggest(OWN, "backstay doctor --statefulset {}", f"{pod['namespace']}/{pod['statefulset']}")
     if not host or "ssh" in facts.missing_programs:
         return fragment("{}", DOCTOR, note=f"on {host or 'that host'}")
     return on_host(host, DOCTOR)
+
+
+def is_pod_address(host: str) -> bool:
+    """Whether `host` is the name of a StatefulSet's pod in the DNS of Kubernetes."""
+    return _POD_ADDRESS.fullmatch(host) is not None
 
 
 def etcd_log(facts: Facts) -> Command:

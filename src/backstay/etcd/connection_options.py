@@ -17,6 +17,8 @@ from backstay.runtime.quick_dataclass import dataclass
 from backstay.telemetry.redaction import register_secret
 
 DEFAULT_PORT = 2379
+CONTAINER_DOMAIN = ".docker.internal"
+"""After the name of a container of this host, it stands for the address that the container has now."""
 
 Scheme = Literal["http", "https", "unix", "unixs"]
 
@@ -171,7 +173,13 @@ class Credentials:
     def with_defaults(self, defaults: Credentials) -> Credentials:
         """These credentials, with the certificates of `defaults` where they have none."""
         identity = self if self.cert else defaults
-        return replace(self, cacert=self.cacert or defaults.cacert, cert=identity.cert, key=identity.key)
+        return replace(
+            self,
+            cacert=self.cacert or defaults.cacert,
+            cert=identity.cert,
+            key=identity.key,
+            server_name=self.server_name or defaults.server_name,
+        )
 
     def without_login(self) -> Credentials:
         """These credentials without a user and a token. A login needs a quorum, which some requests do not."""

@@ -2,6 +2,8 @@
 
     static pod    the kubelet runs it as long as its manifest is in the manifests directory
     unit          systemd runs it
+    container     docker runs it
+    pod           it belongs to a StatefulSet
 
 recover stops them in `STOP_ORDER` and starts them in reverse order. A `Component` is what a plan records of a program;
 `member/` inspects and controls it.
@@ -30,11 +32,18 @@ class Supervisor(Enum):
 
     STATIC_POD = "static pod"
     UNIT = "unit"
+    CONTAINER = "container"
+    STATEFULSET = "pod"
+
+    @property
+    def has_files(self) -> bool:
+        """Whether it reads the settings of a component from files of the host at each start."""
+        return self in (Supervisor.STATIC_POD, Supervisor.UNIT)
 
 
 @dataclass(frozen=True, slots=True)
 class Component:
-    """One program. `place` is the name of its unit, or the path at which this process can open its manifest.
+    """One program. `place` is the name of its unit, container or pod, or the path at which this process can open its manifest.
 
     `data_directories` are the possible values of the process's --data-dir: the path in its container, and the path on the host.
     `data_directories` is empty for all programs except etcd.

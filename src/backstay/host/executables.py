@@ -32,8 +32,8 @@ def trusted_file(path: Path) -> Path | None:
 def program_of(process: Process, proc: Path = _PROC) -> Path | None:
     """A path that runs the program of `process`, even after the process has ended; None if the program is not trusted.
 
-    Root or this user must have started the process, on the host itself or in a static pod: in any other container, root may be a
-    stranger.
+    Root or this user must have started the process, on the host itself, in a static pod or in backstay's own pod: in any other
+    container, root may be a stranger.
     """
     try:
         # Everything is read through one descriptor, so that it is about one process even if its id is used again.
@@ -43,7 +43,8 @@ def program_of(process: Process, proc: Path = _PROC) -> Path | None:
     try:
         entry = _path_of(directory)
         is_outside = os.readlink(entry / "ns" / "mnt") == os.readlink(proc / "self" / "ns" / "mnt")
-        if procfs.user_ids(entry) - {0, os.geteuid()} or not (is_outside or procfs.is_in_static_pod(entry)):
+        is_trusted = is_outside or procfs.is_in_static_pod(entry) or _is_sidecar(entry, proc)
+        if procfs.user_ids(entry) - {0, os.geteuid()} or not is_trusted:
             return None
         on_host = trusted_file(Path(os.readlink(entry / "exe")))
         return on_host if on_host is not None and on_host.samefile(entry / "exe") else _hold(entry / "exe")
@@ -64,6 +65,12 @@ def in_memory(content: IO[bytes], name: str) -> Path:
 def is_stale(path: Path) -> bool:
     """Whether another process of backstay has made `path`. Its id may now belong to anybody."""
     return path.match("/proc/*/fd/*") and path not in _held.values()
+
+
+def _is_sidecar(entry: Path, proc: Path) -> bool:
+    """Whether this process runs in a pod whose containers share their processes, and `entry` is one of them."""
+    has_same_pids = os.readlink(entry / "ns" / "pid") == os.readlink(proc / "self" / "ns" / "pid")
+    return has_same_pids and (proc / "1" / "comm").read_bytes().strip() in (b"pause", b"pod")
 
 
 def _hold(path: Path) -> Path:

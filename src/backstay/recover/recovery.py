@@ -22,6 +22,7 @@ from backstay.errors.suggest import OWN, suggest
 from backstay.etcd.connection_options import NO_CREDENTIALS, Credentials
 from backstay.host import Host
 from backstay.host.control_plane import CONTROLLERS
+from backstay.host.member.find import Members
 from backstay.recover import journal as journals
 from backstay.recover.bootstrap.plan import RecoverPlan
 from backstay.recover.bootstrap.report import RecoverReport, RollbackReport
@@ -243,7 +244,7 @@ class Recovery:
                 return self._start_again(journal, answers)
             work = self._work(journal)
             if journal.state is State.RUNNING and not journal.has_begun("stop"):
-                self._require_restartable(work)
+                self.require_restartable(journal.plan)
             return self._run_steps(work)
 
     def rollback(self, before: str = "", answers: Answers = NO_ANSWERS) -> RollbackReport:
@@ -266,7 +267,7 @@ class Recovery:
                 instead = AS_IT_IS if standby is not None else _instead_of_rollback(journal)
                 refuse_going_back_alone(plan, work.credentials, work.clock, instead)
                 if journal.state is State.FINISHED:
-                    self._require_restartable(work)
+                    self.require_restartable(journal.plan)
                 journal.advance(Event.BEGIN_ROLLBACK)
             with record_failure(journal, "rollback"):
                 started = PROCEDURES[journal.task].undo(work)
@@ -290,12 +291,19 @@ class Recovery:
             if journal.state in (State.RUNNING, State.FINISHED, State.ROLLING_BACK) and journal.has_begun("exchange"):
                 control_plane.stop_and_hold(self._work(journal))
 
+    def require_restartable(self, plan: HostPlan) -> None:
+        """Raise `START_PREVENTED` if a component of `plan` runs, and might not start again now."""
+        tools = self._tools
+        if not tools.skip_preflight:
+            members = Members(tools.host, disk=tools.disk, clock=tools.clock, aside=plan.aside)
+            control_plane.require_restartable(map(members.of_component, plan.components))
+
     def require_undoable(self, journal: RecoveryJournal) -> None:
         """Raise `SOURCE_NOT_FOUND` if the old data is gone, and `START_PREVENTED`."""
         if journal.state in (State.RUNNING, State.FINISHED):
             _refuse_without_old_data(journal)
         if journal.state is State.FINISHED:
-            self._require_restartable(self._work(journal))
+            self.require_restartable(journal.plan)
 
     def rollback_all(self, plans: Sequence[RecoveryJournal]) -> None:
         """Undo these plans, the newest first. The caller has made sure that no member of the new cluster runs."""
@@ -423,11 +431,6 @@ class Recovery:
 
     def _refuse_bound(self, plan: HostPlan, answers: Answers) -> None:
         refuse_waiting(self._tools.host, plan.cluster_name, plan.data_directory, answers, self._tools.clock)
-
-    def _require_restartable(self, work: Work[Any]) -> None:
-        """The checks of the plan may be months old."""
-        if not self._tools.skip_preflight:
-            control_plane.require_restartable(work)
 
     def _newest(self) -> RecoveryJournal | None:
         tools = self._tools

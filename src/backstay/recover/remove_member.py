@@ -14,7 +14,7 @@ from backstay.cluster.start_timeouts import WITHOUT_LEADER, after_election
 from backstay.errors.suggest import OWN, ROUTINE, Command, suggest
 from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions, Credentials
-from backstay.etcd.health import check_health
+from backstay.etcd.member_addresses import locate_members
 from backstay.etcd.messages.results import Member
 from backstay.recover.bootstrap.old_cluster import with_short_deadline
 from backstay.recover.host.facts import HostFacts
@@ -65,7 +65,8 @@ def plan_leave(facts: HostFacts, name: str, clock: Clock) -> LeavePlan:
         known = ", ".join(member.name or hex_id(member.member_id) for member in members)
         raise errors.USAGE.error(f"the cluster has no member `{name}`", where="--leave", why=f"its members are {known}")
     others = [member for member in members if member is not leaving]
-    serving = _serving_members(others, credentials, clock)
+    located = locate_members(others, with_short_deadline([facts.etcd.endpoint], credentials), clock)
+    serving = {member: str(health.endpoint) for member, health in located.items() if health.problem is None}
     voters = [member for member in others if not member.is_learner]
     if not voters:
         raise errors.LEAVE_REFUSED.error(
@@ -74,7 +75,7 @@ def plan_leave(facts: HostFacts, name: str, clock: Clock) -> LeavePlan:
             why="a cluster needs at least one member",
             next_step="let another host join the cluster first: run `sudo backstay recover --join URL` on that host",
         )
-    silent = [voter.name or hex_id(voter.member_id) for voter in voters if voter not in serving]
+    silent = [voter.name or hex_id(voter.member_id) for voter in voters if voter.member_id not in serving]
     if 2 * len(silent) >= len(voters):
         raise errors.LEAVE_REFUSED.error(
             f"cannot remove {name}: the healthy members would not be a majority",
@@ -85,7 +86,7 @@ def plan_leave(facts: HostFacts, name: str, clock: Clock) -> LeavePlan:
         member=hex_id(leaving.member_id),
         name=leaving.name or hex_id(leaving.member_id),
         is_here=leaving.name == facts.cluster_name,
-        endpoints=tuple(member.client_urls[0] for member in serving),
+        endpoints=tuple(serving.values()),
         remaining=tuple(member.name for member in others),
         notices=tuple(_notices(leaving, len(voters))),
     )
@@ -103,14 +104,6 @@ def remove(member: str, name: str, endpoints: tuple[str, ...], credentials: Cred
         membership = Membership(client=client, clock=clock, where=endpoints[0], refusal=errors.MEMBERSHIP_STUCK)
         membership.remove(MemberId(int(member, 16)), name)
         membership.settle()
-
-
-def _serving_members(members: list[Member], credentials: Credentials, clock: Clock) -> list[Member]:
-    started = [member for member in members if member.client_urls]
-    if not started:
-        return []
-    healths = check_health(with_short_deadline([member.client_urls[0] for member in started], credentials), clock=clock)
-    return [member for member, health in zip(started, healths, strict=True) if health.problem is None]
 
 
 def _notices(leaving: Member, voters: int) -> list[str]:

@@ -18,7 +18,7 @@ from backstay.errors.suggest import OWN, suggest
 from backstay.formats.membership import Member
 from backstay.recover.bootstrap.old_cluster import known_members, name_of, stored
 from backstay.recover.bootstrap.survivors import BOUND, RECOVERING, STANDING_BY, Survivor
-from backstay.recover.host.facts import HostFacts, of_host
+from backstay.recover.host.facts import HostFacts, of_host, stop_title
 from backstay.recover.host.plan import HostPlan, PlannedStep
 from backstay.recover.remove_member import LeavePlan
 from backstay.recover.votes import seconds_of
@@ -72,7 +72,6 @@ def plan_stand_by(
     as in `StandByPlan`.
     """
     host = of_host(facts, began, host_root, aside)
-    names = ", ".join(component.name for component in facts.components)
     return StandByPlan(
         **host,
         cluster_name=facts.cluster_name,
@@ -87,7 +86,7 @@ def plan_stand_by(
             ),
             PlannedStep(
                 name="stop",
-                title=f"stop {names} (manifests wait in {host['aside']}), and wait until they are gone",
+                title=stop_title(facts, host["aside"]),
                 seconds=30.0,
             ),
             PlannedStep(name="look", title="examine the data of this host", seconds=2.0),

@@ -6,4 +6,5 @@ hosts       connects to all hosts, and checks them first
 deployment  `deploy systemd --hosts`
 diagnosis   `doctor --hosts`
 recovery/   `recover --hosts`
+statefulset/  the same commands with --statefulset, for which each volume is a host
 """

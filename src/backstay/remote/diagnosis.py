@@ -93,14 +93,18 @@ def examine_host(session: Session, name: str, checks: tuple[str, ...], login: Lo
     )
 
 
-def diagnose_cluster(hosts: Hosts, checks: tuple[str, ...], login: Login) -> ClusterDiagnosis:
+def examine_all(hosts: Hosts, checks: tuple[str, ...], login: Login) -> list[HostDiagnosis]:
     """Examine all hosts at once."""
     answers: Mapping[str, HostDiagnosis | BackstayError] = {
         **hosts.unreachable,
         **hosts.attempt(lambda host: host.call(examine_host, host.name, checks, login)),
     }
-    rows = [_failure(name, row) if isinstance(row := answers[name], BackstayError) else row for name in hosts.names]
-    diagnosis = conclude(rows, hosts.option)
+    return [_failure(name, row) if isinstance(row := answers[name], BackstayError) else row for name in hosts.names]
+
+
+def diagnose_cluster(hosts: Hosts, checks: tuple[str, ...], login: Login) -> ClusterDiagnosis:
+    """One answer for all hosts."""
+    diagnosis = conclude(examine_all(hosts, checks, login), hosts.option)
     if diagnosis.severity is not Severity.ERROR and (skew := hosts.clock_problem()) is not None:
         return ClusterDiagnosis(
             cause=skew.kind.code,
@@ -142,11 +146,15 @@ def conclude(rows: Sequence[HostDiagnosis], hosts_option: Command) -> ClusterDia
     return answer(decision=first.decision, next_command=command)
 
 
-def _urgency(row: HostDiagnosis) -> tuple[int, ...]:
+def rank_of(cause: str) -> int:
+    """A cause has a lower rank than its consequences."""
     causes = [rule.cause for rule in RULES]
-    position = causes.index(row.cause) if row.cause in causes else len(causes)
+    return causes.index(cause) if cause in causes else len(causes)
+
+
+def _urgency(row: HostDiagnosis) -> tuple[int, ...]:
     is_consequence = row.state in (API_SERVER_ONLY, SERVES)
-    return -row.severity, row.state != UNKNOWN, is_consequence, row.needs_other_hosts, position
+    return -row.severity, row.state != UNKNOWN, is_consequence, row.needs_other_hosts, rank_of(row.cause)
 
 
 def _state_of(facts: Facts) -> str:
@@ -156,7 +164,7 @@ def _state_of(facts: Facts) -> str:
         return EMPTY
     if facts.serves:
         return SERVES
-    return RUNS if facts.etcd_processes else DOWN
+    return RUNS if facts.etcd_processes or facts.own_answer else DOWN
 
 
 def _failure(name: str, problem: BackstayError) -> HostDiagnosis:

@@ -32,6 +32,8 @@ class Hosts:
     names: tuple[str, ...]
     connected: Mapping[str, RemoteHost]
     unreachable: Mapping[str, BackstayError]
+    statefulset: Command | None = None
+    """If the hosts are the pods of a StatefulSet: the options that name it."""
 
     def __getitem__(self, name: str) -> RemoteHost:
         return self.connected[name]
@@ -39,7 +41,7 @@ class Hosts:
     @property
     def option(self) -> Command:
         """For a suggested command."""
-        return fragment("--hosts {}", ",".join(self.names))
+        return self.statefulset or fragment("--hosts {}", ",".join(self.names))
 
     def attempt(
         self, work: Callable[[RemoteHost], Result], names: Iterable[str] | None = None

@@ -69,7 +69,7 @@ def _open(path: Path, lifetime: ExitStack) -> int:
 
 def _busy(directory: Path) -> errors.BackstayError:
     return errors.RECOVERY_UNFINISHED.error(
-        "another command with --hosts is working on this host",
+        "another command with --hosts or --statefulset is working on this host",
         why=(directory / _ADMINISTRATOR).read_text(encoding="utf-8", errors="replace"),
         next_step="wait until that command has ended. If its machine is lost, this host is free again within a minute",
     )

@@ -3,6 +3,7 @@
     host:    {"backstay": VERSION, "time": SECONDS}
     caller:  {"call": NAME, "arguments": [...]}             and an empty line every few seconds
     host:    {"phase": TEXT} and {"warning": TEXT}, then {"result": ...} or {"error": {...}}
+    host:    {"request": TEXT}, during a call                 caller:  {"done": true or false}
 
 Both sides have the same version, so these lines are not a stable format. Names and secrets travel only in them, and never on a
 command line. If the caller disappears, the running call is finished, and no other one begins.
@@ -25,6 +26,7 @@ from functools import partial
 from typing import Any
 
 import backstay
+from backstay import errors
 from backstay.durable import LocalDisk
 from backstay.errors import BackstayError
 from backstay.host import LocalHost
@@ -56,6 +58,7 @@ class Session:
         self.keep_log = keep_log
         self.while_connected = ExitStack()
         self.until_exit = ExitStack()
+        self.lines: queue.SimpleQueue[bytes | None] = queue.SimpleQueue()
         self._output = output
         self._sending = threading.Lock()
 
@@ -67,6 +70,14 @@ class Session:
 
     def watch(self) -> Progress:
         return _SentProgress(self)
+
+    def request(self, text: str) -> None:
+        """Let the caller do something, and wait for that. Raises `INTERRUPTED` if the caller fails or is gone."""
+        self.send(request=text)
+        if (line := self.lines.get()) is None:
+            self.lines.put(None)
+        if line is None or not json.loads(line).get("done"):
+            raise errors.INTERRUPTED.error(f"the administrator's machine has not carried out the request `{text}`")
 
     def send(self, **message: object) -> None:
         """Write one line. A lost connection must not interrupt the work."""
@@ -91,7 +102,7 @@ def name_of(function: Callable[..., object]) -> str:
 def serve(session: Session, functions: Iterable[Callable[..., object]], calls: int) -> None:
     """Answer the calls that arrive on the descriptor `calls`, until the caller is gone."""
     by_name = {name_of(function): function for function in functions}
-    requests: queue.SimpleQueue[bytes | None] = queue.SimpleQueue()
+    requests = session.lines
 
     def receive() -> None:
         with session.while_connected, contextlib.suppress(OSError):

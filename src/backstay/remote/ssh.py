@@ -16,6 +16,7 @@ import threading
 import typing
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
 from typing import Any, TypeVar, TypeVarTuple
 
 import backstay
@@ -24,6 +25,7 @@ from backstay.errors.suggest import OWN, on_host, suggest
 from backstay.remote.session import HEARTBEAT_SECONDS, Session, name_of
 from backstay.runtime.clock import Clock
 from backstay.runtime.closeable import Closing
+from backstay.runtime.workers import outcome
 from backstay.text.typed_json import from_json, to_json
 
 Arguments = TypeVarTuple("Arguments")
@@ -97,13 +99,17 @@ class RemoteHost(Closing):
     def call(self, function: Callable[[Session, *Arguments], Result], *arguments: *Arguments) -> Result:
         """Run `function` on the host. Raises its error with the name of the host, and `HOST_UNREACHABLE`."""
         self._write(json.dumps({"call": name_of(function), "arguments": to_json(arguments)}))
+        failure = None
         while (message := self._messages.get()) is not None:
             match message:
                 case {"result": value}:
                     result: Result = from_json(typing.get_type_hints(function)["return"], value)
                     return result
                 case {"error": fields}:
-                    raise self._error_of(fields)
+                    raise failure or self._error_of(fields)
+                case {"request": request}:
+                    failure = outcome(partial(self._carry_out, request))
+                    self._write(json.dumps({"done": failure is None}))
                 case {"phase": phase}:
                     self._caller.show_phase(f"{self.name}: {phase}")
                 case {"warning": warning}:
@@ -122,6 +128,10 @@ class RemoteHost(Closing):
         except subprocess.TimeoutExpired:
             with contextlib.suppress(PermissionError):  # of a local sudo
                 self._process.terminate()
+
+    def _carry_out(self, request: str) -> None:
+        """Only the session in a pod makes requests."""
+        raise errors.HOST_REFUSED.error(f"{self.name} has made an unknown request")
 
     def _log_in(self) -> dict[str, Any]:
         failures = 0

@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Any
 
 from backstay import errors
 from backstay.errors.suggest import READ_ONLY, ROUTINE, fragment, suggest
-from backstay.etcd.connection_options import ConnectionOptions, Credentials, Endpoint
+from backstay.etcd.connection_options import CONTAINER_DOMAIN, ConnectionOptions, Credentials, Endpoint
 from backstay.resolve.connection_options import ConnectionSettings
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.telemetry import Reporter
@@ -45,6 +45,12 @@ class Reached:
     options: ConnectionOptions
     reasons: tuple[str, ...]
     installation: Installation | None = None
+    container_urls: tuple[str, ...] = ()
+
+    @property
+    def lasting_urls(self) -> list[str]:
+        """The endpoints for backstay.toml: a container gets its name there, because its address changes."""
+        return list(self.container_urls or map(str, self.options.endpoints))
 
 
 def host_root(environment: Mapping[str, str]) -> Path:
@@ -108,7 +114,8 @@ def _choose(connection: ConnectionSettings, root: Path, listens: Callable[[Endpo
     if is_found and installation.problem is not None:
         raise installation.problem
     endpoints = installation.client_urls if installation.data_dir is None else (installation.endpoint,)
-    return Reached(_options(endpoints, credentials, connection), discovery.reasons, installation)
+    named = (installation.lasting_url,) if installation.lasting_url else ()
+    return Reached(_options(endpoints, credentials, connection), discovery.reasons, installation, named)
 
 
 def _found_in_dns(connection: ConnectionSettings, domain: str) -> ConnectionSettings:
@@ -127,6 +134,8 @@ def _use_given_endpoints(connection: ConnectionSettings, root: Path) -> Reached:
     given, _ = _complete_credentials(connection, Credentials())
     reasons: tuple[str, ...] = (f"etcd: {', '.join(endpoints)} (from {origin})",)
     plain = _options(endpoints, given, connection)
+    if any(endpoint.host.endswith(CONTAINER_DOMAIN) for endpoint in plain.endpoints):
+        return Reached(_with_container_addresses(plain, root), reasons, container_urls=endpoints)
     if _gives_certificates(connection) or not any(endpoint.is_tls for endpoint in plain.endpoints):
         return Reached(plain, reasons)
     from backstay.host.discovery import discover
@@ -141,6 +150,20 @@ def _use_given_endpoints(connection: ConnectionSettings, root: Path) -> Reached:
     credentials, _ = _complete_credentials(connection, installation.credentials)
     reasons = (*reasons, f"the certificates are those of {installation}, whose cluster this is")
     return Reached(_options(endpoints, credentials, connection), reasons, installation)
+
+
+def _with_container_addresses(options: ConnectionOptions, root: Path) -> ConnectionOptions:
+    """`options` with the present address for each name of a container."""
+    from backstay.host.discovery import HostFiles, docker
+
+    endpoints, credentials = [], options.credentials
+    for endpoint in options.endpoints:
+        name = endpoint.host.removesuffix(CONTAINER_DOMAIN)
+        etcd = docker.find_container(HostFiles(root), name) if name != endpoint.host else None
+        endpoints.append(endpoint if etcd is None else Endpoint.parse(etcd.endpoint))
+        if etcd is not None:
+            credentials = replace(credentials, server_name=etcd.credentials.server_name)
+    return replace(options, endpoints=tuple(endpoints), credentials=credentials)
 
 
 def _use_default_endpoint(
@@ -220,7 +243,7 @@ def _complete_credentials(connection: ConnectionSettings, found: Credentials) ->
         token=connection.auth_jwt_token or "",
         insecure_skip_tls_verify=bool(connection.insecure_skip_tls_verify),
         # As in etcdctl: with --insecure-discovery=false, the certificate of the server must be valid for the domain.
-        server_name=connection.discovery_srv or "" if connection.insecure_discovery is False else "",
+        server_name=connection.discovery_srv or "" if connection.insecure_discovery is False else found.server_name,
     )
     is_found = bool(found.cert and not has_own) or bool(found.cacert and connection.cacert is None)
     return credentials, is_found

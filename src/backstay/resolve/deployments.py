@@ -12,7 +12,7 @@ from backstay.blobs.location import parse_location
 from backstay.config.model import Cluster, Configuration
 from backstay.config.objectives import promise_of
 from backstay.config.parser import load
-from backstay.deploy.deployment import Deployment, minutes_between_looks, timing_of
+from backstay.deploy.deployment import Deployment, minutes_between_looks, service_namespace, timing_of
 from backstay.durable.mounts import share_mount_points
 from backstay.resolve import repositories
 from backstay.resolve.repository_names import named_cluster
@@ -60,6 +60,8 @@ def deployment_from(
         schedule=str(schedule or ""),
         maintains=chosen.maintain,
         shares=share_mount_points(),
+        service_namespace=service_namespace(chosen.endpoints),
+        tls_files=(str(chosen.cacert or ""), str(chosen.cert or ""), str(chosen.key or "")),
     )
 
 

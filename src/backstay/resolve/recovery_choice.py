@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+import tempfile
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass, replace
@@ -14,7 +15,8 @@ from backstay.durable import LocalDisk, scratch_directory
 from backstay.durable.rename import move
 from backstay.host import Host
 from backstay.host.control_plane import is_locked
-from backstay.host.discovery import EtcdHost, HostFiles, Installation, discover
+from backstay.host.discovery import EtcdHost, HostFiles, Installation, InstallationKind, discover
+from backstay.host.member import hold_file
 from backstay.recover import RecoverOptions, gather_host
 from backstay.recover.bootstrap.facts import refuse_in_use
 from backstay.recover.earlier_recoveries import earlier_recoveries
@@ -260,6 +262,8 @@ def _once_each(candidates: Sequence[Candidate], named: Found | None) -> list[Can
 
 
 def _beside(facts: HostFacts) -> Path:
+    if facts.etcd.kind is InstallationKind.STATEFULSET and not hold_file.is_held(facts.data_directory):
+        return Path(tempfile.gettempdir())  # a claim has little room to spare, and its etcd may be serving
     return facts.data_directory if facts.is_mount_point else _existing(facts.data_directory.parent)
 
 

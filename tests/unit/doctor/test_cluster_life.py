@@ -172,7 +172,11 @@ def test_the_last_message_of_k0s_is_an_error_of_its_journal() -> None:
 
 @pytest.mark.parametrize(
     "changes",
-    [{"kind": InstallationKind.CONTAINER, "container": "etcd"}, {"kind": InstallationKind.OPENSHIFT}, {"process": 77}],
+    [
+        {"kind": InstallationKind.CONTAINER, "container": "etcd", "stop_problem": "--rm"},
+        {"kind": InstallationKind.OPENSHIFT},
+        {"process": 77},
+    ],
     ids=["docker", "OpenShift", "by hand"],
 )
 def test_no_backup_puts_a_whole_cluster_back_because_of_one_member(changes: dict[str, Any]) -> None:
@@ -212,3 +216,9 @@ def test_the_last_log_lines_of_a_server_lead_to_the_cause(message: str, advice: 
     answer = found(server(FATAL.format(message), 'time="2026-11-20T18:29:35Z" level=info msg="Starting k3s v1.34.3"'))
     assert (answer.cause, message in answer.sentence) == ("server-not-running", True)
     assert advice in f"{answer.decision} {answer.next_command}"
+
+
+def test_a_damaged_container_joins_the_others() -> None:
+    stored = StoredFacts(Path("db"), None, (DAMAGE,))
+    answer = found(down(peers=OTHERS, stored=stored, kind=InstallationKind.CONTAINER, container="etcd"))
+    assert answer.next_command.startswith("sudo backstay recover --join https://10.0.0.2:2379")

@@ -1,6 +1,6 @@
 {{- $description := include "backstay.description" . | fromJson -}}
 {{- $options := include "backstay.options" $description | fromJsonArray -}}
-{{- with .Values.secrets.signingKey }}{{ $options = concat $options (list "--signing-key" "/run/secrets/backstay/signing.key") }}{{ end -}}
+{{- with $description.signingKey }}{{ $options = concat $options (list "--signing-key" "/run/secrets/backstay/signing.key") }}{{ end -}}
 # `helm test`: saves a backup to every place, verifies it, and restores the same data into a temporary directory.
 apiVersion: v1
 kind: Pod

@@ -8,7 +8,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 import click
 
@@ -18,6 +18,7 @@ from backstay.cli.context import Call, own_command
 from backstay.cli.options.hosts import hosts_option
 from backstay.cli.options.packed_snapshots import downloading, unpacking_options
 from backstay.cli.options.shared import ask_password, connection_options, given_flags
+from backstay.cli.options.statefulset import statefulset_options
 from backstay.cli.output import diagnosis as output
 from backstay.cli.output.findings import exit_status
 from backstay.cli.output.sudo import as_typed
@@ -42,6 +43,9 @@ from backstay.resolve.repositories import SYSTEM_STATE
 from backstay.snapshot.opened import Unpacking
 from backstay.telemetry import Progress, SilentProgress
 
+if TYPE_CHECKING:
+    from backstay.remote.statefulset.connection import Target
+
 _log = logging.getLogger(__name__)
 
 NAMES = {check.name: check for check in ALL}
@@ -53,6 +57,7 @@ NAMES = {check.name: check for check in ALL}
     sudo backstay doctor --fix
     sudo backstay doctor --undo
     backstay doctor --hosts cp1,cp2,cp3
+    backstay doctor --statefulset shop/etcd
     sudo backstay doctor -o json | jq -r .cause
     backstay doctor --verbose --only space,certificates
     backstay doctor --data-dir /var/lib/etcd
@@ -64,6 +69,7 @@ NAMES = {check.name: check for check in ALL}
 )
 @connection_options
 @hosts_option
+@statefulset_options
 @click.option(
     "--only", default="", metavar="CHECKS", help=f"Run only these checks, comma-separated: {', '.join(NAMES)}."
 )
@@ -96,6 +102,7 @@ def command(
     call: Call,
     *,
     host_names: str | None,
+    statefulset: Target | None,
     only: str,
     skip: str,
     data_dir: Path | None,
@@ -125,6 +132,10 @@ def command(
     """
     _refuse_wrong_usage(before_upgrade, fix=fix, cause=cause, undo=undo)
     checks = (releases.upgrade,) if before_upgrade else selected(only, skip)
+    if statefulset is not None:
+        from backstay.cli.commands.doctor_statefulset import examine_statefulset
+
+        return examine_statefulset(call, statefulset, checks, connection, verbose=verbose, fix=fix)
     if host_names is not None:
         from backstay.cli.commands.doctor_hosts import examine_hosts
 

@@ -31,7 +31,13 @@ def examine_hosts(
     with call.progress() as progress, connected_hosts(call, host_names, progress) as hosts:
         names = tuple(check.name for check in checks)
         diagnosis = diagnose_cluster(hosts, names, Login(connection.user, connection.password))
+    return show_diagnosis(call, diagnosis, verbose=verbose)
+
+
+def show_diagnosis(call: Call, diagnosis: ClusterDiagnosis, *, verbose: bool, **more: object) -> int:
+    """Returns the exit status. The JSON also has the fields in `more`."""
     data = {
+        **more,
         "cause": diagnosis.cause,
         "sentence": diagnosis.sentence,
         "decision": diagnosis.decision or None,

@@ -17,9 +17,9 @@ from backstay.telemetry import Progress
 
 if TYPE_CHECKING:
     from backstay.remote.hosts import Hosts
+    from backstay.remote.ssh import Caller
 
 _ALWAYS = (
-    "--hosts",
     "--output",
     "--quiet",
     "-v",
@@ -39,22 +39,29 @@ hosts_option = click.option(
 )
 
 
-def refuse_other_options(allowed: Collection[str]) -> None:
-    """Raise `USAGE` if the user has typed an option that has no effect together with --hosts."""
+def refuse_other_options(allowed: Collection[str], way: str = "--hosts") -> None:
+    """Raise `USAGE` if the user has typed an option that has no effect together with the option `way`."""
     context = click.get_current_context()
     for parameter in context.command.params:
         is_typed = context.get_parameter_source(parameter.name or "") is ParameterSource.COMMANDLINE
-        if is_typed and {*allowed, *_ALWAYS}.isdisjoint(parameter.opts):
+        if is_typed and {way, *allowed, *_ALWAYS}.isdisjoint(parameter.opts):
             raise errors.USAGE.error(
-                f"{parameter.opts[-1]} cannot be used with --hosts",
-                next_step="leave that option out, or run the command on one host, without --hosts",
+                f"{parameter.opts[-1]} cannot be used with {way}",
+                next_step=f"leave that option out, or run the command on one host, without {way}",
             )
 
 
 @contextmanager
 def connected_hosts(call: Call, host_names: str, progress: Progress) -> Iterator[Hosts]:
-    """Connect to the hosts. A password for sudo is asked for once, and again only where it does not fit."""
+    """Connect to the hosts."""
     from backstay.remote.hosts import connect, parse_names
+
+    with connect(parse_names(host_names), caller_of(call, progress)) as hosts:
+        yield hosts
+
+
+def caller_of(call: Call, progress: Progress) -> Caller:
+    """This side of the sessions. A password for sudo is asked for once, and again only where it does not fit."""
     from backstay.remote.ssh import Caller
 
     passwords: list[str] = []
@@ -71,12 +78,10 @@ def connected_hosts(call: Call, host_names: str, progress: Progress) -> Iterator
         with showing:
             progress.begin(phase, None)
 
-    caller = Caller(
+    return Caller(
         environment=call.environment,
         clock=call.clock,
         password=password,
         show_phase=show_phase,
         warn=call.reporting.warn,
     )
-    with connect(parse_names(host_names), caller) as hosts:
-        yield hosts

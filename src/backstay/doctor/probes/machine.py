@@ -166,7 +166,7 @@ def stranger_answers(facts: Facts, options: ConnectionOptions) -> bool:
     """Whether a second etcd listens at the address of this host's etcd, and would answer in its place."""
     own = (
         {Endpoint.parse(url) for url in facts.installation.client_urls}
-        if facts.strangers and facts.installation
+        if facts.strangers and facts.installation and not facts.installation.lasting_url
         else set()
     )
     ports = {listener.port for listener in facts.listeners if listener.pid in facts.strangers}

@@ -24,6 +24,7 @@ from backstay.errors.unknown import Maybe, Unknown, known
 from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions, Endpoint
 from backstay.etcd.health import EndpointHealth, check_health
+from backstay.etcd.member_addresses import own_urls_first
 from backstay.etcd.messages.results import HashKV
 from backstay.formats.membership import Member
 from backstay.host import Host
@@ -54,7 +55,8 @@ def ask(options: ConnectionOptions, clock: Clock) -> LiveFacts:
     listed = [member for answer in answers[:1] for member in answer.members]
     # With k0s, every member advertises 127.0.0.1:2379. At such an address, only this host's member answers.
     own = {url for member in listed if member.member_id in asked for url in member.client_urls}
-    urls = [member.client_urls[0] for member in listed if member.client_urls and own.isdisjoint(member.client_urls)]
+    firsts = (url for member in listed for url in own_urls_first(member.client_urls, member.peer_urls)[:1])
+    urls = [url for url in firsts if url not in own]
     if others := tuple(endpoint for endpoint in map(Endpoint.parse, urls) if endpoint not in options.endpoints):
         healths += _healths(replace(options, endpoints=others), clock)
     return LiveFacts(healths, tuple(answers))

@@ -93,6 +93,7 @@ class Executor:
         with self._lock_journals(repair) as directory:
             for step in repair.steps:
                 step.require_unchanged()
+                step.require_possible(self.machine)
             self._require_restartable(repair.steps)
             keys = self._keys_before(repair, facts) if repair.affects_etcd else None
             journal = journals.create(

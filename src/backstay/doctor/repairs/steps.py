@@ -11,7 +11,6 @@ import difflib
 import itertools
 import os
 import re
-import shutil
 import signal
 import stat
 from abc import ABC, abstractmethod
@@ -28,8 +27,8 @@ from backstay.durable.rename import move
 from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions
 from backstay.host import Host
-from backstay.host.commands import run_command
 from backstay.host.discovery import HostFiles
+from backstay.host.docker import run_compose, run_docker
 from backstay.host.member.find import Members
 from backstay.host.member.interface import HostMember
 from backstay.host.member.kubelet import Kubelet
@@ -96,6 +95,9 @@ class Step(ABC):
 
     def require_unchanged(self) -> None:  # noqa: B027 (only steps that change files can be outdated)
         """Raise `REPAIR_REFUSED` if somebody else has changed what this step changes."""
+
+    def require_possible(self, machine: Machine) -> None:  # noqa: B027 (a failure of most steps can be undone)
+        """Raise an error if this step would fail. All steps are asked before the first one begins."""
 
     def diff(self, *, is_undo: bool = False) -> Iterator[str]:
         """The lines that this step changes in a text file, without secrets."""
@@ -378,10 +380,20 @@ class RestartContainer(Restart):
     def __str__(self) -> str:
         return f"restart the container {self.name}"
 
+    def require_restartable(self, machine: Machine) -> None:
+        if not self.compose_file:  # otherwise the new settings decide
+            machine.members.container(self.name).require_restartable()
+
+    def require_possible(self, machine: Machine) -> None:
+        if self.compose_file:
+            run_compose(machine.host, "-f", self.compose_file, "ps")
+
     def apply(self, machine: Machine) -> None:
-        words = ("compose", "-f", self.compose_file, "up", "-d") if self.compose_file else ("restart", self.name)
         with contextlib.suppress(errors.HostRefused):  # the next diagnosis has docker's error
-            _run_docker(machine.host, *words)
+            if self.compose_file:
+                run_compose(machine.host, "-f", self.compose_file, "up", "-d")
+            else:
+                machine.members.container(self.name).restart()
 
 
 @dataclass(frozen=True)
@@ -398,7 +410,7 @@ class CopyFromContainer(Step):
     def apply(self, machine: Machine) -> None:
         if not self.target.exists():
             partial = _free_name(Path(f"{self.target}.partial"))
-            _run_docker(machine.host, "cp", "--archive", f"{self.name}:{self.inside}", str(partial))
+            run_docker(machine.host, "cp", "--archive", f"{self.name}:{self.inside}", str(partial))
             move(partial, self.target, machine.disk)
 
 
@@ -484,6 +496,9 @@ class Defragment(Step):
     def __str__(self) -> str:
         return f"defragment {counted(self.members, 'member')}, one at a time, and disarm the NOSPACE alarm"
 
+    def require_possible(self, machine: Machine) -> None:
+        online.require_permission(machine.cluster, online.plan_round(machine.cluster, machine.clock), machine.clock)
+
     def apply(self, machine: Machine) -> None:
         planned = online.plan_round(machine.cluster, machine.clock)
         for turn in planned.turns:
@@ -517,13 +532,3 @@ def text_of(path: Path) -> str | None:
 def _free_name(path: Path) -> Path:
     names = itertools.chain([path], (Path(f"{path}.{number}") for number in itertools.count(2)))
     return next(name for name in names if not os.path.lexists(name))
-
-
-def _run_docker(host: Host, *words: str) -> None:
-    """Run the host's docker. A host below another root than / never gets the docker of this machine."""
-    directories = os.pathsep.join(str(host.path(path)) for path in ("/usr/local/bin", "/usr/bin", "/snap/bin"))
-    if (docker := shutil.which("docker", path=directories)) is None:
-        raise errors.HOST_REFUSED.error("cannot run docker", why="it is not installed in the usual places")
-    done = run_command([docker, *words], variables=("DOCKER_*",), timeout=None)
-    if done.returncode != 0:
-        raise errors.HOST_REFUSED.error(f"docker has refused the command `{words[0]}`", why=done.stderr.strip())

@@ -17,6 +17,7 @@ from backstay.errors.unknown import Unknown, known
 from backstay.etcd.messages.results import Member
 from backstay.formats.data_directory import DIRECTORY_NO_MEMBER
 from backstay.host.bootstrap_guard_manifest import EXISTING, MEMBERS, STATE, is_guarded
+from backstay.host.discovery import InstallationKind
 from backstay.https.loopback import is_loopback
 from backstay.recover.bootstrap.old_cluster import FIRST_REVISION
 from backstay.repository.retention.break_holds import HISTORY_BREAK
@@ -215,8 +216,11 @@ def clusters(facts: Facts) -> Iterator[Finding]:
         yield MEMBER_REMOVED.at(
             f"member {hex_id(member)}", f"{same[0].name} lists only {recovery.listed(same[0].names)}"
         )
+    elif isinstance(stored := facts.stored, StoredFacts) and member in stored.removed_members:
+        yield MEMBER_REMOVED.at(f"member {hex_id(member)}", "its own database lists it as removed")
     has_several = len(initial_cluster(facts.flags)) > 1 or (own is not None and len(own.members) > 1)
-    if etcd is not None and has_several and MEMBERS in etcd.flags and not is_guarded(etcd.flags):
+    may_bootstrap = MEMBERS in facts.flags and not is_guarded(facts.flags)
+    if etcd is not None and has_several and may_bootstrap and etcd.kind is not InstallationKind.STATEFULSET:
         state = etcd.flags.get(STATE, "not set, which means new")
         yield MANIFEST_UNSEALED.at(str(etcd.found_in), f"--{STATE} is {state}")
 
@@ -398,6 +402,10 @@ def _join_or_ask(facts: Facts, proof: Finding) -> Advice:
     """The log says that other members exist, so this host never restores a backup on its own."""
     if facts.serving_peers or facts.peers or (facts.server is not None and facts.server.joins):
         return recovery.restore(facts)
+    listed = facts.stored.members if isinstance(facts.stored, StoredFacts) else ()
+    hosts = (host_of(url) for member in listed for url in member.peer_urls)
+    if pod := next(filter(service.is_pod_address, hosts), ""):
+        return service.doctor_on(pod, facts)
     return Decision(
         proof.remedy, service.etcd_log(facts), Unknown("the other members", "no file of this host names them")
     )

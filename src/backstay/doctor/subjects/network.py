@@ -116,7 +116,7 @@ _NEWEST = 200
 def addresses(facts: Facts) -> Iterator[Finding]:
     """Check every address on which etcd would listen, for clients, for other members and for metrics."""
     etcd = facts.installation
-    if etcd is None or etcd.data_dir is None or facts.serves:
+    if etcd is None or etcd.data_dir is None or facts.serves or etcd.has_own_network:
         return
     for name, host in _absent_addresses(facts):
         here = ", ".join(sorted(address for address in facts.addresses if not is_loopback(address))) or "none"

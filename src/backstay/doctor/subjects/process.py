@@ -18,6 +18,7 @@ from backstay.doctor.urls import port_of
 from backstay.errors.findings import Finding, FindingKind, Severity, declare
 from backstay.errors.suggest import OWN, READ_ONLY, Command, suggest
 from backstay.errors.unknown import Unknown
+from backstay.host.discovery import InstallationKind
 
 FEWEST_FILES = 150
 """etcd reserves this number of files for itself."""
@@ -163,17 +164,19 @@ def processes(facts: Facts) -> Iterator[Finding]:
     for health, problem in refusals:
         yield CREDENTIALS_REFUSED.at(f"member {health.endpoint}", problem.why or problem.what)
     etcd, own = facts.installation, facts.etcd_processes
-    if etcd is None or etcd.data_dir is None:
+    if etcd is None or etcd.data_dir is None or etcd.kind is InstallationKind.STATEFULSET:
         return
     for process in (process for process in own if process.is_stopped):
         yield PROCESS_STOPPED.at(str(etcd), f"process {process.pid} is suspended (state T)")
     port, pids = port_of(etcd.endpoint), {None, *(process.pid for process in facts.processes)} - facts.strangers
     listens = any(listener.port == port and listener.pid in pids for listener in facts.listeners)
+    if etcd.has_own_network:  # its sockets are not among those of the host
+        listens = facts.own_answer is not None or bool(refusals)
     is_silent = bool(healths) and facts.own_answer is None and not refusals
     if not own and not listens and not (facts.serves and not port):
         yield ETCD_NOT_RUNNING.at(str(etcd), f"no process of etcd runs, and no program listens on port {port}")
     elif own and (is_silent or not (listens or facts.serves)):
-        why = "it does not answer yet" if listens else f"does not listen on port {port}"
+        why = "it does not answer yet" if listens or etcd.has_own_network else f"does not listen on port {port}"
         found = ETCD_NOT_LISTENING.at(str(etcd), f"process {own[0].pid} runs, but {why}")
         # Unless the log shows a start that has not finished, a firewall may only keep doctor from a healthy etcd.
         is_proven = not listens or any(map(BEGINS.search, facts.lines))

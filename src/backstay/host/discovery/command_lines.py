@@ -65,6 +65,11 @@ def expand_text(text: str, variables: Mapping[str, str]) -> str:
     return _VARIABLE.sub(lambda match: variables.get(match[1] or match[3] or match[4], "") or match[2] or "", text)
 
 
+def variables_in(text: str) -> list[str]:
+    """The names of the variables that `text` uses."""
+    return [match[1] or match[3] or match[4] for match in _VARIABLE.finditer(text)]
+
+
 def without_redirections(script: str) -> str:
     """`script` without parts such as `>> /var/log/etcd.log 2>&1`, which a shell does not pass to the program."""
     return _REDIRECTION.sub("", script)

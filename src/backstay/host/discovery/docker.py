@@ -5,12 +5,14 @@ Docker keeps the settings of each container in /var/lib/docker/containers/ID/con
 
 from __future__ import annotations
 
+import contextlib
 import json
 import posixpath
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
 from backstay.host.discovery import etcd_flags, systemd, systemd_unit
+from backstay.host.discovery.container_network import seen_from_host
 from backstay.host.discovery.host_files import HostFiles
 from backstay.host.discovery.installation import Installation, InstallationKind
 from backstay.host.discovery.pod_manifest import Container, Mount, list_of, mapping_of, version_of
@@ -20,31 +22,43 @@ _SETTINGS = "config.v2.json"
 _OF_KUBELET = "k8s_"
 """The kubelet's containers have names with this prefix."""
 _COMPOSE = "com.docker.compose.project."
-_DATA_OF_BITNAMI = "/bitnami/etcd/data"
-"""Bitnami's image sets this directory only in a script."""
+_DAEMON_SETTINGS = "/etc/docker/daemon.json"
+_OF_SWARM = "com.docker.swarm.task.id"
 
 
 def containers_of_etcd(files: HostFiles) -> list[str]:
     """The settings files of the containers that run etcd."""
-    paths = [f"{container_dir}/{_SETTINGS}" for container_dir in files.names(DIRECTORY)]
+    paths = [f"{container_dir}/{_SETTINGS}" for container_dir in files.names(f"{_data_root(files)}/containers")]
     return [path for path in paths if _runs_etcd(files, path)]
+
+
+def find_container(files: HostFiles, name: str) -> Installation | None:
+    """The etcd of the container with this name, as it is now."""
+    for path in containers_of_etcd(files):
+        with contextlib.suppress(OSError, ValueError):
+            if (etcd := read_container(files, path)).container.lower() == name.lower():
+                return etcd
+    return None
 
 
 def read_container(files: HostFiles, host_path: str) -> Installation:
     """The etcd of a container. Raises `OSError`, and `ValueError` if its settings cannot be understood."""
     settings = _read(files, host_path)
-    container = _container(settings)
+    container = _container(files, settings)
+    created = _read_if_present(files, f"{posixpath.dirname(host_path)}/hostconfig.json")
     options = mapping_of(settings.get("Config"))
     source = _compose_file(files, mapping_of(options.get("Labels"))) or host_path
     service = systemd_unit.UnitService([source], "", container.variables, str(options.get("WorkingDir") or "/"))
     has_program = not container.words[0].startswith("-")  # without a program, docker cannot start the container
     typed = container.arguments_of("etcd") if has_program else container.words
-    told = {**etcd_flags.of_variables(container.variables), **etcd_flags.of_words(typed or ())}
-    if "bitnami/" in container.image:
-        told.setdefault("data-dir", _DATA_OF_BITNAMI)
+    told = {
+        **etcd_flags.of_image(container.image),
+        **etcd_flags.of_variables(container.variables),
+        **etcd_flags.of_words(typed or ()),
+    }
     found = systemd.describe(files, source, InstallationKind.CONTAINER, told, service, container=container)
-    run_again = tuple(_run_again(files, host_path, container, options))
-    return replace(
+    run_again = tuple(_run_again(created, container, options)) if created else ()
+    etcd = replace(
         found,
         image=container.image,
         version=version_of(container.image),
@@ -52,16 +66,58 @@ def read_container(files: HostFiles, host_path: str) -> Installation:
         output=files.path(str(settings["LogPath"])) if settings.get("LogPath") else None,
         start_problem=str(mapping_of(settings.get("State")).get("Error") or ""),
         run_again=run_again,
-        has_own_network=bool(run_again) and "host" not in run_again[: run_again.index(container.image)],
+        has_own_network=bool(created) and created.get("NetworkMode") != "host",
+        stop_problem=_stop_problem(files, settings, created, found),
     )
+    if not etcd.has_own_network:
+        return etcd
+    networks = mapping_of(mapping_of(settings.get("NetworkSettings")).get("Networks"))
+    return seen_from_host(etcd, mapping_of(created.get("PortBindings")), networks)
 
 
-def _run_again(files: HostFiles, host_path: str, container: Container, options: Mapping[str, object]) -> Iterator[str]:
-    """The arguments of `docker run` for a container with the same name, network, volumes, variables and command."""
+def _stop_problem(
+    files: HostFiles, settings: Mapping[str, object], created: Mapping[str, object], etcd: Installation
+) -> str:
+    if created.get("AutoRemove"):
+        return "docker deletes this container when it stops (--rm)"
+    if _OF_SWARM in mapping_of(mapping_of(settings.get("Config")).get("Labels")):
+        return "swarm replaces this container when it stops"
+    for mount in map(mapping_of, mapping_of(settings.get("MountPoints")).values()):
+        source = _source(files, mount)
+        if mount.get("Type") == "volume" and etcd.data_dir and etcd.data_dir.is_relative_to(files.path(source)):
+            device = _volume_options(files, mount).get("MountDevice")
+            if mount.get("Driver", "local") != "local" or device not in (None, "", source):
+                return f"docker unmounts the volume {mount.get('Name')} when this container stops"
+    return ""
+
+
+def _source(files: HostFiles, mount: Mapping[str, object]) -> str:
+    """The directory of the host. docker does not record it for every volume."""
+    if mount.get("Type") != "volume" or mount.get("Driver") != "local":
+        return str(mount.get("Source") or "")
+    options = _volume_options(files, mount)
+    if "bind" in str(options.get("MountOpts")).split(","):
+        return str(options.get("MountDevice"))
+    return str(mount.get("Source") or f"{_data_root(files)}/volumes/{mount.get('Name')}/_data")
+
+
+def _volume_options(files: HostFiles, mount: Mapping[str, object]) -> Mapping[str, object]:
+    return _read_if_present(files, f"{_data_root(files)}/volumes/{mount.get('Name')}/opts.json")
+
+
+def _data_root(files: HostFiles) -> str:
+    return str(_read_if_present(files, _DAEMON_SETTINGS).get("data-root") or posixpath.dirname(DIRECTORY))
+
+
+def _read_if_present(files: HostFiles, path: str) -> Mapping[str, object]:
     try:
-        created = mapping_of(json.loads(files.read(f"{posixpath.dirname(host_path)}/hostconfig.json")))
+        return _read(files, path)
     except (OSError, ValueError):
-        return
+        return {}
+
+
+def _run_again(created: Mapping[str, object], container: Container, options: Mapping[str, object]) -> Iterator[str]:
+    """The arguments of `docker run` for a container with the same name, network, volumes, variables and command."""
     yield from ("-d", "--name", container.name, "--network", str(created.get("NetworkMode") or "default"))
     if (policy := str(mapping_of(created.get("RestartPolicy")).get("Name") or "no")) != "no":
         yield from ("--restart", policy)
@@ -84,7 +140,7 @@ def _run_again(files: HostFiles, host_path: str, container: Container, options: 
 
 def _runs_etcd(files: HostFiles, path: str) -> bool:
     try:
-        container = _container(_read(files, path))
+        container = _container(files, _read(files, path))
     except (OSError, ValueError):
         return False
     image = posixpath.basename(container.image).partition(":")[0]
@@ -97,11 +153,11 @@ def _read(files: HostFiles, path: str) -> Mapping[str, object]:
     return mapping_of(json.loads(files.read(path)))
 
 
-def _container(settings: Mapping[str, object]) -> Container:
+def _container(files: HostFiles, settings: Mapping[str, object]) -> Container:
     options = mapping_of(settings.get("Config"))
     user, _, group = str(options.get("User") or "").partition(":")
     mounts = [
-        Mount(str(destination), str(mapping_of(mount).get("Source") or ""))
+        Mount(str(destination), _source(files, mapping_of(mount)))
         for destination, mount in mapping_of(settings.get("MountPoints")).items()
     ]
     return Container(

@@ -36,13 +36,14 @@ PATHS = (
 )
 """The flags whose values are files or directories."""
 
+_OF_BITNAMI = {"data-dir": "/bitnami/etcd/data", "listen-client-urls": "http://0.0.0.0:2379"}
 _NEGATIVE = re.compile(r"-[0-9]+")
 """A value such as that of `--quota-backend-bytes -1`. No flag of etcd begins with a digit."""
 _SIMPLE_LINE = re.compile(r"""^\s*([a-z][a-z-]+):\s+["']?([^"'#\n]*?)["']?\s*(?:#.*)?$""", re.MULTILINE)
 
 _TRANSPORTS = {"client-transport-security": "", "peer-transport-security": "peer-"}
-_EVERYWHERE = ("0.0.0.0", "::", "")
-_LOOPBACK = ("localhost", "127.0.0.1", "::1")
+EVERYWHERE = ("0.0.0.0", "::", "")
+LOOPBACK = ("localhost", "127.0.0.1", "::1")
 
 
 def paths(files: HostFiles, settings: Mapping[str, str]) -> dict[str, Path]:
@@ -113,6 +114,11 @@ def of_variables(variables: Mapping[str, str]) -> dict[str, str]:
     }
 
 
+def of_image(image: str) -> dict[str, str]:
+    """The defaults that the start script of a well-known image sets."""
+    return dict(_OF_BITNAMI) if re.search(r"bitnami\w*/", image) else {}
+
+
 def of_yaml(text: str) -> dict[str, str]:
     """The flags in a file for --config-file. Raises `ValueError` if it is not such a file."""
     settings = load_yaml(text)
@@ -162,11 +168,11 @@ def client_urls(flags: Mapping[str, str]) -> tuple[str, ...]:
     addresses (0.0.0.0), the advertised address comes first, because etcd's certificate may not be valid for 127.0.0.1.
     """
     listening = _urls(flags.get("listen-client-urls", "")) or [DEFAULT_CLIENT_URL]
-    advertised = [url for url in _urls(flags.get("advertise-client-urls", "")) if _host(url) not in _EVERYWHERE]
+    advertised = [url for url in _urls(flags.get("advertise-client-urls", "")) if _host(url) not in EVERYWHERE]
     sockets = [url for url in listening if url.startswith("unix")]
-    everywhere = [url for url in listening if url not in sockets and _host(url) in _EVERYWHERE]
+    everywhere = [url for url in listening if url not in sockets and _host(url) in EVERYWHERE]
     explicit = [url for url in listening if url not in sockets and url not in everywhere]
-    loopback = [url for url in explicit if _host(url) in _LOOPBACK]
+    loopback = [url for url in explicit if _host(url) in LOOPBACK]
     others = [url for url in explicit if url not in loopback]
     own = [_on_loopback(url) for url in everywhere]
     return tuple(dict.fromkeys([*loopback, *others, *advertised, *own, *sockets]))

@@ -27,6 +27,7 @@ class InstallationKind(Enum):
     K3S = "k3s"
     SYSTEMD = "systemd unit"
     CONTAINER = "docker container"
+    STATEFULSET = "pod of a StatefulSet"
     SETTINGS_FILE = "settings file"
     KUBEADM_FILES = "kubeadm files"
     EXTERNAL = "external etcd of the API server"
@@ -59,6 +60,8 @@ class Installation:
     `user`, `group`     name or number that the unit or the manifest sets, else empty
     `container`         the name of its container, if docker runs it without a unit
     `start_problem`     the reason why docker could not start that container
+    `stop_problem`      why that container or its volume would be gone after a stop
+    `lasting_url`       what backstay.toml must have in place of `endpoint`, if that changes when the container starts
     `run_again`         the arguments of `docker run` that create the same container
     `process`           the id of its process, if somebody has started it by hand
     `has_own_network`   whether that container cannot use the addresses of the host
@@ -103,6 +106,8 @@ class Installation:
     process: int = 0
     is_enabled: bool = True
     sources: tuple[Path, ...] = ()
+    stop_problem: str = ""
+    lasting_url: str = ""
 
     @property
     def endpoint(self) -> str:

@@ -19,6 +19,7 @@ from backstay.host.discovery import (
     k3s_rke2,
     kubelet,
     microk8s,
+    statefulset_pod,
     static_pod,
     systemd,
     systemd_unit,
@@ -111,6 +112,9 @@ def _readers(
     files: HostFiles, servers: Sequence[k3s_rke2.Server], manifests: Sequence[str], pods: Sequence[StaticPod]
 ) -> Iterator[tuple[str, Reader | None]]:
     """Every place to search, with the function that reads it, or with None if the place does not exist."""
+    if files.is_file(statefulset_pod.FILE):
+        yield statefulset_pod.FILE, partial(statefulset_pod.read_pod, files)
+        return
     running_etcd = {pod.path for pod in pods if "etcd" in pod.programs}
     if not any(posixpath.basename(path) in ETCD_MANIFESTS for path in manifests):
         yield f"{kubelet.manifests_path(files)}/{ETCD_MANIFESTS[0]}", None

@@ -11,11 +11,14 @@ from backstay.host import Host, UnitState
 from backstay.host.control_plane import ETCD, STOP_ORDER, Component, Supervisor
 from backstay.host.discovery import EtcdHost, HostFiles, Installation, InstallationKind, systemd, systemd_unit
 from backstay.host.discovery.kubelet import USUAL_DIRECTORY
+from backstay.host.member.container import ContainerMember
 from backstay.host.member.interface import HostMember
 from backstay.host.member.kubelet import Kubelet
+from backstay.host.member.pod import PodMember
 from backstay.host.member.static_pod import ETCD_LOGS, StaticPodMember
 from backstay.host.member.unit import UnitMember
 from backstay.host.member.unmanaged import UnmanagedMember
+from backstay.host.pod import PodHost
 from backstay.runtime.clock import Clock, SystemClock
 
 
@@ -34,6 +37,10 @@ class Members:
     def of_installation(self, etcd: Installation) -> HostMember:
         """The etcd that discovery has found."""
         directories = data_directories_of(etcd)
+        if etcd.kind is InstallationKind.STATEFULSET:
+            return self._pod(directories)
+        if etcd.container:
+            return self.container(etcd.container, directories)
         if etcd.kind in ETCD_LOGS:
             return self.static_pod(ETCD, etcd.manifest or self._host.path(f"{USUAL_DIRECTORY}/etcd.yaml"), directories)
         if etcd.unit or etcd.kind is InstallationKind.SETTINGS_FILE:
@@ -44,6 +51,10 @@ class Members:
         """The program that a plan has recorded."""
         if component.supervisor is Supervisor.STATIC_POD:
             return self.static_pod(component.name, Path(component.place), component.data_directories)
+        if component.supervisor is Supervisor.CONTAINER:
+            return self.container(component.place, component.data_directories)
+        if component.supervisor is Supervisor.STATEFULSET:
+            return self._pod(component.data_directories)
         return self.unit(component.name, component.place, component.data_directories)
 
     def static_pod(self, program: str, manifest: Path, data_directories: tuple[str, ...] = ()) -> StaticPodMember:
@@ -70,9 +81,20 @@ class Members:
             unit=unit,
         )
 
+    def container(self, name: str, data_directories: tuple[str, ...] = ()) -> ContainerMember:
+        """The etcd in docker's container `name`."""
+        return ContainerMember(
+            host=self._host, disk=self._disk, clock=self._clock, data_directories=data_directories, name=name
+        )
+
     def unmanaged(self, data_directories: tuple[str, ...]) -> UnmanagedMember:
         """An etcd of which only the data directory is known."""
         return UnmanagedMember(host=self._host, disk=self._disk, clock=self._clock, data_directories=data_directories)
+
+    def _pod(self, data_directories: tuple[str, ...]) -> HostMember:
+        if not isinstance(self._host, PodHost):
+            return self.unmanaged(data_directories)
+        return PodMember(host=self._host, disk=self._disk, clock=self._clock, data_directories=data_directories)
 
 
 def data_directories_of(etcd: Installation) -> tuple[str, ...]:
@@ -84,8 +106,16 @@ def data_directories_of(etcd: Installation) -> tuple[str, ...]:
 def find_components(host: Host, discovery: EtcdHost, etcd: Installation) -> tuple[Component, ...]:
     """The programs of the control plane that exist on this host, in the order of `STOP_ORDER`."""
     components = []
-    for name in STOP_ORDER:
-        if name == ETCD:
+    for name in STOP_ORDER if _may_serve_kubernetes(discovery, etcd) else (ETCD,):
+        if name == ETCD and (etcd.container or etcd.kind is InstallationKind.STATEFULSET):
+            component: Component | None = Component(
+                name=ETCD,
+                supervisor=Supervisor.CONTAINER if etcd.container else Supervisor.STATEFULSET,
+                place=etcd.container or etcd.name,
+                was_running=False,
+                data_directories=data_directories_of(etcd),
+            )
+        elif name == ETCD:
             component = _component(host, name, etcd.manifest, etcd.unit or systemd.UNIT, data_directories_of(etcd))
         else:
             manifest = next((pod.path for pod in discovery.pods_running(name)), None)
@@ -94,6 +124,11 @@ def find_components(host: Host, discovery: EtcdHost, etcd: Installation) -> tupl
             may_be_running = Members(host).of_component(component).is_running() is not False
             components.append(replace(component, was_running=may_be_running))
     return tuple(components)
+
+
+def _may_serve_kubernetes(discovery: EtcdHost, etcd: Installation) -> bool:
+    """A container beside the etcd of a control plane belongs to an application."""
+    return not etcd.container or all(other.container or not other.is_enabled for other in discovery.found)
 
 
 def _component(

@@ -20,6 +20,7 @@ from backstay import errors
 from backstay.durable import Disk
 from backstay.errors.suggest import READ_ONLY, suggest
 from backstay.errors.unknown import Maybe, Unknown
+from backstay.etcd.connection_options import ConnectionOptions, Credentials
 from backstay.host import Host, Process
 from backstay.host.control_plane import ETCD, is_locked
 from backstay.host.discovery import Installation
@@ -86,6 +87,10 @@ class HostMember(ABC):
         if True in answers:
             return True
         return next((answer for answer in answers if isinstance(answer, Unknown)), False)
+
+    def connection(self, url: str, credentials: Credentials) -> ConnectionOptions:
+        """How to reach this member now. A plan has found it at `url`."""
+        return ConnectionOptions.of([url], credentials)
 
     def read_log(self, etcd: Installation) -> LogTail | None:
         """The end of etcd's log, from a file that its settings name, or else from its supervisor. None if there is none."""

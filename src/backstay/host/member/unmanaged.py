@@ -1,4 +1,4 @@
-"""A member that neither the kubelet nor systemd runs, such as a container of docker. A person must stop and start it."""
+"""A member that has no known supervisor. A person must stop and start it."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from backstay.host.discovery import Installation
 from backstay.host.member.interface import HostMember, LogTail, Obstacle
 from backstay.host.member.processes import unknown_owner
 
-_WHY = "neither the kubelet nor systemd runs this etcd"
+_WHY = "neither the kubelet, systemd nor docker runs this etcd"
 
 
 @dataclass(frozen=True, kw_only=True)

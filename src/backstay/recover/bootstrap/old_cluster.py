@@ -19,6 +19,7 @@ from backstay.errors import BackstayError
 from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions, Credentials, Endpoint
 from backstay.etcd.health import check_health, serves_reads
+from backstay.etcd.member_addresses import own_urls_first
 from backstay.formats import membership
 from backstay.formats.membership import Member
 from backstay.formats.wal import Metadata
@@ -142,7 +143,7 @@ def ignores_strangers(version: str) -> bool:
 def client_url_of(member: Member, etcd: Installation) -> str:
     """The client address of a member: the advertised one, or a guess from its peer address and this host's port. "" if unknown."""
     if member.client_urls:
-        return member.client_urls[0]
+        return own_urls_first(member.client_urls, member.peer_urls)[0]
     own = Endpoint.parse(etcd.endpoint)
     host = urlsplit(member.peer_urls[0]).hostname if member.peer_urls else None
     guessed = str(replace(own, host=host)) if host else ""

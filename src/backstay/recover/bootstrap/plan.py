@@ -25,7 +25,7 @@ from backstay.recover.bootstrap.old_cluster import (
 )
 from backstay.recover.bootstrap.survivors import Survivor
 from backstay.recover.host import new_host
-from backstay.recover.host.facts import HostFacts, of_host
+from backstay.recover.host.facts import HostFacts, of_host, stop_title
 from backstay.recover.host.plan import (
     ID_FORMAT,
     Owner,
@@ -104,6 +104,7 @@ class RecoverPlan(new_host.InstallingPlan):
     why_incomplete: str = "an earlier release of backstay has planned this recovery"
     why_others_unknown: str = ""
     lasting_keys: int = 0
+    is_of_kubernetes: bool = True
     missing_keys: int | None = None
     """How many keys of `newest_backup` the source lacks, apart from those that expire."""
     newest_backup: str = ""
@@ -179,6 +180,7 @@ def make_plan(facts: RecoverFacts, options: RecoverOptions, began: datetime, hos
         files=files,
         reminders=options.new_files.reminders if options.new_files is not None else (),
         lasting_keys=choice.lasting_keys,
+        is_of_kubernetes=bool(facts.source.kubernetes_prefix) or facts.api_server_port is not None,
         missing_keys=choice.missing_keys,
         newest_backup=choice.newest_backup,
         compared=choice.compared,
@@ -279,6 +281,11 @@ def staging_beside(data_target: Path, identifier: str) -> Path:
     return data_target.with_name(data_target.name.replace(f"recover-{identifier}", f"source-{identifier}"))
 
 
+def can_be_guarded(facts: HostFacts) -> bool:
+    """Whether etcd's settings are in a manifest or a unit. Those of a container or a pod are not backstay's to change."""
+    return any(part.name == ETCD and part.supervisor.has_files for part in facts.components)
+
+
 def guard_step(facts: HostFacts) -> PlannedStep:
     """The step that prevents etcd on this host from founding a new cluster if its disk is empty."""
     where = f"in {facts.etcd.manifest}" if facts.etcd.manifest is not None else f"in the settings of {facts.etcd.unit}"
@@ -325,10 +332,9 @@ def _steps(
     names = [component.name for component in facts.components]
     with_pods = any(component.supervisor is Supervisor.STATIC_POD for component in facts.components)
     running = any(component.was_running for component in facts.components)
-    how = f"move their manifests to {aside}" if with_pods else "stop their units"
     stopping = (_STOP_POD_SECONDS if with_pods else _STOP_UNIT_SECONDS) if running else 1.0
     check = PlannedStep("check", f"check that {restore.source} is unchanged and that there is room for it", 1.0)
-    stop = PlannedStep("stop", f"stop {', '.join(names)}: {how}, and wait until they are gone", stopping)
+    stop = PlannedStep("stop", stop_title(facts, aside), stopping)
     steps = [
         PlannedStep(
             "restore",
@@ -347,7 +353,7 @@ def _steps(
         f"{exchange.live} to {exchange.kept}, and the restored directory into its place" for exchange in exchanges
     )
     steps.append(PlannedStep("exchange", f"move {swapped}", 1.0))
-    if facts.old.others and ETCD in names:
+    if facts.old.others and can_be_guarded(facts):
         steps.append(guard_step(facts))
     steps.append(PlannedStep(ETCD, f"start etcd and wait until {facts.etcd.endpoint} serves this data", 10.0))
     if API_SERVER in names:
@@ -368,7 +374,8 @@ def _notices(facts: RecoverFacts, restore: RestorePlan, why_offline: str, *, is_
         )
     if why_offline:
         notices.append(f"backstay checks the restored data without starting an etcd program on a copy: {why_offline}")
-    if is_by_hand and not any(component.name == API_SERVER for component in facts.components):
+    has_api_server = any(component.name == API_SERVER for component in facts.components)
+    if is_by_hand and facts.source.kubernetes_prefix and not has_api_server:
         notices.append(
             "this host runs no API server: stop all API servers elsewhere first, and restart them afterwards"
         )

@@ -79,6 +79,10 @@ REMINDERS = (
     "check that the objects are as you expect: kubectl get nodes,pv,pvc,services -A",
     SAVE_NOW,
 )
+REMINDERS_WITHOUT_KUBERNETES = (
+    "restart the programs that use this etcd: they may have cached data that it no longer has",
+    SAVE_NOW,
+)
 
 
 def report(work: Work[RecoverPlan]) -> RecoverReport:
@@ -103,7 +107,8 @@ def report(work: Work[RecoverPlan]) -> RecoverReport:
         if aside.is_dir() and any(aside.iterdir())
         else []
     )
-    reminders = (*REMINDERS, *(f"when all is well, remove the old data: {path}" for path in kept), *copies)
+    general = REMINDERS if plan.is_of_kubernetes else REMINDERS_WITHOUT_KUBERNETES
+    reminders = (*general, *(f"when all is well, remove the old data: {path}" for path in kept), *copies)
     restored = journal.result("restore") or {}  # earlier releases did not write the next two fields
     before, after = restored.get("revisions", (plan.revision_before, plan.revision_after))
     why_incomplete = restored.get("why_incomplete", plan.why_incomplete) or plan.why_others_unknown

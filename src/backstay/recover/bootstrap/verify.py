@@ -109,9 +109,10 @@ def compare(options: ConnectionOptions, prediction: Prediction, clock: Clock) ->
 def wait_until_serving(work: Work[HostPlan]) -> None:
     """Wait until the real etcd answers a linearizable read. Raises `COMPONENT_STUCK`."""
     timeout = seconds_to_start(work.plan.data_directory, work.deadlines.etcd)
+    options = client_options(work)
     options = replace(
-        client_options(work),
-        credentials=work.credentials.without_login(),
+        options,
+        credentials=options.credentials.without_login(),
         command_timeout_seconds=ANSWER_SECONDS,
         dial_timeout_seconds=ANSWER_SECONDS,
     )
@@ -129,10 +130,10 @@ def wait_until_serving(work: Work[HostPlan]) -> None:
         f"etcd did not answer within {timeout:.0f} s after its start",
         where=work.plan.client_url,
         why=last_problem,
-        next_step="find the reason in etcd's log (`crictl logs` or `journalctl`) and correct it",
+        next_step="find the reason in etcd's log, and correct it",
     )
 
 
 def client_options(work: Work[HostPlan]) -> ConnectionOptions:
     """The connection to the real etcd."""
-    return ConnectionOptions.of([work.plan.client_url], work.credentials)
+    return work.etcd.connection(work.plan.client_url, work.credentials)

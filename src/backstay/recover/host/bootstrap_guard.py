@@ -27,7 +27,7 @@ _ORIGINAL_ENVIRONMENT = "etcd.env.before"
 def install_guard(work: Work[HostPlan], peer_urls: tuple[str, ...]) -> Result:
     """Guard etcd against a bootstrap. Settings in an unknown form stay as they are, with a note."""
     component = work.plan.component(ETCD)
-    if component is None:
+    if component is None or not component.supervisor.has_files:
         return {"notes": []}
     try:
         if component.supervisor is Supervisor.UNIT:
@@ -49,7 +49,7 @@ def install_guard(work: Work[HostPlan], peer_urls: tuple[str, ...]) -> Result:
 def remove_guard(work: Work[HostPlan]) -> None:
     """Put the original of etcd's manifest, or of its unit's settings, back."""
     component = work.plan.component(ETCD)
-    if component is None:
+    if component is None or not component.supervisor.has_files:
         return
     if component.supervisor is not Supervisor.UNIT:
         _put_back(work, _ORIGINAL, _parked_manifest(work.plan, component))

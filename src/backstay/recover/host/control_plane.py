@@ -6,17 +6,21 @@ Called by the steps of every plan. Each function may be called again after any i
 from __future__ import annotations
 
 import math
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from pathlib import Path
 
 from backstay import errors
 from backstay.durable import translated
 from backstay.host.api_server_readiness import readiness
 from backstay.host.control_plane import API_SERVER, CONTROLLERS, STOP_ORDER, Component, Supervisor
+from backstay.host.member import hold_file
 from backstay.host.member.data_dir_swap import DirectoryExchange, RestoredDataLost, take_out
 from backstay.host.member.interface import HostMember
 from backstay.host.member.static_pod import GRACE_SECONDS, put_copies_back
 from backstay.host.ownership import give_tree
+from backstay.recover.bootstrap.old_cluster import stored
+from backstay.recover.bootstrap.plan import RecoverPlan, cluster_of
+from backstay.recover.bootstrap.survivors import end_of_log, wal_directory_of
 from backstay.recover.host.plan import HostPlan
 from backstay.recover.states import Event, State
 from backstay.recover.step_context import Result, Work
@@ -42,10 +46,10 @@ manifest is gone.
 """
 
 
-def require_restartable(work: Work[HostPlan]) -> None:
+def require_restartable(members: Iterable[HostMember]) -> None:
     """Raise `START_PREVENTED` if a component runs that might not start again."""
     try:
-        for member in work.members():
+        for member in members:
             member.require_restartable()
     except errors.StartPrevented as problem:
         problem.next_step += "; then run the same command again. To continue in spite of this, add --skip-preflight"
@@ -134,7 +138,7 @@ def start_all_again(work: Work[HostPlan], left: Collection[str] = ()) -> tuple[s
     plan = work.plan
     started = []
     for component in reversed(plan.components):
-        if component.supervisor is Supervisor.STATIC_POD or component.was_running:
+        if component.supervisor in (Supervisor.STATIC_POD, Supervisor.STATEFULSET) or component.was_running:
             start(work, component)
             started.append(component.name)
     work.etcd.release()
@@ -164,8 +168,30 @@ def _has_lost_new_directory(work: Work[HostPlan], swap: DirectoryExchange) -> bo
     """
     if work.journal.result("exchange") is not None:
         return False
-    stopped = work.journal.result("stop") or {}
-    return str(swap.live) in stopped.get("old", ()) and swap.is_done and not swap.kept.exists()
+    stopped = work.journal.result("stop")
+    if stopped is None or not swap.is_done or swap.kept.exists():
+        return False
+    if "old" in stopped:
+        return str(swap.live) in stopped["old"]
+    return swap.live.exists() and not _is_of_new_member(
+        work, swap
+    )  # up to 0.3.0, the journal did not list the old directories
+
+
+def _is_of_new_member(work: Work[HostPlan], swap: DirectoryExchange) -> bool:
+    """Whether the files in etcd's place have the id that this recovery has given to the member."""
+    plan = work.plan
+    if isinstance(plan, RecoverPlan):
+        member: int = cluster_of(plan).members[0].id
+    elif added := work.journal.result("add"):
+        member = int(added["member"], 16)
+    else:
+        return False
+    log = wal_directory_of(plan)
+    if log.is_relative_to(swap.live):
+        return end_of_log(log).owner.node_id == member
+    has_database = (plan.data_directory / "member/snap/db").exists()
+    return not has_database or any(listed.id == member for listed in stored(plan.data_directory).members)
 
 
 def _has_exchanged(work: Work[HostPlan]) -> bool:
@@ -189,6 +215,7 @@ def put_old_data_back(work: Work[HostPlan], *, written_by: str) -> None:
             continue
         if is_exchanged or not swap.is_done:
             take_out(swap, work.disk)
+            hold_file.remove(swap.rejected, work.disk)
     work.journal.advance(Event.PUT_OLD_DATA_BACK)
 
 

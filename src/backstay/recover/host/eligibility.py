@@ -18,7 +18,12 @@ from backstay.host.silent_mounts import is_below
 
 OPENSHIFT_MANIFEST = "etcd-pod.yaml"
 KUBEADM_MANIFEST = "etcd.yaml"
-_RECOVERABLE = (InstallationKind.STATIC_POD, InstallationKind.SYSTEMD)
+_RECOVERABLE = (
+    InstallationKind.STATIC_POD,
+    InstallationKind.SYSTEMD,
+    InstallationKind.CONTAINER,
+    InstallationKind.STATEFULSET,
+)
 _OWN_WAYS = {
     InstallationKind.K3S: "k3s runs etcd inside its own process, and has its own command to reset it",
     InstallationKind.RKE2: "RKE2 manages its etcd itself, and has its own command to reset it",
@@ -43,12 +48,14 @@ def choose_etcd(discovery: EtcdHost, named: Path | None) -> Installation:
     ]
     if named is not None:
         return _with_directory(own, named)
+    if any(_is_of_host(installation) for installation in discovery.found):
+        own = [installation for installation in own if not installation.container]
     if not own:
         raise _nothing_recoverable(discovery)
     with_data = [
         installation
         for installation in own
-        if installation.data_dir is not None and (installation.data_dir / "member").is_dir()
+        if installation.data_dir is not None and (installation.container or (installation.data_dir / "member").is_dir())
     ]
     if len(with_data) > 1:
         raise errors.INSTALLATION_UNCLEAR.error(
@@ -102,8 +109,16 @@ def refuse_unwritable(directory: Path) -> None:
 
 
 def refuse_unmounted(etcd: Installation) -> None:
-    """Raise `INSTALLATION_UNCLEAR` if etcd keeps its data inside its container, where restored data would not reach it."""
+    """Raise an error if etcd keeps its data inside its container, where restored data would not reach it."""
     lost = [name for name in ("data-dir", "wal-dir") if name in etcd.unmounted]
+    if etcd.container and (lost or etcd.stop_problem):
+        raise errors.LAYOUT_UNSUPPORTED.error(
+            f"cannot replace the data of the container {etcd.container}",
+            where=str(etcd.found_in),
+            why=etcd.stop_problem or "its data is not on a volume, and is deleted with the container",
+            next_step="save the data first, with `sudo backstay snapshot save FILE` or as `sudo backstay doctor` says. Then "
+            "create a permanent container with a directory of this host as its volume, and recover that one",
+        )
     if lost:
         flag = lost[0]
         path = etcd.flags[lost[0]]
@@ -114,6 +129,15 @@ def refuse_unmounted(etcd: Installation) -> None:
             next_step=f"in this manifest, mount a volume at that directory, or correct --{flag}; `sudo backstay doctor` says "
             "whether it can do that for you. Then run the same command again",
         )
+
+
+def _is_of_host(etcd: Installation) -> bool:
+    """Whether `recover` means this etcd and not a container beside it, even if this one has lost its data or its manifest."""
+    return etcd.is_enabled and etcd.kind in (
+        InstallationKind.STATIC_POD,
+        InstallationKind.SYSTEMD,
+        InstallationKind.KUBEADM_FILES,
+    )
 
 
 def _with_directory(own: list[Installation], named: Path) -> Installation:
@@ -190,6 +214,13 @@ def _nothing_recoverable(discovery: EtcdHost) -> BackstayError:
             where=str(discovery.server.directory),
             why=f"{discovery.server.program} stores the Kubernetes objects in another database: {discovery.server.datastore}",
             next_step="restore that database from its own backup, with its own tools",
+        )
+    if kinds == {InstallationKind.SETTINGS_FILE}:
+        return errors.INSTALLATION_UNCLEAR.error(
+            "cannot find out how etcd runs on this host",
+            where=str(discovery.found[0].found_in),
+            why="this host has the settings of an etcd, but no systemd unit and no container that runs it",
+            next_step="give etcd a systemd unit; or restore only the data: `backstay snapshot restore FILE --data-dir DIR`",
         )
     if kinds:
         manifest = discovery.manifests / KUBEADM_MANIFEST

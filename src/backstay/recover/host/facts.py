@@ -19,10 +19,11 @@ from backstay.host import DiskSpace, Host
 from backstay.host.accounts import ids_of
 from backstay.host.api_server_readiness import DEFAULT_PORT, LOOPBACK, address_of
 from backstay.host.control_plane import API_SERVER, Component, Supervisor
-from backstay.host.discovery import EtcdHost, FilesOfStoppedHost, HostFiles, Installation, discover
+from backstay.host.discovery import EtcdHost, FilesOfStoppedHost, HostFiles, Installation, InstallationKind, discover
 from backstay.host.discovery.static_pod import read_flags
 from backstay.host.member.find import find_components
 from backstay.host.ownership import label_of
+from backstay.host.pod import PodHost
 from backstay.recover.host.eligibility import choose_etcd, refuse_silent_mount, refuse_unmounted, refuse_unwritable
 from backstay.recover.host.plan import ID_FORMAT, HostPlan, Owner
 from backstay.recover.host.preflight import refuse_obstacles
@@ -64,6 +65,8 @@ class HostFacts:
     @property
     def join_url(self) -> str:
         """An address at which other hosts reach this etcd; a loopback address if etcd has no other address."""
+        if self.etcd.kind is InstallationKind.STATEFULSET:
+            return self.etcd.endpoint
         urls = _urls(self.etcd, "advertise-client-urls")
         own = Endpoint.parse(self.etcd.endpoint)
         peers = [Endpoint.parse(url).host for url in _urls(self.etcd, "initial-advertise-peer-urls")]
@@ -102,9 +105,10 @@ def gather_host(
     refuse_unmounted(etcd)
     assert etcd.data_dir is not None
     data_directory = etcd.data_dir.resolve()
-    refuse_unwritable(data_directory.parent)
     log_directory = _log_directory(etcd, data_directory)
     mount = host.disk(data_directory)
+    is_mount_point = data_directory.exists() and mount is not None and mount.mount_point == str(data_directory)
+    refuse_unwritable(data_directory if is_mount_point and isinstance(host, PodHost) else data_directory.parent)
     components = stopped.components if stopped is not None else find_components(host, discovery, etcd)
     warnings: tuple[str, ...] = ()
     if shall_start:
@@ -124,7 +128,7 @@ def gather_host(
         etcd=etcd,
         components=components,
         data_directory=data_directory,
-        is_mount_point=data_directory.exists() and mount is not None and mount.mount_point == str(data_directory),
+        is_mount_point=is_mount_point,
         log_directory=log_directory,
         owner=_owner(host, etcd, data_directory),
         disk=mount,
@@ -157,6 +161,15 @@ def of_host(facts: HostFacts, began: datetime, host_root: Path, aside: Path | No
         "log_directory": facts.log_directory,
         "owner": facts.owner,
     }
+
+
+def stop_title(facts: HostFacts, aside: Path) -> str:
+    """The step that stops the components, for the plan."""
+    supervisors = {component.supervisor for component in facts.components}
+    names = ", ".join(component.name for component in facts.components)
+    if Supervisor.STATIC_POD in supervisors:
+        return f"stop {names} (manifests wait in {aside}), and wait until they are gone"
+    return f"stop {', '.join(map(str, facts.components))}"
 
 
 def _urls(etcd: Installation, flag: str) -> list[str]:

@@ -56,7 +56,9 @@ def refuse_obstacles(
     images = check_images(host, map(files.readable_path, pods)) if pods else None
     members = Members(host, clock=clock)
     answers = [
-        members.of_component(part).start_obstacles() for part in components if part.supervisor is Supervisor.UNIT
+        members.of_component(part).start_obstacles()
+        for part in components
+        if part.supervisor is not Supervisor.STATIC_POD
     ]
     if pods and not is_new:  # all pods have the same kubelet and runtime, so each of these is asked only once
         answers.append(Kubelet(host, clock).obstacles())
@@ -142,7 +144,9 @@ def _conflicting_programs(
         return
     endpoint = Endpoint.parse(etcd.endpoint)
     listeners = [
-        candidate for candidate in host.listeners() if candidate.port == endpoint.port and candidate.pid is not None
+        candidate
+        for candidate in host.listeners()
+        if candidate.port == endpoint.port and candidate.pid is not None and not etcd.has_own_network
     ]
     lock = host.lock_holder(etcd.data_dir / "member" / "snap" / "db") if etcd.data_dir is not None else None
     # List the processes after the listeners. Then a listener that is etcd is in `own`, or it has crashed and is not in `names`.
@@ -198,7 +202,8 @@ def _certificate_obstacles(
     discovery: EtcdHost, etcd: Installation, others: Iterable[CertificatePaths], now: datetime
 ) -> Iterator[Obstacle]:
     """Missing or expired certificates, without which etcd does not start or clients cannot connect."""
-    certificate_paths = certificate_files.paths_from_flags(etcd.paths, frozenset())
+    on_host = {flag: path for flag, path in etcd.paths.items() if not (etcd.container and flag in etcd.unmounted)}
+    certificate_paths = certificate_files.paths_from_flags(on_host, frozenset())
     if etcd.credentials.cert:
         certificate_paths.append(CertificatePaths("client certificate", Path(etcd.credentials.cert)))
     if etcd.credentials.cacert:

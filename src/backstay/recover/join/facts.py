@@ -18,7 +18,8 @@ from backstay.errors import BackstayError
 from backstay.errors.suggest import OWN, Command, fragment, suggest
 from backstay.etcd.client import Client
 from backstay.etcd.connection_options import NO_CREDENTIALS, ConnectionOptions, Credentials
-from backstay.etcd.health import check_health
+from backstay.etcd.health import EndpointHealth, check_health
+from backstay.etcd.member_addresses import locate_members
 from backstay.etcd.messages.results import Member
 from backstay.etcd.services.cluster import MemberList
 from backstay.host import Host
@@ -61,6 +62,8 @@ class JoinFacts(HostFacts):
     replaced: Member | None
     old: OldCluster
     why_healthy: str
+    endpoints: tuple[str, ...] = ()
+    """The addresses at which the other members have answered."""
     new_files: FilesOfNewHost | None = None
 
 
@@ -110,7 +113,8 @@ def gather_join(
             "only one member, run `sudo backstay recover` without --join",
         )
     _refuse_halving(replaced, others)
-    releases = _refuse_at_risk(others, credentials, clock)
+    healths = _refuse_at_risk(others, options.url, credentials, clock)
+    releases = [health.status.version for health in healths if health.status is not None]
     _refuse_release(host_facts, min([release, *releases], key=version_numbers))
     return JoinFacts(
         **{name: getattr(host_facts, name) for name in HostFacts.__dataclass_fields__},
@@ -120,6 +124,7 @@ def gather_join(
         members=answer.members,
         replaced=replaced,
         old=old,
+        endpoints=tuple(str(health.endpoint) for health in healths),
         new_files=options.new_files,
         why_healthy=_why_healthy(host_facts, replaced, old, answer.header.cluster_id, clock),
     )
@@ -256,9 +261,10 @@ def _refuse_release(facts: HostFacts, release: str) -> None:
         )
 
 
-def _refuse_at_risk(others: Sequence[Member], credentials: Credentials, clock: Clock) -> list[str]:
-    """Raise an error unless all other members are voters that serve equal data. Returns the releases of these members."""
-    unstarted = [other for other in others if not other.client_urls]
+def _refuse_at_risk(others: Sequence[Member], url: str, credentials: Credentials, clock: Clock) -> list[EndpointHealth]:
+    """Raise an error unless all other members are voters that serve equal data. Returns the answers of these members."""
+    located = locate_members(others, with_short_deadline([url], credentials), clock)
+    unstarted = [other for other in others if other.member_id not in located]
     learners = [other for other in others if other.is_learner]
     if unstarted or learners:
         candidate = (unstarted or learners)[0]
@@ -269,8 +275,7 @@ def _refuse_at_risk(others: Sequence[Member], credentials: Credentials, clock: C
             "and not as a learner. If its join was interrupted, finish the join on its host. If its host is lost, remove the "
             f"member with `{_leave_command(candidate)}` on a healthy host",
         )
-    options = with_short_deadline([other.client_urls[0] for other in others], credentials)
-    healths = check_health(options, clock=clock)
+    healths = [located[other.member_id] for other in others]
     silent = [
         (member, health.problem) for member, health in zip(others, healths, strict=True) if health.problem is not None
     ]
@@ -278,7 +283,7 @@ def _refuse_at_risk(others: Sequence[Member], credentials: Credentials, clock: C
         member, problem = silent[0]
         raise errors.JOIN_REFUSED.error(
             f"the member {member.name} does not answer, so the cluster could lose its majority if this host joined now",
-            where=member.client_urls[0],
+            where=str(located[member.member_id].endpoint),
             why=str(problem),
             next_step=f"repair {member.name}, or remove that member for good with `{_leave_command(member)}` on a healthy "
             "host; then let this host join again",
@@ -286,12 +291,12 @@ def _refuse_at_risk(others: Sequence[Member], credentials: Credentials, clock: C
     with contextlib.ExitStack() as opened:
         clients = {
             other.name: opened.enter_context(
-                Client(ConnectionOptions.of([other.client_urls[0]], credentials), clock=clock)
+                Client(ConnectionOptions((located[other.member_id].endpoint,), credentials), clock=clock)
             )
             for other in others
         }
         agreed(clients, clock, ", ".join(clients))
-    return [health.status.version for health in healths if health.status is not None]
+    return healths
 
 
 def _why_healthy(facts: HostFacts, own: Member | None, old: OldCluster, cluster_id: ClusterId, clock: Clock) -> str:

@@ -15,9 +15,9 @@ from backstay.errors.suggest import OWN, suggest
 from backstay.host.control_plane import API_SERVER, CONTROLLERS, ETCD
 from backstay.host.member.data_dir_swap import DirectoryExchange
 from backstay.recover.bootstrap.old_cluster import name_of
-from backstay.recover.bootstrap.plan import LOG_BYTES, guard_step, staging_beside, target_directories
+from backstay.recover.bootstrap.plan import LOG_BYTES, can_be_guarded, guard_step, staging_beside, target_directories
 from backstay.recover.host import new_host
-from backstay.recover.host.facts import of_host
+from backstay.recover.host.facts import of_host, stop_title
 from backstay.recover.host.plan import ID_FORMAT, PlannedStep
 from backstay.recover.join.facts import JoinFacts
 from backstay.text.values import hex_id
@@ -58,7 +58,6 @@ def plan_join(facts: JoinFacts, began: datetime, host_root: Path) -> JoinPlan:
     data_target, log_target, exchanges = target_directories(facts, identifier)
     replaced = facts.replaced
     host = of_host(facts, began, host_root)
-    others = [member for member in facts.members if member is not replaced and member.client_urls]
     present = {member.name for member in facts.members} | {facts.old.own.name}
     plan = JoinPlan(
         **host,
@@ -70,7 +69,7 @@ def plan_join(facts: JoinFacts, began: datetime, host_root: Path) -> JoinPlan:
         founder=facts.founder,
         cluster=hex_id(facts.cluster_id),
         peer_urls=facts.old.own.peer_urls,
-        endpoints=tuple(dict.fromkeys([facts.url, *(member.client_urls[0] for member in others)])),
+        endpoints=tuple(dict.fromkeys([facts.url, *facts.endpoints])),
         replaced=hex_id(replaced.member_id) if replaced is not None else "",
         replaced_name=(replaced.name or hex_id(replaced.member_id)) if replaced is not None else "",
         old_member=hex_id(facts.old.own.id) if facts.old.own.id else "",
@@ -99,7 +98,7 @@ def _steps(facts: JoinFacts, aside: Path, exchanges: tuple[DirectoryExchange, ..
     )
     yield PlannedStep(
         name="stop",
-        title=f"stop {', '.join(names)} (manifests wait in {aside}), and wait until they are gone",
+        title=stop_title(facts, aside),
         seconds=30.0,
     )
     if facts.replaced is not None:
@@ -118,7 +117,7 @@ def _steps(facts: JoinFacts, aside: Path, exchanges: tuple[DirectoryExchange, ..
         f"{exchange.live} to {exchange.kept}, and the new directory into its place" for exchange in exchanges
     )
     yield PlannedStep(name="exchange", title=f"move {swapped}", seconds=1.0)
-    if ETCD in names:
+    if can_be_guarded(facts):
         yield guard_step(facts)
     yield PlannedStep(
         name=ETCD, title="start etcd, which copies everything; make it a voter when it has caught up", seconds=15.0

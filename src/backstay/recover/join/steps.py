@@ -22,6 +22,7 @@ from backstay.cluster.start_timeouts import newest_write
 from backstay.errors.suggest import OWN, suggest
 from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions
+from backstay.etcd.member_addresses import locate_members
 from backstay.etcd.messages.results import Member
 from backstay.host.control_plane import API_SERVER, ETCD
 from backstay.host.member.data_dir_swap import remove_tree
@@ -121,10 +122,14 @@ def compare(work: Work[JoinPlan]) -> Result:
     with _membership(work) as membership, contextlib.ExitStack() as opened:
         membership.settle()
         members = sorted(membership.members(), key=lambda member: member.name)
+        (own,) = verify.client_options(work).endpoints
+        located = locate_members(members, _options(work, str(own), *work.plan.endpoints), work.clock)
         clients = {
-            member.name: opened.enter_context(Client(_options(work, member.client_urls[0]), clock=work.clock))
+            member.name: opened.enter_context(
+                Client(_options(work, str(located[member.member_id].endpoint)), clock=work.clock)
+            )
             for member in members
-            if member.client_urls
+            if member.member_id in located
         }
         same = agreed(clients, work.clock, work.plan.url)
     return {

@@ -25,9 +25,9 @@ from backstay.remote.hosts import Hosts
 from backstay.remote.lock import announce, lock_host
 from backstay.remote.recovery import steps
 from backstay.remote.recovery.inspection import is_serving
-from backstay.remote.recovery.journal import HostProgress, read_progress, record_event, store_plan
+from backstay.remote.recovery.journal import HostProgress, read_progress, record_event, state_of_all, store_plan
 from backstay.remote.recovery.new_backups import start_new_backups
-from backstay.remote.recovery.plan import BEST_SOURCE, Action, ClusterPlan, PlannedHost
+from backstay.remote.recovery.plan import BEST_SOURCE, Action, ClusterPlan, PlannedHost, SourceOptions
 from backstay.remote.recovery.preview import read_files
 from backstay.remote.recovery.request import Request
 from backstay.runtime.clock import SystemClock
@@ -92,6 +92,14 @@ class Driver:
             now = max(now, datetime.fromtimestamp(seconds_of(self._last_id) + 1, UTC))
         return now.strftime(ID_FORMAT)
 
+    def provide(self, source: SourceOptions) -> SourceOptions:
+        """The value of --from as the hosts can open it."""
+        return source
+
+    def checked(self, plan: ClusterPlan) -> ClusterPlan:
+        """A new plan, after the checks that concern no single host."""
+        return plan
+
     def plan_to_resume(self) -> ClusterPlan:
         """The last plan. If it is finished, `recover` only repeats its report. Raises `RECOVERY_ABSENT`, `RECOVERY_UNFINISHED`."""
         if self._state is State.ROLLING_BACK:
@@ -154,6 +162,7 @@ class Driver:
             self._hosts.run(lambda host: host.call(record_event, Event.BEGIN_ROLLBACK), names)
             self._hosts.run(lambda host: host.call(steps.stop_new_member, request), names)
             kept = self._hosts.run(lambda host: host.call(steps.restore_old_state, request), names)
+            self._end_rollback()
             self._hosts.run(lambda host: host.call(record_event, Event.END_ROLLBACK), names)
         return ClusterRollback(id=self._last_id, kept=kept)
 
@@ -163,7 +172,7 @@ class Driver:
         if not self._has_begun(founder):
             self._refuse_second_bootstrap()
             self._announce("stopping all hosts")
-            self._hosts.run(lambda host: host.call(steps.stop_api_server), self._doing(Action.RESTART_API_SERVER))
+            self._begin_outage()
             members = [name for name in self._doing(Action.BOOTSTRAP, Action.JOIN) if not self._parts[name].is_new]
             votes = self._hosts.run(lambda host: host.call(steps.stand_by, self._request.public), members)
         self._announce(f"{founder} creates the new cluster")
@@ -190,11 +199,31 @@ class Driver:
         self._announce("finishing")
         members = [name for name, part in self._parts.items() if part.member]
         if down := set(members).difference(self._serving(members, patience=ELECTION_SECONDS)):
+            doctor = suggest(OWN, "backstay doctor {}", self._hosts.option)
             raise errors.CLUSTER_UNAVAILABLE.error(
                 f"all steps are done, but etcd on {', '.join(sorted(down))} does not serve",
-                next_step=f"run `{suggest(OWN, 'backstay doctor --hosts {}', ','.join(self._hosts.names))}`",
+                next_step=f"run `{doctor}`",
             )
+        self._end_outage()
+        backups, notes = self._back_up()
+        self._hosts.run(lambda host: host.call(record_event, Event.FINISH), self._parts)
+        if new := [name for name, part in self._parts.items() if part.is_new]:
+            secrets = self._request
+            notes.append(
+                start_new_backups(self._hosts, new, secrets.identities, secrets.variables, SystemClock().now())
+            )
+        return tuple(backups), tuple(notes)
+
+    def _begin_outage(self) -> None:
+        self._hosts.run(lambda host: host.call(steps.stop_api_server), self._doing(Action.RESTART_API_SERVER))
+
+    def _end_outage(self) -> None:
         self._hosts.run(lambda host: host.call(steps.start_api_server), self._doing(Action.RESTART_API_SERVER))
+
+    def _end_rollback(self) -> None:
+        """Undo what belongs to no single host."""
+
+    def _back_up(self) -> tuple[list[str], list[str]]:
         backups, notes = list[str](), list[str]()
         for name in self._doing(Action.BOOTSTRAP, Action.JOIN):
             if not self._parts[name].is_new:
@@ -204,29 +233,17 @@ class Driver:
                     f"{name}: a new backup has failed, so run `sudo backstay run --now` there: {why}"
                     for why in backup.problems
                 ]
-        self._hosts.run(lambda host: host.call(record_event, Event.FINISH), self._parts)
-        if new := [name for name, part in self._parts.items() if part.is_new]:
-            secrets = self._request
-            notes.append(
-                start_new_backups(self._hosts, new, secrets.identities, secrets.variables, SystemClock().now())
-            )
-        return tuple(backups), tuple(notes)
+        return backups, notes
 
     @property
     def _state(self) -> State:
-        """A rollback has begun as soon as one host knows of it, and has ended when all do."""
-        states = {progress.state for progress in self._progress.values()}
-        if states <= {State.ROLLED_BACK}:
-            return State.ROLLED_BACK
-        if states & {State.ROLLING_BACK, State.ROLLED_BACK}:
-            return State.ROLLING_BACK
-        return State.FINISHED if State.FINISHED in states else State.RUNNING
+        return state_of_all({progress.state for progress in self._progress.values()})
 
     @property
     def _last_plan(self) -> ClusterPlan:
         if self._state is State.ROLLED_BACK:
             raise errors.RECOVERY_ABSENT.error(
-                "these hosts have no recovery with --hosts to resume or to undo",
+                f"there is no recovery with {self._hosts.option} to resume or to undo",
                 next_step=f"to begin one, run `{self._command(Command(''))}`",
             )
         return next(iter(self._progress.values())).plan

@@ -57,6 +57,15 @@ class HostProgress:
     has_begun: bool
 
 
+def state_of_all(states: set[State]) -> State:
+    """The state of a plan. A rollback has begun as soon as one host knows of it, and has ended when all do."""
+    if states <= {State.ROLLED_BACK}:
+        return State.ROLLED_BACK
+    if states & {State.ROLLING_BACK, State.ROLLED_BACK}:
+        return State.ROLLING_BACK
+    return State.FINISHED if State.FINISHED in states else State.RUNNING
+
+
 def newest_journal(session: Session) -> ClusterJournal | None:
     """Raises `FORMAT_INVALID`."""
     path = next(journal_lines.paths(session.host.path(DIRECTORY), newest_first=True), None)

@@ -102,7 +102,9 @@ class Planner:
     def _missing_key(self, heads: Sequence[HostSource]) -> tuple[str, str] | None:
         """A host that may have better data once it has the key, and the name of that source."""
         best = next(iter(heads), None)
-        if best is not None and self._is_served(best):
+        # A pod remembers no backup, so only the key can show that its cluster was emptied.
+        may_check = self._hosts.statefulset is not None and self._request.has_secrets
+        if best is not None and self._is_served(best) and not may_check:
             return None
         for name in self._by_log():
             if best is not None and best.is_own and self._log_end(name) <= self._log_end(best.host):
@@ -147,15 +149,17 @@ class Planner:
             resume = on_host(unfinished[0], suggest(OWN, "sudo backstay recover --resume"))
             raise errors.RECOVERY_UNFINISHED.error(
                 f"the join of {unfinished[0]} is not finished",
-                next_step=f"run `{self._command(Command('--resume'))}`; or, if it was begun without --hosts, `{resume}`",
+                next_step=f"run `{self._command(Command('--resume'))}`"
+                + ("" if self._hosts.statefulset else f"; or, if it was begun without --hosts, `{resume}`"),
             )
         self._refuse_strangers(kept)
         replaced = {self._states[name].name for name in joining}
         down = [member for member in cluster.members if name_of(member) in (*cluster.silent, *replaced)]
         if missing := [name_of(member) for member in down if name_of(member) not in (*replaced, *self._gone)]:
+            bring_back = "scale the StatefulSet up" if self._hosts.statefulset else "add its host to --hosts"
             raise errors.MEMBERS_UNACCOUNTED.error(
                 f"the cluster serves, but its member {', '.join(missing)} does not answer",
-                next_step=f"add its host to --hosts; or, if it is lost for good, add{options('--gone', missing)}",
+                next_step=f"{bring_back}; or, if it is lost for good, add{options('--gone', missing)}",
             )
         if not joining and not down:
             raise errors.CLUSTER_HEALTHY.error(
@@ -200,7 +204,10 @@ class Planner:
             notices.insert(
                 0, f"keys of the newest backup, {preview.newest_backup}, that the source lacks: {preview.missing_keys}"
             )
-        if preview.api_server_port is None and not self._having(Role.API_SERVER):
+        has_api_server = preview.api_server_port is not None or self._having(Role.API_SERVER)
+        if preview.is_of_kubernetes and self._hosts.statefulset:
+            notices.append("stop the API servers that use this etcd first, and start them again afterwards")
+        elif preview.is_of_kubernetes and not has_api_server:
             notices.append(
                 "these hosts run no API server: if Kubernetes uses this etcd, add its control-plane hosts to --hosts"
             )
@@ -218,7 +225,13 @@ class Planner:
         problems = {name: answer for name, answer in answers.items() if isinstance(answer, BackstayError)}
         absent = (errors.SourceNotFound, errors.RepositoryMissing)
         name = min(problems, key=lambda name: (isinstance(problems[name], absent), isinstance(problems[name], LOCKED)))
-        if isinstance(problems[name], absent):
+        if isinstance(problems[name], absent) and self._hosts.statefulset:
+            problems[
+                name
+            ].next_step = (
+                "name a bucket, or a snapshot file on this machine: `backstay restore REPO --to FILE` writes one"
+            )
+        elif isinstance(problems[name], absent):
             problems[
                 name
             ].next_step = "with --hosts, --from names an absolute path on one of the hosts: copy the backup there"

@@ -5,7 +5,13 @@ from __future__ import annotations
 import json
 from pathlib import Path
 
+import pytest
+
+from backstay import errors
 from backstay.host.discovery import InstallationKind, discover
+from backstay.recover.host.eligibility import choose_etcd, refuse_unmounted
+from backstay.resolve.clusters import reach
+from backstay.resolve.connection_options import ConnectionSettings
 
 PROJECT = "/srv/apisix"
 COMPOSED = {"com.docker.compose.project.working_dir": PROJECT, "com.docker.compose.project.config_files": "compose.yml"}
@@ -74,3 +80,38 @@ def test_the_program_behind_the_image_of_a_unit_is_no_flag(tmp_path: Path) -> No
     found = discover(tmp_path).chosen
     assert found is not None
     assert found.strays == ()
+
+
+def connect(root: Path, address: str, **created: object) -> None:
+    """Give the container `app` a network of its own."""
+    place = root / "var/lib/docker/containers/app"
+    settings = json.loads((place / "config.v2.json").read_text())
+    settings["NetworkSettings"] = {"Networks": {"app": {"IPAddress": address}}}
+    (place / "config.v2.json").write_text(json.dumps(settings))
+    (place / "hostconfig.json").write_text(json.dumps({"NetworkMode": "app", **created}))
+
+
+def test_the_configured_endpoint_follows_the_address_of_the_container(tmp_path: Path) -> None:
+    container(tmp_path, "/app", "bitnami/etcd:3.5.9")
+    connect(tmp_path, "172.18.0.2")
+    configured = ConnectionSettings(endpoints=tuple(reach(ConnectionSettings(), root=tmp_path).lasting_urls))
+    connect(tmp_path, "172.18.0.3")
+    assert str(reach(configured, root=tmp_path).options.endpoints[0]) == "http://172.18.0.3:2379"
+    connect(tmp_path, "172.18.0.3", PortBindings={"2379/tcp": [{"HostIp": "", "HostPort": "12379"}]})
+    assert reach(ConnectionSettings(), root=tmp_path).lasting_urls == ["http://127.0.0.1:12379"]
+
+
+def test_a_container_that_a_stop_would_delete_is_not_recovered(tmp_path: Path) -> None:
+    container(tmp_path, "/app", "bitnami/etcd:3.5.9")
+    connect(tmp_path, "172.18.0.2", AutoRemove=True)
+    with pytest.raises(errors.LayoutUnsupported):
+        refuse_unmounted(choose_etcd(discover(tmp_path), None))
+
+
+def test_a_container_is_not_taken_for_the_etcd_of_a_control_plane_without_its_manifest(tmp_path: Path) -> None:
+    container(tmp_path, "/app", "bitnami/etcd:3.5.9")
+    (tmp_path / "etc/kubernetes/pki/etcd").mkdir(parents=True)
+    (tmp_path / "etc/kubernetes/pki/etcd/ca.crt").touch()
+    with pytest.raises(errors.InstallationUnclear):
+        choose_etcd(discover(tmp_path), None)
+    assert choose_etcd(discover(tmp_path), tmp_path / "srv/apisix/data/data").container == "app"

@@ -295,7 +295,7 @@ def _cluster_settings(
     credentials = reached.options.credentials
     return ClusterSettings(
         cluster,
-        [str(endpoint) for endpoint in reached.options.endpoints],
+        reached.lasting_urls,
         tier,
         repositories,
         str(identity),

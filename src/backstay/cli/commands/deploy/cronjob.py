@@ -2,20 +2,23 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from pathlib import Path
 
 import click
+from click.core import ParameterSource
 
 from backstay import errors
 from backstay.cli.commands.deploy.manifests import manifest_name, manifest_text, manifests_heading
 from backstay.cli.commands.deploy.output import deliver, directory_option
+from backstay.cli.commands.deploy.service import checked_service, secret_key
 from backstay.cli.context import Call, own_command
 from backstay.cli.options.shared import Format, chosen_file, config_option
 from backstay.cli.output.reporter import Reporting
 from backstay.config.parser import load
 from backstay.deploy.deployment import Deployment
 from backstay.deploy.kubernetes import cronjob_objects
-from backstay.deploy.pod import FILES, SYSTEM, PodOptions
+from backstay.deploy.pod import FILES, SERVICE_USER, SYSTEM, PodOptions, ServiceOptions
 from backstay.errors.suggest import ROUTINE, suggest
 from backstay.formats.cron import first_times, longest_pause, read_schedule
 from backstay.formats.sizes import kubernetes_quantity
@@ -127,6 +130,32 @@ IMAGE = "backstay:latest"
     metavar="SIZE",
     help="The size limit of the temporary volume, which needs three times the size of etcd's database for a drill.",
 )
+@click.option("--password-secret", default="", metavar="SECRET/KEY", help="The password of `user` in backstay.toml.")
+@click.option(
+    "--cacert-secret", default="", metavar="SECRET/KEY", help="For a Service: the file `cacert` of backstay.toml."
+)
+@click.option("--cert-secret", default="", metavar="SECRET/KEY", help="For a Service: the file `cert`.")
+@click.option("--key-secret", default="", metavar="SECRET/KEY", help="For a Service: the file `key`.")
+@click.option(
+    "--etcd-image", default="", metavar="REF", help="For a Service: the image of its etcd, which the drills start."
+)
+@click.option(
+    "--backups-claim",
+    default="",
+    metavar="NAME",
+    help="For a Service: the existing claim with a repository that is a directory.",
+)
+@click.option(
+    "--storage-class", default="", metavar="NAME", help="For a Service: the class of the claim for backstay's state."
+)
+@click.option(
+    "--run-as",
+    type=click.IntRange(1),
+    default=SERVICE_USER,
+    show_default=True,
+    metavar="UID",
+    help="For a Service: the user of the pods.",
+)
 @directory_option
 @click.argument("cluster", required=False, default="", metavar="[CLUSTER]")
 def cronjob(
@@ -152,6 +181,14 @@ def cronjob(
     pull_secret: str,
     memory: str,
     scratch_size: str,
+    password_secret: str,
+    cacert_secret: str,
+    cert_secret: str,
+    key_secret: str,
+    etcd_image: str,
+    backups_claim: str,
+    storage_class: str,
+    run_as: int,
     directory: Path | None,
 ) -> None:
     """Print a CronJob that backs up the cluster from inside, with its ServiceAccount and ConfigMap, for `kubectl apply -f -`.
@@ -160,8 +197,27 @@ def cronjob(
     certificates from its node, and keeps its state and local backups there. The output has no Secret; its first lines show how to
     create the Secrets that the pod needs. Nothing is applied. If backstay.toml sets `archive` for the cluster, the output also has
     a Deployment that stores every change.
+
+    If etcd is behind a Service (http://NAME.NAMESPACE.svc:2379), the pod is an ordinary one in that namespace. It passes the Pod
+    Security level `restricted`, and gets its files from Secrets and claims.
     """
     deployment = deployment_of(chosen_file(config), cluster, state=state_dir, metrics=metrics_dir)
+    tls = {"--cacert-secret": cacert_secret, "--cert-secret": cert_secret, "--key-secret": key_secret}
+    service = ServiceOptions(
+        etcd_image=etcd_image,
+        tls=tuple(secret_key(text, option) for option, text in tls.items()),
+        backups_claim=backups_claim,
+        storage_class=storage_class,
+        user=run_as,
+    )
+    if password_secret:
+        deployment = replace(deployment, needs_password=False)
+    if deployment.service_namespace:
+        signing_key_secret = signing_key_secret or f"{deployment.name}-signing"
+        if click.get_current_context().get_parameter_source("namespace") is ParameterSource.DEFAULT:
+            namespace = deployment.service_namespace
+        if (deployment.maintains or identity_secret) and not etcd_image:
+            call.reporting.warn("the drills cannot start an etcd: add --etcd-image with the image of that etcd")
     options = PodOptions(
         image=image,
         namespace=namespace,
@@ -179,6 +235,8 @@ def cronjob(
         cluster_dns=cluster_dns,
         pod_labels=_pairs(pod_label, "--pod-label"),
         account_annotations=_pairs(account_annotation, "--account-annotation"),
+        password=secret_key(password_secret, "--password-secret"),
+        service=checked_service(deployment, service),
     )
     if options.schedule:
         _tell_schedule(options.schedule, deployment, call.reporting)

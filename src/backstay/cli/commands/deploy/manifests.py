@@ -64,7 +64,7 @@ def manifests_heading(deployment: Deployment, options: PodOptions) -> str:
         lines.append(
             "The image of `make image` does not support SFTP: add backstay's extra `sftp` to it, or use `deploy systemd`."
         )
-    if not options.node:
+    if not options.node and options.service is None:
         lines.append(
             "With several control-plane nodes use --node: on another node, the first backup is a full one again."
         )

@@ -9,6 +9,7 @@ import sys
 from contextlib import ExitStack
 from dataclasses import replace
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 import click
 
@@ -21,6 +22,7 @@ from backstay.cli.context import Call, own_command
 from backstay.cli.options.hosts import hosts_option
 from backstay.cli.options.shared import switch_option
 from backstay.cli.options.sources import source_options
+from backstay.cli.options.statefulset import statefulset_options
 from backstay.cli.output.result import show_text
 from backstay.cluster.etcd_search import find_etcd_on
 from backstay.durable import LocalDisk
@@ -39,6 +41,9 @@ from backstay.resolve.login import with_configured_login
 from backstay.resolve.recovery_choice import SourceRequest
 from backstay.resolve.repositories import SYSTEM_STATE
 from backstay.resolve.sources import Sources
+
+if TYPE_CHECKING:
+    from backstay.remote.statefulset.connection import Target
 
 _PATH = click.Path(path_type=Path, readable=False)
 
@@ -62,6 +67,8 @@ _PATH = click.Path(path_type=Path, readable=False)
     sudo backstay recover --from /backup/etcd.db --cluster-name control-plane-1 --yes
     # three hosts, from any machine that reaches them with ssh
     backstay recover --hosts cp1,cp2,cp3
+    # an etcd in pods, from any machine with a kubeconfig
+    backstay recover --statefulset shop/etcd --identity operator.key
     # three hosts without ssh: on cp2, allow cp1 to recover
     sudo backstay recover --stand-by --for cp1
     # on cp1, with the line that cp2 printed
@@ -75,6 +82,7 @@ _PATH = click.Path(path_type=Path, readable=False)
     asks=True,
 )
 @hosts_option
+@statefulset_options
 @click.option(
     "--from",
     "source",
@@ -151,13 +159,14 @@ _PATH = click.Path(path_type=Path, readable=False)
 @switch_option(
     "--skip-preflight",
     help="Continue although the control plane may not start again, because of an image, the container runtime, the kubelet or "
-    "a certificate.",
+    "a certificate. With --statefulset: you have paused the operator, Argo CD or Flux.",
 )
 @source_options
 def command(
     call: Call,
     *,
     host_names: str | None,
+    statefulset: Target | None,
     source: str | None,
     roll_forward: bool,
     join: str | None,
@@ -180,7 +189,7 @@ def command(
     skip_preflight: bool,
     sources: Sources,
 ) -> int | None:
-    """Restore the control plane of this host, whose etcd is a static pod (kubeadm) or a systemd unit.
+    """Restore the control plane of this host, whose etcd is a static pod (kubeadm), a systemd unit or a container.
 
     Without options, it chooses the best of these sources: etcd's data directory, a backup plus the later writes from etcd's
     write-ahead log, a repository in backstay.toml, a snapshot file, or a salvage. If none of them contains all others, it asks.
@@ -190,7 +199,7 @@ def command(
     The command stops the API server, the controllers and etcd, and restores the data into a new directory beside the old data.
     If this host has an etcd program, the command verifies the restored data with it. Then the command moves the old data aside,
     starts everything again, waits for the API server, and makes a backup.
-    With --hosts, it compares the data of all hosts, and repairs the whole cluster.
+    With --hosts, it compares the data of all hosts, and repairs the whole cluster. --statefulset does that for pods.
     Without ssh, recover one host first. Its report ends with the
     --join command for the others. --join also repairs one broken or emptied member of a running cluster. The old data is kept.
     After an interruption, --resume finishes the recovery and --rollback undoes it.
@@ -216,11 +225,12 @@ def command(
     _refuse_strays("--stand-by or --from", stand_by or source, {"--for": whom})
     _refuse_strays("--rollback", rollback, {"--before": before})
     call.dry_run = call.dry_run or plan_only
-    if host_names is not None:
+    if host_names is not None or statefulset is not None:
         from backstay.cli.commands.recover.hosts import ClusterOptions, recover_hosts
 
         asked = ClusterOptions(
-            host_names=host_names,
+            host_names=host_names or "",
+            statefulset=statefulset,
             request=SourceRequest(source or "", sources, roll_forward),
             gone=gone,
             cluster_name=cluster_name,

@@ -5,6 +5,8 @@ from __future__ import annotations
 import getpass
 import socket
 import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -16,15 +18,19 @@ from backstay.cli.commands.recover import host_reports as texts
 from backstay.cli.commands.recover.prompts import ask_for_source, show_plan
 from backstay.cli.context import Call
 from backstay.cli.hangup import outliving_the_terminal
-from backstay.cli.options.hosts import connected_hosts, refuse_other_options
+from backstay.cli.options import statefulset
+from backstay.cli.options.hosts import caller_of, connected_hosts, refuse_other_options
 from backstay.crypto.key_services import IDENTITY_WORD
 from backstay.deploy.environment import storage_variables
 from backstay.errors.suggest import fragment
+from backstay.remote.hosts import Hosts
 from backstay.remote.login import Login
 from backstay.remote.recovery.driver import Driver
 from backstay.remote.recovery.plan import ClusterPlan, SourceOptions
 from backstay.remote.recovery.planner import Planner
 from backstay.remote.recovery.request import Request
+from backstay.remote.statefulset.connection import Target, connect
+from backstay.remote.statefulset.driver import StatefulSetDriver
 from backstay.resolve.identities import given_identities
 from backstay.resolve.recovery_choice import SourceRequest
 from backstay.sources.open import LIVE
@@ -51,6 +57,7 @@ class ClusterOptions:
     """The options of `recover` that have a meaning with --hosts."""
 
     host_names: str
+    statefulset: Target | None
     request: SourceRequest
     gone: tuple[str, ...]
     cluster_name: str
@@ -61,21 +68,22 @@ class ClusterOptions:
 
 def recover_hosts(call: Call, options: ClusterOptions, *, resume: bool, rollback: bool) -> None:
     """Recover the cluster on these hosts, resume that, or roll it back."""
-    refuse_other_options(_OPTIONS)
+    way = "--statefulset" if options.statefulset else "--hosts"
+    refuse_other_options((*_OPTIONS, *statefulset.OPTIONS), way)
     wanted = SourceOptions(options.request.text, options.request.sources.at, options.request.rolls_forward)
     if wanted.text.rpartition(":")[2] == LIVE:
         raise errors.USAGE.error(
-            "--from live cannot be used with --hosts", next_step="save a snapshot, and name that file"
+            f"--from live cannot be used with {way}", next_step="save a snapshot, and name that file"
         )
-    request = _request_of(call, options)
-    administrator = f"{getpass.getuser()}@{socket.gethostname()} began it at {call.now():%H:%M:%S} UTC"
-    with call.progress() as progress, connected_hosts(call, options.host_names, progress) as hosts:
-        driver = Driver(hosts, request, options.gone, administrator)
+    with call.progress() as progress, _connected(call, options, progress) as (hosts, request, driver):
         if rollback:
             _roll_back(call, driver, progress)
             return
         planner = None if resume else Planner(hosts, request, options.gone, driver.new_plan_id(call.now()))
-        plan = planner.plan(wanted, partial(ask_for_source, call, progress)) if planner else driver.plan_to_resume()
+        if planner is None:
+            plan = driver.plan_to_resume()
+        else:
+            plan = driver.checked(planner.plan(driver.provide(wanted), partial(ask_for_source, call, progress)))
         if not show_plan(call, progress, plan, lambda: texts.plan_text(plan)):
             return
         if planner is not None or plan.replaces_serving:
@@ -86,6 +94,18 @@ def recover_hosts(call: Call, options: ClusterOptions, *, resume: bool, rollback
             report = driver.recover(plan)
             progress.finish()
     call.show(report, lambda: texts.report_text(report))
+
+
+@contextmanager
+def _connected(call: Call, options: ClusterOptions, progress: Progress) -> Iterator[tuple[Hosts, Request, Driver]]:
+    request = _request_of(call, options)
+    administrator = f"{getpass.getuser()}@{socket.gethostname()} began it at {call.now():%H:%M:%S} UTC"
+    if options.statefulset is None:
+        with connected_hosts(call, options.host_names, progress) as hosts:
+            yield hosts, request, Driver(hosts, request, options.gone, administrator)
+        return
+    with connect(options.statefulset, caller_of(call, progress), lends_etcd=True) as volumes:
+        yield volumes.hosts, request, StatefulSetDriver(volumes, request, options.gone, administrator)
 
 
 def _roll_back(call: Call, driver: Driver, progress: Progress) -> None:

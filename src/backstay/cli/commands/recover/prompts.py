@@ -165,6 +165,8 @@ class Conversation:
             facts, began, self.host.root, self.recovery.aside(), leave_plan, self.recovery.recovered(), founder or bound,
             is_founding=self.recovery.is_founding(),
         )  # fmt: skip
+        if not leaving:
+            self.recovery.require_restartable(plan)
         if show_plan(self.call, self.progress, plan, lambda: texts.stand_by_plan_text(plan)):
             self.call.confirm("Do this now?")
             self.carry_out(lambda: self.recovery.stand_by(plan, answers))

@@ -1,0 +1,71 @@
+"""Finds the address at which this machine reaches each member.
+
+A member advertises addresses that are valid in its own network: that of a container, or 127.0.0.1. So an endpoint at which it
+has answered comes first, and an advertised address counts only if the right member answers there.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from urllib.parse import urlsplit
+
+from backstay import errors
+from backstay.etcd.connection_options import ConnectionOptions, Endpoint
+from backstay.etcd.health import EndpointHealth, check_health
+from backstay.etcd.messages.results import Member
+from backstay.runtime.clock import Clock
+from backstay.text.values import MemberId, hex_id
+
+
+def own_urls_first(client_urls: Sequence[str], peer_urls: Sequence[str]) -> list[str]:
+    """The client URLs of a member, beginning with those on the host of its peer URL. Another one may be a load balancer."""
+    hosts = {urlsplit(url).hostname for url in peer_urls}
+    return sorted(client_urls, key=lambda url: urlsplit(url).hostname not in hosts)
+
+
+def locate_members(
+    members: Sequence[Member], options: ConnectionOptions, clock: Clock | None = None
+) -> dict[MemberId, EndpointHealth]:
+    """The health of each member, at the best address. A member is missing if it has no address that may be used."""
+    advertised = {member.member_id: list(_advertised(member, options)) for member in members}
+    uses = Counter(endpoint for endpoints in advertised.values() for endpoint in endpoints)
+    asked = {health.endpoint: health for health in check_health(options, clock=clock)}
+    found = {}
+    for member, endpoints in advertised.items():
+        answered = [endpoint for endpoint in options.endpoints if _is_from(member, asked[endpoint])]
+        # An address that several members advertise may lead to another one of them next time.
+        for endpoint in sorted([*answered, *endpoints], key=lambda endpoint: uses[endpoint] > 1):
+            if endpoint not in asked:
+                (asked[endpoint],) = check_health(options.only(endpoint), clock=clock)
+            if _is_from(member, asked[endpoint]):
+                found[member] = asked[endpoint]
+                break
+            found.setdefault(member, _as_failure(asked[endpoint]))
+    return found
+
+
+def _advertised(member: Member, options: ConnectionOptions) -> Iterator[Endpoint]:
+    """A user of TLS must not send the password to an address without TLS."""
+    needs_tls = any(endpoint.is_tls for endpoint in options.endpoints)
+    for url in own_urls_first(member.client_urls, member.peer_urls):
+        with contextlib.suppress(errors.Usage):
+            if (endpoint := Endpoint.parse(url)).is_tls or not needs_tls:
+                yield endpoint
+
+
+def _is_from(member: MemberId, health: EndpointHealth) -> bool:
+    return health.status is not None and health.status.header.member_id == member
+
+
+def _as_failure(health: EndpointHealth) -> EndpointHealth:
+    if health.status is None:
+        return health
+    problem = errors.ENDPOINT_UNREACHABLE.error(
+        f"another member answers at its address: {hex_id(health.status.header.member_id)}",
+        where=str(health.endpoint),
+        next_step="give the address of each member with --endpoints",
+    )
+    return replace(health, status=None, alarms=(), problem=problem)

@@ -1,0 +1,54 @@
+"""Runs the docker of a host. A host below another root than / never gets the docker of this machine."""
+
+from __future__ import annotations
+
+import os
+import shutil
+
+from backstay import errors
+from backstay.errors.suggest import READ_ONLY, suggest
+from backstay.errors.unknown import Maybe, Unknown
+from backstay.host.commands import run_command
+from backstay.host.interface import Host
+
+ANSWER_SECONDS = 30.0
+_DIRECTORIES = ("/usr/local/bin", "/usr/bin", "/snap/bin")
+
+
+def run_docker(host: Host, *words: str, timeout: float | None = None) -> str:
+    """The output of a command of docker. Raises `HOST_REFUSED`."""
+    return _run(host, "docker", words, timeout)
+
+
+def run_compose(host: Host, *words: str) -> None:
+    """Run docker's plugin for compose, or else the older program. Raises `HOST_REFUSED`."""
+    try:
+        run_docker(host, "compose", "version", timeout=ANSWER_SECONDS)
+    except errors.HostRefused:
+        _run(host, "docker-compose", words, None)
+    else:
+        run_docker(host, "compose", *words)
+
+
+def is_container_running(host: Host, name: str) -> Maybe[bool]:
+    """A container that is paused, or that docker is about to restart, counts as running."""
+    try:
+        words = ("inspect", "--type", "container", "--format", "{{.State.Running}}", name)
+        return run_docker(host, *words, timeout=ANSWER_SECONDS).strip() != "false"
+    except errors.HostRefused as problem:
+        look = suggest(READ_ONLY, "sudo docker ps --all")
+        return Unknown(what=f"the state of the container {name}", why=f"{problem.what}: {problem.why}", look=look)
+
+
+def _run(host: Host, name: str, words: tuple[str, ...], timeout: float | None) -> str:
+    program = shutil.which(name, path=os.pathsep.join(str(host.path(path)) for path in _DIRECTORIES))
+    if program is None:
+        raise errors.HOST_REFUSED.error(f"cannot run {name}", why="it is not installed in the usual places")
+    done = run_command([program, *words], variables=("DOCKER_*",), timeout=timeout)
+    if done.returncode != 0:
+        raise errors.HOST_REFUSED.error(
+            f"{name} has refused the command `{words[0]}`",
+            why=done.stderr.strip(),
+            next_step="check that docker runs and that the container exists: `sudo docker ps --all`",
+        )
+    return done.stdout

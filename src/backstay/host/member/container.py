@@ -1,0 +1,84 @@
+"""A member in a container that a person or compose has created. backstay stops and starts it, but never creates it again."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+from backstay.errors.unknown import Maybe, Unknown
+from backstay.etcd.connection_options import ConnectionOptions, Credentials
+from backstay.host import Process
+from backstay.host.discovery import HostFiles, Installation, docker
+from backstay.host.docker import is_container_running, run_docker
+from backstay.host.member import hold_file
+from backstay.host.member.data_dir_swap import DirectoryExchange
+from backstay.host.member.interface import HostMember, LogTail, Obstacle
+from backstay.host.member.processes import unknown_owner
+
+
+@dataclass(frozen=True, kw_only=True)
+class ContainerMember(HostMember):
+    """The methods that call docker raise `HOST_REFUSED` if it fails."""
+
+    name: str
+
+    def is_running(self) -> Maybe[bool]:
+        return super().is_running() is True or is_container_running(self.host, self.name)
+
+    def connection(self, url: str, credentials: Credentials) -> ConnectionOptions:
+        """docker may give the container another address at each start."""
+        etcd = self._installation()
+        if etcd is None:
+            return super().connection(url, credentials)
+        return ConnectionOptions.of([etcd.endpoint], replace(credentials, server_name=etcd.credentials.server_name))
+
+    def start_obstacles(self) -> Maybe[tuple[Obstacle, ...]]:
+        state = is_container_running(self.host, self.name)
+        if isinstance(state, Unknown):
+            return state
+        etcd = self._installation()
+        return tuple(_missing_files(etcd)) if etcd is not None and state else ()
+
+    def stop(self) -> None:
+        self.hold()
+        run_docker(self.host, "stop", self.name)
+
+    def hold(self) -> None:
+        hold_file.create(Path(self.data_directories[-1]), self.disk)
+
+    def release(self) -> None:
+        hold_file.remove(Path(self.data_directories[-1]), self.disk)
+
+    def start(self) -> None:
+        self.release()
+        run_docker(self.host, "start", self.name)
+
+    def start_learner(self, wait_until_copied: Callable[[], None]) -> None:
+        self.start()
+
+    def restart(self, *, is_changed: bool = False) -> None:
+        self.require_restartable()
+        run_docker(self.host, "restart", self.name)
+
+    def exchange_data(self, data_directory: Path, exchanges: Sequence[DirectoryExchange]) -> None:
+        with hold_file.carried_over(data_directory, exchanges, self.disk):
+            super().exchange_data(data_directory, exchanges)
+
+    def _supervises(self, process: Process) -> Maybe[bool]:
+        if process.static_pod:
+            return False
+        return unknown_owner(process, f"it may run in the container {self.name}")
+
+    def _supervisor_logs(self, etcd: Installation) -> Iterator[LogTail]:
+        return iter(())  # discovery has found docker's file
+
+    def _installation(self) -> Installation | None:
+        return docker.find_container(HostFiles(self.host.root), self.name)
+
+
+def _missing_files(etcd: Installation) -> Iterator[Obstacle]:
+    """A running container keeps a mounted file that somebody has deleted on the host."""
+    for flag, path in etcd.paths.items():
+        if flag.endswith("-file") and flag not in etcd.unmounted and not path.is_file():
+            yield Obstacle(why=f"the file of --{flag} is missing: {path}", remedy=f"put {path} back")

@@ -1,0 +1,78 @@
+"""A member in a pod of a StatefulSet. Kubernetes may create that pod again at any time, so it is stopped only while it is held."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+from backstay.durable import make_directories, translated
+from backstay.errors.unknown import Maybe
+from backstay.host import Process
+from backstay.host.control_plane import is_locked
+from backstay.host.discovery import Installation
+from backstay.host.member import hold_file
+from backstay.host.member.data_dir_swap import DirectoryExchange
+from backstay.host.member.interface import HostMember, LogTail, Obstacle
+from backstay.host.pod import PodHost, PodRequest
+
+
+@dataclass(frozen=True, kw_only=True)
+class PodMember(HostMember):
+    """Its processes and its log are in another pod, and cannot be read here."""
+
+    host: PodHost
+
+    def owns(self, process: Process) -> Maybe[bool]:
+        return False
+
+    def is_running(self) -> Maybe[bool]:
+        return not hold_file.is_held(self._directory) or is_locked(self._directory / "member/snap/db")
+
+    def start_obstacles(self) -> Maybe[tuple[Obstacle, ...]]:
+        """None: backstay's own pod has started on the same node, with the same image, volumes and Secrets."""
+        return ()
+
+    def stop(self) -> None:
+        self.hold()
+        self.host.request(PodRequest.STOP)
+
+    def hold(self) -> None:
+        with translated(self._directory):
+            make_directories(self.disk, self._directory, 0o700)
+        hold_file.create(self._directory, self.disk)
+
+    def release(self) -> None:
+        hold_file.remove(self._directory, self.disk)
+
+    def start(self) -> None:
+        self.release()
+        self.host.request(PodRequest.START)
+
+    def start_learner(self, wait_until_copied: Callable[[], None]) -> None:
+        self.start()
+
+    def restart(self, *, is_changed: bool = False) -> None:
+        self.stop()
+        self.start()
+
+    def exchange_data(self, data_directory: Path, exchanges: Sequence[DirectoryExchange]) -> None:
+        self.host.request(PodRequest.STOP)  # the start script of a new pod might work on the files
+        with hold_file.carried_over(data_directory, exchanges, self.disk):
+            super().exchange_data(data_directory, exchanges)
+
+    def _supervises(self, process: Process) -> Maybe[bool]:
+        return False
+
+    def _supervisor_logs(self, etcd: Installation) -> Iterator[LogTail]:
+        return iter(())
+
+    def _why_not_stopped(self) -> Obstacle:
+        return Obstacle(
+            why="its pod has stopped, but a process still locks the database",
+            remedy="stop the other pod that has mounted this volume",
+        )
+
+    @property
+    def _directory(self) -> Path:
+        return Path(self.data_directories[-1])

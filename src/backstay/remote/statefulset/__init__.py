@@ -1,0 +1,15 @@
+"""--statefulset: `doctor` and `recover` for an etcd in pods (docs/decisions/0095). Each volume is a host of `remote.recovery`.
+
+On the administrator's machine:
+    workload      the StatefulSet and its pods in the API server
+    backups       the CronJob that backs it up
+    job           the Job that mounts one volume; pure
+    connection    starts the Jobs, and a session in each
+    pod_control   stops and starts single pods
+    interference  what would undo a recovery
+    driver        what a recovery of pods adds to one of hosts
+    diagnosis     one cause, and advice that fits pods
+In each Job:
+    lifetime      ends the Job with its session
+    volume        finds etcd's settings, and receives a file
+"""

@@ -1,0 +1,84 @@
+"""The CronJob of backstay that backs up a StatefulSet. A recovery takes its image, its backstay.toml and its Secrets."""
+
+from __future__ import annotations
+
+import copy
+import tomllib
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from backstay import errors
+from backstay.errors.suggest import READ_ONLY, suggest
+from backstay.etcd.connection_options import Endpoint
+from backstay.kube.safe_access import mapping, text
+from backstay.kube.values import JsonObject
+from backstay.remote.statefulset.workload import StatefulSet
+
+_LABELS = {"app.kubernetes.io/name": "backstay", "app.kubernetes.io/component": "agent"}
+_KEPT_SECONDS = 24 * 3600
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class BackupCronJob:
+    """`cluster` and `endpoints` are from its backstay.toml."""
+
+    manifest: JsonObject
+    cluster: str
+    endpoints: tuple[str, ...]
+
+    @property
+    def template(self) -> JsonObject:
+        """The template of its pods."""
+        return mapping(self.manifest, "spec", "jobTemplate", "spec", "template")
+
+    @property
+    def container(self) -> JsonObject:
+        """backstay's container."""
+        return mapping(self.template["spec"]["containers"][0])
+
+
+def find_cronjob(statefulset: StatefulSet) -> BackupCronJob | None:
+    """The first CronJob in the namespace whose endpoints lead to the pods of `statefulset`."""
+    for cronjob in _cronjobs(statefulset):
+        if any(_leads_to(statefulset, url) for url in cronjob.endpoints):
+            return cronjob
+    return None
+
+
+def start_backup(statefulset: StatefulSet, cronjob: BackupCronJob) -> str:
+    """Start a Job that makes a backup now. Returns a note for the report."""
+    job = copy.deepcopy(mapping(cronjob.manifest, "spec", "jobTemplate"))
+    job["metadata"]["generateName"] = f"{text(cronjob.manifest, 'metadata', 'name')}-now-"
+    job["spec"]["ttlSecondsAfterFinished"] = _KEPT_SECONDS
+    job["spec"]["backoffLimit"] = 3  # a scheduled run may be at work
+    job["spec"]["template"]["spec"]["containers"][0]["command"].append("--now")
+    try:
+        created = statefulset.send("POST", statefulset.path("jobs", group="batch"), job)
+    except errors.BackstayError as problem:
+        return f"no new backup was started, so the CronJob makes the next one: {problem}"
+    log = suggest(READ_ONLY, "kubectl -n {} logs job/{}", statefulset.namespace, text(created, "metadata", "name"))
+    return f"a new backup has started; `{log}` shows its result"
+
+
+def _cronjobs(statefulset: StatefulSet) -> Iterator[BackupCronJob]:
+    for manifest in statefulset.api.collection(statefulset.path("cronjobs", group="batch")):
+        if not _LABELS.items() <= mapping(manifest, "metadata", "labels").items():
+            continue
+        settings = statefulset.api.get(statefulset.path("configmaps", text(manifest, "metadata", "name")))
+        try:
+            command = manifest["spec"]["jobTemplate"]["spec"]["template"]["spec"]["containers"][0]["command"]
+            cluster = command[command.index("--cluster") + 1]
+            endpoints = tomllib.loads(text(settings, "data", "backstay.toml"))["clusters"][cluster]["endpoints"]
+        except (LookupError, ValueError):
+            continue  # it makes no backups either
+        yield BackupCronJob(manifest=manifest, cluster=cluster, endpoints=tuple(endpoints))
+
+
+def _leads_to(statefulset: StatefulSet, url: str) -> bool:
+    name, is_in_namespace, _ = Endpoint.parse(url).host.partition(f".{statefulset.namespace}.svc")
+    if not is_in_namespace:
+        return False
+    if "." in name:
+        return name.partition(".")[0] in statefulset.pod_names
+    selector = mapping(statefulset.api.get(statefulset.path("services", name)), "spec", "selector")
+    return bool(selector) and selector.items() <= mapping(statefulset.template, "metadata", "labels").items()

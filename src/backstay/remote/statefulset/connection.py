@@ -1,0 +1,262 @@
+"""Starts a Job for each volume of a StatefulSet, and a session in each Job. `kubectl exec` takes the place of ssh."""
+
+from __future__ import annotations
+
+import contextlib
+import re
+import shutil
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass
+from functools import partial
+from pathlib import Path
+
+import backstay
+from backstay import errors
+from backstay.cluster.etcd_binary import version_numbers
+from backstay.deploy.service_pod import BACKUPS
+from backstay.errors import BackstayError
+from backstay.errors.suggest import READ_ONLY, Command, fragment, options, suggest
+from backstay.etcd.connection_options import Endpoint
+from backstay.host.pod import PodRequest
+from backstay.kube.api_server.client import ApiServer
+from backstay.kube.api_server.kubeconfig import read_access
+from backstay.kube.safe_access import mapping, mappings, text
+from backstay.kube.values import JsonObject
+from backstay.recover.step_errors import without_resume_advice
+from backstay.remote.hosts import Hosts
+from backstay.remote.ssh import Caller, RemoteHost
+from backstay.remote.statefulset.backups import BackupCronJob, find_cronjob
+from backstay.remote.statefulset.job import CONTAINER, JobOptions, volume_job
+from backstay.remote.statefulset.pod_control import POD_SECONDS, POLL_SECONDS, PodControl
+from backstay.remote.statefulset.volume import PodDescription, VolumeState, enter_pod
+from backstay.remote.statefulset.workload import DRY_RUN, StatefulSet, parse_reference, words_of
+from backstay.runtime.wait import poll
+from backstay.runtime.workers import ThreadedWorkers
+
+_SIDECARS_SINCE = (1, 29)
+_SELECTED_NODE = "volume.kubernetes.io/selected-node"
+_HOPELESS = ("ImagePullBackOff", "InvalidImageName", "CrashLoopBackOff")
+_COMMAND_ON_HOST = re.compile(r"(?:sudo )?(backstay (?:doctor|recover))\b(?! --statefulset)")
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Target:
+    """The values of --statefulset, --kubeconfig, --context and --image."""
+
+    reference: str
+    kubeconfig: Path | None = None
+    context: str = ""
+    image: str = ""
+
+    @property
+    def cluster_options(self) -> Command:
+        """The options that choose the Kubernetes cluster, for backstay and for kubectl."""
+        file = options("--kubeconfig", filter(None, [self.kubeconfig]))
+        return fragment("{}{}", file, options("--context", filter(None, [self.context])))
+
+    @property
+    def option(self) -> Command:
+        """For a suggested command."""
+        image = options("--image", filter(None, [self.image]))
+        return fragment("--statefulset {}{}{}", self.reference, self.cluster_options, image)
+
+    def adapt(self, advice: str) -> str:
+        """`advice` for a host, with the commands for this StatefulSet."""
+        return _COMMAND_ON_HOST.sub(lambda found: f"{found[1]} {self.option}", advice)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Volumes:
+    """A StatefulSet whose volumes can be reached. `hosts` have the names of its pods."""
+
+    target: Target
+    statefulset: StatefulSet
+    cronjob: BackupCronJob | None
+    control: PodControl
+    hosts: Hosts
+    states: Mapping[str, VolumeState]
+
+
+class _JobSession(RemoteHost):
+    def __init__(self, name: str, command: Sequence[str], caller: Caller, target: Target, control: PodControl) -> None:
+        self._target, self._control = target, control
+        super().__init__(name, command, caller)
+
+    def _carry_out(self, request: str) -> None:
+        actions = {PodRequest.STOP: self._control.stop, PodRequest.START: self._control.start}
+        actions[PodRequest(request)](self.name)
+
+    def _error_of(self, fields: Mapping[str, str]) -> BackstayError:
+        problem = super()._error_of(fields)
+        problem.next_step = self._target.adapt(without_resume_advice(fields["next_step"]))
+        return problem
+
+    def _unreachable(self, what: str) -> BackstayError:
+        problem = super()._unreachable(what)
+        problem.next_step = (
+            "check that you may create pods/exec in this namespace, and that the node of the pod is ready"
+        )
+        return problem
+
+    def _other_version(self, found: str) -> BackstayError:
+        problem = super()._other_version(found)
+        problem.next_step = f"use --image to name the image of release {backstay.__version__}"
+        return problem
+
+
+@contextmanager
+def connect(target: Target, caller: Caller, *, lends_etcd: bool) -> Iterator[Volumes]:
+    """The Jobs last as long as the `with` block. Raises `USAGE`, `LAYOUT_UNSUPPORTED`, and as `StatefulSet` does."""
+    namespace, name = parse_reference(target.reference)
+    access = read_access(caller.environment, file=target.kubeconfig, context=target.context)
+    if shutil.which("kubectl", path=caller.environment.get("PATH")) is None:
+        raise errors.USAGE.error("--statefulset needs the program kubectl", next_step="put it on the PATH")
+    with ApiServer(access, caller.environment) as api, ExitStack() as cleanup:
+        statefulset = StatefulSet(api, namespace, name)
+        cronjob = find_cronjob(statefulset)
+        image = target.image or (cronjob.container["image"] if cronjob else "")
+        if not image:
+            raise errors.USAGE.error(
+                f"no CronJob of backstay in {namespace} backs up {name}, so the image of backstay is unknown",
+                next_step="name it with --image: a Job with that image reads each volume",
+            )
+        has_sidecars = version_numbers(text(api.get("/version"), "gitVersion")) >= _SIDECARS_SINCE
+        job = JobOptions(image=image, cronjob=cronjob, lends_etcd=lends_etcd and has_sidecars)
+        yield _Connector(target, statefulset, job, caller, cleanup).connect()
+
+
+class _Connector:
+    def __init__(
+        self, target: Target, statefulset: StatefulSet, job: JobOptions, caller: Caller, cleanup: ExitStack
+    ) -> None:
+        self._target, self._set, self._job, self._caller, self._cleanup = target, statefulset, job, caller, cleanup
+        self._control = PodControl(statefulset, job.image, caller.clock)
+        self._pods = {name: statefulset.pod(name) for name in statefulset.pod_names}
+        self._states: dict[str, VolumeState] = {}
+
+    def connect(self) -> Volumes:
+        self._caller.show_phase("starting a Job for each volume")
+        names = self._set.pod_names
+        answers = ThreadedWorkers().work({name: partial(self._open, name) for name in names}, 3 * POD_SECONDS)
+        unreachable = {name: answer for name in names if isinstance(answer := answers[name], BackstayError)}
+        connected = {name: answer for name in names if isinstance(answer := answers[name], RemoteHost)}
+        for problem in unreachable.values():
+            if not connected or not isinstance(problem, errors.HostUnreachable):
+                raise problem
+        urls = [url for state in self._states.values() for url in state.peer_urls]
+        if len(set(urls)) < len(urls):
+            raise errors.LAYOUT_UNSUPPORTED.error(
+                f"the pods of {self._set} have no lasting peer URLs of their own",
+                next_step="let --initial-advertise-peer-urls have the name of the pod in its headless Service",
+            )
+        return Volumes(
+            target=self._target,
+            statefulset=self._set,
+            cronjob=self._job.cronjob,
+            control=self._control,
+            hosts=Hosts(names, connected, unreachable, statefulset=self._target.option),
+            states=self._states,
+        )
+
+    def _open(self, name: str) -> RemoteHost:
+        self._require_claims(name)
+        pod = self._wait_for_pod(name, self._create_job(name))
+        command = ["kubectl", f"--context={self._set.api.access.context}", f"--namespace={self._set.namespace}"]
+        command += [f"--kubeconfig={self._target.kubeconfig}"] if self._target.kubeconfig else []
+        command += [
+            "exec",
+            "--stdin",
+            f"--container={CONTAINER}",
+            pod["metadata"]["name"],
+            "--",
+            "backstay",
+            "--remote-session",
+        ]
+        session = self._cleanup.enter_context(_JobSession(name, command, self._caller, self._target, self._control))
+        self._states[name] = session.call(enter_pod, self._describe(name))
+        self._control.nodes[name] = text(pod, "spec", "nodeName")
+        if self._states[name].is_held:
+            self._control.held.add(name)
+        return session
+
+    def _require_claims(self, name: str) -> None:
+        for claim in self._set.claims_of(name).values():
+            modes = self._set.access_modes(claim)
+            if "ReadWriteOncePod" in modes:
+                raise errors.LAYOUT_UNSUPPORTED.error(
+                    f"no Job can mount the claim {claim} beside {name}",
+                    why="its access mode is ReadWriteOncePod",
+                    next_step="restore each volume by hand, with `backstay restore REPO --to DIR/`",
+                )
+            if not modes:
+                raise errors.HOST_UNREACHABLE.error(
+                    f"the claim {claim} does not exist", next_step="create an empty claim with this name"
+                )
+
+    def _create_job(self, name: str) -> str:
+        job = volume_job(self._set, name, self._pods[name], self._job, mounts_backups=self._can_mount_backups(name))
+        # A Job whose pod is not admitted would only wait.
+        template = job["spec"]["template"]
+        self._set.send(
+            "POST", self._set.path("pods") + DRY_RUN, template | {"metadata": job["metadata"] | template["metadata"]}
+        )
+        created = text(self._set.send("POST", self._set.path("jobs", group="batch"), job), "metadata", "name")
+        self._cleanup.callback(self._delete_job, created)
+        return created
+
+    def _delete_job(self, job: str) -> None:
+        with contextlib.suppress(BackstayError):  # it also ends by itself
+            self._set.send("DELETE", self._set.path("jobs", job, group="batch"), {"propagationPolicy": "Background"})
+
+    def _can_mount_backups(self, name: str) -> bool:
+        """A claim that attaches to only one node may be out of reach, and must not keep the Job from starting."""
+        volumes = mappings(self._job.cronjob.template, "spec", "volumes") if self._job.cronjob else []
+        claims = (text(volume, "persistentVolumeClaim", "claimName") for volume in volumes if volume["name"] == BACKUPS)
+        for claim in (self._set.api.get(self._set.path("persistentvolumeclaims", claim)) for claim in claims):
+            is_shared = "ReadWriteMany" in mapping(claim, "spec").get("accessModes", ())
+            node = text(self._pods[name], "spec", "nodeName") or self._node_of_claim(name)
+            if is_shared or (node and node == text(claim, "metadata", "annotations", _SELECTED_NODE)):
+                return True
+        return False
+
+    def _node_of_claim(self, name: str) -> str:
+        paths = (self._set.path("persistentvolumeclaims", claim) for claim in self._set.claims_of(name).values())
+        return next((text(self._set.api.get(path), "metadata", "annotations", _SELECTED_NODE) for path in paths), "")
+
+    def _wait_for_pod(self, name: str, job: str) -> JsonObject:
+        path, why = f"{self._set.path('pods')}?labelSelector=job-name%3D{job}", "it has no pod"
+        for _ in poll(self._caller.clock, timeout=POD_SECONDS, interval=2 * POLL_SECONDS):
+            pod = next(iter(mappings(self._set.send("GET", path), "items")), {})
+            statuses = [
+                *mappings(pod, "status", "initContainerStatuses"),
+                *mappings(pod, "status", "containerStatuses"),
+            ]
+            if statuses and all("running" in mapping(status, "state") for status in statuses):
+                return pod
+            states = [state for status in statuses for state in mapping(status, "state").values()]
+            reports = (*states, mapping(pod, "status"), *mappings(pod, "status", "conditions"))
+            why = next(filter(None, (text(report, "message") for report in reports)), why)
+            if text(pod, "status", "phase") == "Failed" or any(text(state, "reason") in _HOPELESS for state in states):
+                break
+        events = suggest(READ_ONLY, "kubectl -n {} get events{}", self._set.namespace, self._target.cluster_options)
+        raise errors.HOST_UNREACHABLE.error(
+            f"the Job for the volume of {name} does not start",
+            where=job,
+            why=why,
+            next_step=f"find the reason with `{events}`. Only if the volume is lost for good, delete its claim and its pod: "
+            "the StatefulSet then creates empty ones",
+        )
+
+    def _describe(self, name: str) -> PodDescription:
+        etcd, claims = self._set.container, self._set.claims_of(name)
+        others = set(self._set.pod_names) - {name}
+        endpoints = self._job.cronjob.endpoints if self._job.cronjob else ()
+        return PodDescription(
+            name=name,
+            address=f"{name}.{text(self._set.manifest, 'spec', 'serviceName')}.{self._set.namespace}.svc",
+            image=etcd["image"],
+            words=words_of(etcd),
+            volumes=tuple(mount["mountPath"] for mount in mappings(etcd, "volumeMounts") if mount["name"] in claims),
+            aliases=tuple(url for url in endpoints if Endpoint.parse(url).host.partition(".")[0] not in others),
+        )

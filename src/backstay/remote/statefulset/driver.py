@@ -1,0 +1,109 @@
+"""The recovery of several hosts, for pods: the outage is a scale to zero, and the CronJob makes the backup at the end."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from pathlib import Path
+
+from backstay.kube.safe_access import mapping
+from backstay.recover import JoinReport
+from backstay.recover.states import State
+from backstay.remote.recovery.driver import Driver
+from backstay.remote.recovery.plan import Action, ClusterPlan, SourceOptions
+from backstay.remote.recovery.request import Request
+from backstay.remote.ssh import RemoteHost
+from backstay.remote.statefulset.backups import start_backup
+from backstay.remote.statefulset.connection import Volumes
+from backstay.remote.statefulset.interference import refuse_interference
+from backstay.remote.statefulset.volume import UPLOADS, append_to_upload
+from backstay.snapshot.opened import source_error
+
+_PIECE_BYTES = 1 << 20
+
+
+class StatefulSetDriver(Driver):
+    """It needs all volumes: a pod whose volume it cannot hold might start with the old data."""
+
+    def __init__(self, volumes: Volumes, request: Request, gone: tuple[str, ...], administrator: str) -> None:
+        for problem in volumes.hosts.unreachable.values():
+            raise problem
+        super().__init__(volumes.hosts, request, gone, administrator)
+        self._volumes, self._set = volumes, volumes.statefulset
+
+    def provide(self, source: SourceOptions) -> SourceOptions:
+        """Send a file of this machine to the first Job. To roll it forward, each log may be the best."""
+        file = Path(source.text).resolve()
+        if not file.is_file():
+            return source
+        names = self._hosts.names if source.rolls_forward else self._hosts.names[:1]
+        path = self._upload(file, names)
+        return replace(source, text=path if source.rolls_forward else f"{names[0]}:{path}")
+
+    def checked(self, plan: ClusterPlan) -> ClusterPlan:
+        refuse_interference(self._volumes, scales=plan.source is not None, is_paused=self._request.skip_preflight)
+        self._volumes.control.require_permissions()
+        if plan.source is None:
+            return plan
+        notices = [f"{self._set} is scaled to 0, and grows back to {len(self._set.pod_names)} as the members join"]
+        if plan.replaces_serving and mapping(self._set.container, "lifecycle", "preStop"):
+            notices.append(
+                "if the preStop hook of the pods removes their members, the old cluster will not serve after a rollback"
+            )
+        return replace(plan, notices=(*plan.notices, *notices))
+
+    def plan_to_resume(self) -> ClusterPlan:
+        plan = super().plan_to_resume()
+        refuse_interference(self._volumes, scales=plan.source is not None, is_paused=True)
+        _, was_uploaded, file = (plan.source.options.text if plan.source else "").partition(UPLOADS)
+        if was_uploaded and Path(file).is_file():  # the copy has ended with the earlier Job
+            self._upload(Path(file), self._doing(Action.BOOTSTRAP))
+        return plan
+
+    def plan_to_roll_back(self) -> ClusterPlan:
+        plan = super().plan_to_roll_back()
+        refuse_interference(self._volumes, scales=plan.source is not None, is_paused=True)
+        return plan
+
+    def _join(self, name: str, first: str, url: str, member: str) -> JoinReport:
+        self._start_recovered()
+        return super()._join(name, first, url, member)
+
+    def _start_recovered(self) -> None:
+        """Somebody may have scaled the StatefulSet down while the recovery was interrupted."""
+        control = self._volumes.control
+        for name in self._parts:
+            if (
+                self._state is State.RUNNING
+                and self._has_begun(name)
+                and name not in control.held
+                and not self._set.pod(name)
+            ):
+                control.start(name)
+
+    def _begin_outage(self) -> None:
+        self._volumes.control.stop_all()
+
+    def _end_outage(self) -> None:
+        self._set.scale(len(self._set.pod_names))
+
+    def _end_rollback(self) -> None:
+        self._end_outage()
+
+    def _back_up(self) -> tuple[list[str], list[str]]:
+        cronjob = self._volumes.cronjob
+        return [], [start_backup(self._set, cronjob)] if cronjob and self._doing(Action.BOOTSTRAP) else []
+
+    def _upload(self, file: Path, names: Sequence[str]) -> str:
+        def send(host: RemoteHost) -> str:
+            try:
+                with file.open("rb") as content:
+                    while True:
+                        piece = content.read(_PIECE_BYTES)
+                        path = host.call(append_to_upload, str(file), piece, file.stat().st_mtime)
+                        if not piece:
+                            return path
+            except OSError as problem:
+                raise source_error(problem, file) from problem
+
+        return self._hosts.run(send, names)[names[0]]

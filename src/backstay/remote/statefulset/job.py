@@ -1,0 +1,152 @@
+"""The Job for one volume: backstay's image with the user, the variables and the mounts of etcd's container. Pure.
+
+It lacks the labels of etcd's pods, so no Service leads to it. It ends with its session, and Kubernetes then deletes it.
+"""
+
+from __future__ import annotations
+
+import posixpath
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from backstay.deploy.service_pod import BACKUPS, etcd_sidecar
+from backstay.kube.safe_access import mapping, mappings, text
+from backstay.kube.values import JsonObject
+from backstay.remote.statefulset.backups import BackupCronJob
+from backstay.remote.statefulset.workload import POD_NAME, StatefulSet, words_of
+from backstay.resolve.repositories import SYSTEM_STATE
+
+CONTAINER = "backstay"
+
+_INHERITED = (
+    "nodeSelector", "tolerations", "dnsPolicy", "dnsConfig", "hostAliases", "priorityClassName", "runtimeClassName",
+    "serviceAccountName",
+)  # fmt: skip
+_NODE = "kubernetes.io/hostname"
+_SCRATCH = "backstay-scratch"
+_MEMORY = "2Gi"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class JobOptions:
+    """With `lends_etcd`, the Job can prove restored data with the etcd of the StatefulSet."""
+
+    image: str
+    cronjob: BackupCronJob | None
+    lends_etcd: bool
+
+
+def volume_job(
+    statefulset: StatefulSet, name: str, running: JsonObject | None, options: JobOptions, *, mounts_backups: bool
+) -> JsonObject:
+    """The Job for the pod `name`. It runs on the node of the `running` pod, because most volumes attach to only one node."""
+    pod, etcd = statefulset.new_pod(name), statefulset.container
+    mounts = mappings(etcd, "volumeMounts")
+    volumes = [one for one in pod["spec"]["volumes"] if any(mount["name"] == one["name"] for mount in mounts)]
+    security = _security_context(pod, etcd, statefulset.status_in(running))
+    own = {"app.kubernetes.io/name": "backstay", "app.kubernetes.io/component": "volume"}
+    labels = own | {f"{statefulset.name}-client": "true"}  # the NetworkPolicy of Bitnami's chart admits such pods
+    container = {
+        "name": CONTAINER,
+        "image": options.image,
+        "imagePullPolicy": "IfNotPresent",
+        "command": ["backstay", "--await-session"],
+        "env": [
+            *_variables(etcd, pod),
+            *({"name": key, "value": SYSTEM_STATE} for key in ("TMPDIR", "BACKSTAY_STATE_DIR")),
+        ],
+        "envFrom": mappings(etcd, "envFrom"),
+        "volumeMounts": [*mounts, {"name": _SCRATCH, "mountPath": SYSTEM_STATE}],
+        "resources": {"requests": {"cpu": "10m", "memory": "128Mi"}, "limits": {"memory": _MEMORY}},
+        "securityContext": security,
+        "terminationMessagePolicy": "FallbackToLogsOnError",
+    }
+    spec = {key: pod["spec"][key] for key in _INHERITED if key in pod["spec"]} | {
+        "restartPolicy": "Never",
+        "terminationGracePeriodSeconds": 1,
+        "automountServiceAccountToken": False,
+        "enableServiceLinks": False,
+        "nodeName": text(running, "spec", "nodeName"),
+        "affinity": _affinity(pod, own),
+        # Otherwise the kubelet would change the modes of all files, while etcd has them open.
+        "securityContext": mapping(pod, "spec", "securityContext") | {"fsGroupChangePolicy": "OnRootMismatch"},
+        "imagePullSecrets": mappings(pod, "spec", "imagePullSecrets"),
+        "containers": [container],
+        "volumes": [*volumes, {"name": _SCRATCH, "emptyDir": {}}],
+    }
+    if options.lends_etcd:
+        program = next((word for word in words_of(etcd)[:1] if posixpath.basename(word) == "etcd"), "etcd")
+        spec |= etcd_sidecar(etcd["image"], security, program)
+    if options.cronjob is not None:
+        _add_backups(spec, options.cronjob, mounts_backups=mounts_backups)
+        of_cronjob = mapping(options.cronjob.template, "metadata", "labels")
+        labels |= {key: value for key, value in of_cronjob.items() if not key.startswith("app.kubernetes.io/")}
+    return {
+        "apiVersion": "batch/v1",
+        "kind": "Job",
+        "metadata": {"generateName": f"backstay-{name[-40:]}-", "labels": own},
+        "spec": {
+            "backoffLimit": 0,
+            "ttlSecondsAfterFinished": 30,
+            "template": {"metadata": {"labels": labels}, "spec": spec},
+        },
+    }
+
+
+def _security_context(pod: JsonObject, etcd: JsonObject, status: JsonObject) -> JsonObject:
+    """If only etcd's image names a user, and the kubelet does not report it, root gives the new files to the old owner."""
+    context = mapping(etcd, "securityContext")
+    effective = mapping(pod, "spec", "securityContext") | context
+    if "runAsUser" in effective:
+        return context
+    if user := mapping(status, "user", "linux"):
+        return context | {"runAsUser": user["uid"], "runAsGroup": user["gid"]}
+    return context if effective.get("runAsNonRoot") else context | {"runAsUser": 0}
+
+
+def _variables(etcd: JsonObject, pod: JsonObject) -> Iterator[JsonObject]:
+    """etcd's variables, with the values that they have in `pod`. Its address changes, and so counts as any address."""
+    fields = {"metadata.name": pod["metadata"]["name"], "status.podIP": "0.0.0.0"}
+    for part in ("labels", "annotations"):
+        fields |= {f"metadata.{part}['{key}']": value for key, value in mapping(pod, "metadata", part).items()}
+    for variable in mappings(etcd, "env"):
+        field = text(variable, "valueFrom", "fieldRef", "fieldPath")
+        if field in fields:
+            yield {"name": variable["name"], "value": fields[field]}
+        elif variable["name"] not in ("PATH", "TMPDIR") and not mapping(variable, "valueFrom", "resourceFieldRef"):
+            yield variable
+
+
+def _affinity(pod: JsonObject, own: JsonObject) -> JsonObject:
+    """Affinity works in both directions: it draws etcd's new pod to the node to which the Job has attached the volume."""
+
+    def preferred(labels: JsonObject) -> JsonObject:
+        term = {"labelSelector": {"matchLabels": labels}, "topologyKey": _NODE}
+        return {"preferredDuringSchedulingIgnoredDuringExecution": [{"weight": 100, "podAffinityTerm": term}]}
+
+    return {
+        "nodeAffinity": mapping(pod, "spec", "affinity", "nodeAffinity"),
+        "podAffinity": preferred({POD_NAME: pod["metadata"]["name"]}),
+        "podAntiAffinity": preferred(own),
+    }
+
+
+def _add_backups(spec: JsonObject, cronjob: BackupCronJob, *, mounts_backups: bool) -> None:
+    """What it takes to read the backups. The signing key and the state stay with the CronJob."""
+    (container,), theirs = spec["containers"], cronjob.template["spec"]
+    spec["serviceAccountName"] = theirs["serviceAccountName"]
+    spec["imagePullSecrets"] += mappings(theirs, "imagePullSecrets")
+    container["envFrom"] += mappings(cronjob.container, "envFrom")
+    container["env"] += [variable for variable in cronjob.container["env"] if "valueFrom" in variable]
+    container["resources"]["limits"] |= mapping(cronjob.container, "resources", "limits")
+    wanted = {"configuration", "files", "cacert", "cert", "key", *([BACKUPS] if mounts_backups else [])}
+    taken = {mount["mountPath"] for mount in container["volumeMounts"]}
+    volumes = {volume["name"]: volume for volume in theirs["volumes"]}
+    for mount in cronjob.container["volumeMounts"]:
+        if mount["name"] in wanted and mount["mountPath"] not in taken:
+            name = {"name": f"backstay-{mount['name']}"}
+            volume = volumes[mount["name"]] | name
+            if "secret" in volume:  # this pod may have no fsGroup
+                volume["secret"] = volume["secret"] | {"defaultMode": 0o444}
+            spec["volumes"].append(volume)
+            container["volumeMounts"].append(mount | name)

@@ -1,0 +1,145 @@
+"""Stops and starts single pods of a StatefulSet, although Kubernetes only has a number of replicas.
+
+A pod that must exist but must not run is *parked*: its container gets backstay's image, which has neither etcd nor a start
+script. The image is the one thing in a container that can be changed. To start such a pod, it is deleted and created again, which
+also ends the kubelet's pauses between the starts of a failing container.
+"""
+
+from __future__ import annotations
+
+import threading
+
+from backstay import errors
+from backstay.errors.suggest import READ_ONLY, suggest
+from backstay.kube.safe_access import has_condition, mapping, text
+from backstay.kube.values import JsonObject
+from backstay.remote.statefulset.workload import DRY_RUN, StatefulSet
+from backstay.runtime.clock import Clock
+from backstay.runtime.wait import poll
+
+PARKED = "backstay/parked"
+POD_SECONDS = 300.0
+POLL_SECONDS = 0.5
+
+_STRATEGIC_PATCH = "application/strategic-merge-patch+json"
+_OVERTAKEN = (404, 409)
+"""The statuses for a pod that the controller has deleted or created meanwhile."""
+
+
+class PodControl:
+    """`held` are the pods that must not run, and `nodes` has the node to which each one's Job has attached its volume."""
+
+    def __init__(self, statefulset: StatefulSet, image: str, clock: Clock) -> None:
+        self.held: set[str] = set()
+        self.nodes: dict[str, str] = {}
+        self._set, self._image, self._clock = statefulset, image, clock
+        self._changing = threading.Lock()
+
+    def require_permissions(self) -> None:
+        """Try each kind of change as a dry run. Raises `API_FORBIDDEN`."""
+        name = self._set.pod_names[0]
+        self._set.scale(0, is_dry_run=True)
+        self._change("PATCH", name + DRY_RUN, self._parking)
+        self._change("DELETE", name, {"dryRun": ["All"]})
+
+    def stop_all(self) -> None:
+        """Scale to zero, and wait until all pods are gone. Raises `COMPONENT_STUCK`."""
+        self._set.scale(0)
+        for _ in poll(self._clock, timeout=self._stop_seconds, interval=POLL_SECONDS):
+            pods = list(filter(None, map(self._set.pod, self._set.pod_names)))
+            if not pods:
+                return
+            if self._set.read()["spec"]["replicas"]:
+                raise errors.COMPONENT_STUCK.error(
+                    f"something has scaled {self._set} up again", next_step="pause whatever manages its replicas"
+                )
+            for pod in pods:
+                self._delete(pod)  # with OrderedReady, the controller would wait for broken pods
+        raise self._stuck(pods[0]["metadata"]["name"])
+
+    def stop(self, name: str) -> None:
+        """Park the pod, if it exists, and wait until its etcd has ended. Raises `COMPONENT_STUCK`."""
+        with self._changing:
+            self.held.add(name)
+        for _ in poll(self._clock, timeout=self._stop_seconds, interval=POLL_SECONDS):
+            pod = self._set.pod(name)
+            if pod is None:
+                return
+            if not self._is_parked(pod):
+                self._change("PATCH", name, self._parking)
+            elif "running" not in mapping(self._set.status_in(pod), "state"):
+                return
+        raise self._stuck(name)
+
+    def start(self, name: str) -> None:
+        """Let the pod run, and wait a while for its container. The caller finds out whether etcd serves."""
+        needed = self._set.pod_names.index(name) + 1
+        with self._changing:
+            old = self._set.pod(name)
+            is_pausing = text(self._set.status_in(old), "state", "waiting", "reason") == "CrashLoopBackOff"
+            if old is not None and (name in self.held or self._is_parked(old) or is_pausing):
+                self._delete(old)
+            self.held.discard(name)
+            if self._set.read()["spec"]["replicas"] < needed:
+                self._set.scale(needed)
+        for _ in poll(self._clock, timeout=POD_SECONDS, interval=POLL_SECONDS):
+            self._park_held()
+            pod = self._set.pod(name)
+            if pod is None and self._waits_for_others(name):
+                self._change("POST", "", self._set.new_pod(name))
+            elif pod is not None and not text(pod, "metadata", "deletionTimestamp"):
+                status = self._set.status_in(pod)
+                if {"running", "terminated"} & {*mapping(status, "state"), *mapping(status, "lastState")}:
+                    return
+                self._refuse_other_node(name, text(pod, "spec", "nodeName"))
+
+    def _park_held(self) -> None:
+        """Scaling up creates the pods with lower numbers too."""
+        with self._changing:
+            for name in self.held:
+                if (pod := self._set.pod(name)) is not None and not self._is_parked(pod):
+                    self._change("PATCH", name, self._parking)
+
+    def _waits_for_others(self, name: str) -> bool:
+        if text(self._set.manifest, "spec", "podManagementPolicy") == "Parallel":
+            return False
+        earlier = self._set.pod_names[: self._set.pod_names.index(name)]
+        return not all(has_condition(self._set.pod(other) or {}, "Ready") for other in earlier)
+
+    def _refuse_other_node(self, name: str, node: str) -> None:
+        claims = self._set.claims_of(name).values()
+        if node not in ("", self.nodes[name]) and any(
+            "ReadWriteMany" not in self._set.access_modes(one) for one in claims
+        ):
+            raise errors.COMPONENT_STUCK.error(
+                f"{name} was scheduled to {node}, but backstay's Job has its volume on {self.nodes[name]}",
+                next_step="nothing is damaged: the Job ends now, and the next one follows the pod",
+            )
+
+    @property
+    def _parking(self) -> JsonObject:
+        container = {"name": self._set.container["name"], "image": self._image}
+        return {"metadata": {"annotations": {PARKED: "true"}}, "spec": {"containers": [container]}}
+
+    @property
+    def _stop_seconds(self) -> float:
+        return POD_SECONDS + float(self._set.template["spec"].get("terminationGracePeriodSeconds", 0))
+
+    def _is_parked(self, pod: JsonObject) -> bool:
+        return PARKED in mapping(pod, "metadata", "annotations")
+
+    def _delete(self, pod: JsonObject) -> None:
+        if not text(pod, "metadata", "deletionTimestamp"):
+            self._change("DELETE", pod["metadata"]["name"], {"preconditions": {"uid": pod["metadata"]["uid"]}})
+
+    def _change(self, method: str, name: str, body: JsonObject) -> None:
+        api, path = self._set.api, self._set.path("pods", name)
+        answer = api.call(
+            method, path, body, content_type=_STRATEGIC_PATCH if method == "PATCH" else "application/json"
+        )
+        if answer.status not in _OVERTAKEN:
+            api.require(answer, method, path)
+
+    def _stuck(self, name: str) -> errors.BackstayError:
+        look = suggest(READ_ONLY, "kubectl -n {} describe pod {}", self._set.namespace, name)
+        return errors.COMPONENT_STUCK.error(f"the pod {name} did not stop", next_step=f"find the reason with `{look}`")

@@ -1,0 +1,151 @@
+"""Runs in the Job of a volume: makes it a host for the other functions of a session."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import os
+from collections.abc import Mapping
+from dataclasses import dataclass
+from pathlib import Path, PurePosixPath
+
+from backstay import errors
+from backstay.durable import translated
+from backstay.host.control_plane import is_locked
+from backstay.host.discovery import Installation, command_lines, discover, etcd_flags
+from backstay.host.discovery.statefulset_pod import FILE, PodSettings
+from backstay.host.member import hold_file
+from backstay.host.pod import PodHost
+from backstay.recover.bootstrap.old_cluster import accepts, own_member
+from backstay.remote.session import Session
+from backstay.remote.statefulset.lifetime import hold_open
+from backstay.resolve.configured_backups import find_configured_backups
+from backstay.runtime.wait import wait_until
+from backstay.text.typed_json import to_json
+
+UPLOADS = "/var/lib/backstay/uploaded"
+_REACH_SECONDS = 45.0
+"""The DNS of a cluster may keep the old address of a pod for 30 seconds."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PodDescription:
+    """What the variables of the Job do not say. `volumes` are the mount points of the pod's own claims."""
+
+    name: str
+    address: str
+    image: str
+    words: tuple[str, ...]
+    volumes: tuple[str, ...]
+    aliases: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class VolumeState:
+    """`restores_itself` is true if the start script replaces the data whenever the cluster has no quorum."""
+
+    peer_urls: tuple[str, ...]
+    is_held: bool
+    restores_itself: bool
+
+
+def enter_pod(session: Session, pod: PodDescription) -> VolumeState:
+    """The first call of a session. Raises `LAYOUT_UNSUPPORTED` and `HOST_UNREACHABLE`."""
+    host = session.host
+    session.until_exit.enter_context(hold_open(host.root))
+    flags = _flags(pod, {**session.environment, "HOSTNAME": pod.name})
+    settings = PodSettings(address=pod.address, image=pod.image, flags=flags, aliases=pod.aliases)
+    host.path(FILE).write_text(json.dumps(to_json(settings)), encoding="utf-8")
+    found = discover(host.root)
+    if (etcd := found.chosen) is None or etcd.data_dir is None or not etcd.name:
+        raise _unsupported("; ".join(found.reasons[1:]) or "a script computes the name of the member")
+    volume = _volume_of(etcd, "data-dir", pod)
+    if etcd.wal_dir is not None:
+        _volume_of(etcd, "wal-dir", pod)
+    session.host = PodHost(host.root, volume, session.request)
+    session.environment = _with_credentials(session, etcd, flags)
+    peer_urls = own_member(etcd, ()).peer_urls
+    _require_reachable(session, etcd.data_dir, etcd.endpoint)
+    return VolumeState(
+        peer_urls=peer_urls,
+        is_held=hold_file.is_held(etcd.data_dir),
+        restores_itself=flags.get("disaster-recovery", "").lower() in ("yes", "true", "1"),
+    )
+
+
+def append_to_upload(session: Session, name: str, piece: bytes, modified: float) -> str:
+    """Receive the next piece of the administrator's file `name`. Returns its path here."""
+    path = session.host.path(f"{UPLOADS}/{name}")
+    if not path.exists():
+        session.watch().begin(f"receiving {name}", None)
+    with translated(path):
+        path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+        with path.open("ab") as file:
+            file.write(piece)
+        os.utime(path, (modified, modified))
+    return str(path)
+
+
+def _flags(pod: PodDescription, variables: Mapping[str, str]) -> dict[str, str]:
+    try:
+        words = command_lines.arguments_of("etcd", pod.words)
+        if words is None:
+            words = list(pod.words) if pod.words and pod.words[0].startswith("-") else []
+        typed = etcd_flags.of_words(command_lines.expand_variables(words, variables))
+        # With a value for each unknown variable, a flag that depends on one comes out differently.
+        marked = etcd_flags.of_words(command_lines.expand_variables(words, _with_placeholders(words, variables)))
+    except ValueError as problem:
+        raise _unsupported(str(problem)) from problem
+    for flag in ("name", "data-dir", "wal-dir", "initial-advertise-peer-urls"):
+        if typed.get(flag) != marked.get(flag) or {"$", "`"} & set(typed.get(flag, "")):
+            raise _unsupported(f"a script computes --{flag}")
+    flags = etcd_flags.of_image(pod.image) | etcd_flags.of_variables(variables) | typed
+    flags.pop("root-password", None)
+    return flags
+
+
+def _with_placeholders(words: list[str], variables: Mapping[str, str]) -> dict[str, str]:
+    return dict.fromkeys(command_lines.variables_in(" ".join(words)), "unknown") | dict(variables)
+
+
+def _volume_of(etcd: Installation, flag: str, pod: PodDescription) -> str:
+    directory = PurePosixPath(etcd.flags.get(flag, ""))
+    volumes = [volume for volume in pod.volumes if directory.is_relative_to(volume)]
+    if not volumes:
+        raise _unsupported(f"--{flag} is not on a claim of this pod: {etcd.flags.get(flag, 'it is not set')}")
+    return max(volumes, key=len)
+
+
+def _with_credentials(session: Session, etcd: Installation, flags: Mapping[str, str]) -> dict[str, str]:
+    """The variables of etcdctl are meant for etcd's own pod. Bitnami's have the password of root."""
+    environment = {name: value for name, value in session.environment.items() if not name.startswith("ETCDCTL_")}
+    password = environment.get("ETCD_ROOT_PASSWORD", "")
+    if file := flags.get("root-password-file"):
+        with contextlib.suppress(OSError):
+            password = session.host.path(file).read_text(encoding="utf-8").rstrip("\n")
+    if password:
+        environment |= {"BACKSTAY_USER": "root", "BACKSTAY_PASSWORD": password}
+    if cluster := find_configured_backups(etcd.client_urls, environment, Path()).cluster:
+        files = {"BACKSTAY_CACERT": cluster.cacert, "BACKSTAY_CERT": cluster.cert, "BACKSTAY_KEY": cluster.key}
+        environment |= {name: str(path) for name, path in files.items() if path is not None}
+    return environment
+
+
+def _require_reachable(session: Session, data_directory: Path, url: str) -> None:
+    """An etcd behind a NetworkPolicy must not look like one that is down. etcd opens its port before its database."""
+    database = data_directory / "member/snap/db"
+    if not wait_until(lambda: not is_locked(database) or accepts(url), session.clock, timeout=_REACH_SECONDS):
+        raise errors.HOST_UNREACHABLE.error(
+            "etcd runs, but backstay's pod cannot connect to it",
+            where=url,
+            next_step="let the NetworkPolicy admit pods with the label app.kubernetes.io/name=backstay, and set "
+            "publishNotReadyAddresses in the headless Service",
+        )
+
+
+def _unsupported(why: str) -> errors.BackstayError:
+    return errors.LAYOUT_UNSUPPORTED.error(
+        "the template of the StatefulSet does not show where this member is",
+        why=why,
+        next_step="give etcd a claim, and set its name, its peer URL and its data directory with flags or ETCD_ variables",
+    )

@@ -1,0 +1,152 @@
+"""A StatefulSet that runs etcd, and its pods."""
+
+from __future__ import annotations
+
+import copy
+import posixpath
+import re
+from functools import cached_property
+
+from backstay import errors
+from backstay.errors.suggest import READ_ONLY, suggest
+from backstay.host.discovery.command_lines import arguments_of
+from backstay.kube.api_server.client import MERGE_PATCH, ApiServer
+from backstay.kube.safe_access import mapping, mappings, text
+from backstay.kube.values import JsonObject
+
+REPLICAS = "backstay/replicas"
+"""While a recovery has scaled the StatefulSet down, this annotation has the original number."""
+POD_NAME = "statefulset.kubernetes.io/pod-name"
+DRY_RUN = "?dryRun=All"
+
+_REFERENCE = re.compile(r"([a-z0-9][a-z0-9-]*)/([a-z0-9][a-z0-9.-]*)")
+
+
+def parse_reference(reference: str) -> tuple[str, str]:
+    """The namespace and the name. Raises `USAGE`."""
+    if (found := _REFERENCE.fullmatch(reference)) is None:
+        raise errors.USAGE.error(f"`{reference}` does not have the form NAMESPACE/NAME", where="--statefulset")
+    return found[1], found[2]
+
+
+class StatefulSet:
+    """`manifest` is the object as this command has found it. Raises `NO_ETCD_FOUND`, and the errors of `ApiServer`."""
+
+    def __init__(self, api: ApiServer, namespace: str, name: str) -> None:
+        self.api, self.namespace, self.name = api, namespace, name
+        self.manifest = self.read()
+        self.template = mapping(self.manifest, "spec", "template")
+
+    def __str__(self) -> str:
+        return f"{self.namespace}/{self.name}"
+
+    def path(self, resource: str, name: str = "", *, group: str = "") -> str:
+        """The path of an object or a collection in the namespace."""
+        api = f"/apis/{group}/v1" if group else "/api/v1"
+        return f"{api}/namespaces/{self.namespace}/{resource}/{name}".rstrip("/")
+
+    def send(self, method: str, path: str, body: JsonObject | None = None) -> JsonObject:
+        """A request that must succeed."""
+        kind = MERGE_PATCH if method == "PATCH" else "application/json"
+        return self.api.require(self.api.call(method, path, body, content_type=kind), method, path)
+
+    def read(self) -> JsonObject:
+        """The object as it is now."""
+        found = self.api.get(self.path("statefulsets", self.name, group="apps"))
+        if found is None:
+            raise errors.NO_ETCD_FOUND.error(
+                f"the StatefulSet {self} does not exist",
+                where=f"context {self.api.access.context}",
+                next_step=f"`{suggest(READ_ONLY, 'kubectl get statefulsets --all-namespaces')}` lists the names",
+            )
+        return found
+
+    @cached_property
+    def pod_names(self) -> tuple[str, ...]:
+        """The pods that it has when no recovery is at work. Raises `INSTALLATION_UNCLEAR` if there are none."""
+        recorded = text(self.manifest, "metadata", "annotations", REPLICAS)
+        replicas = max(int(recorded) if recorded.isdecimal() else 0, self.manifest["spec"]["replicas"])
+        if not replicas:
+            raise errors.INSTALLATION_UNCLEAR.error(
+                f"{self} has no replicas, so the number of its members is unknown",
+                next_step=f"scale it up again, or give it the annotation {REPLICAS} with that number",
+            )
+        first = mapping(self.manifest, "spec", "ordinals").get("start", 0)
+        return tuple(f"{self.name}-{ordinal}" for ordinal in range(first, first + replicas))
+
+    @cached_property
+    def container(self) -> JsonObject:
+        """The container of etcd in the template. Raises `NO_ETCD_FOUND`."""
+        containers = mappings(self.template, "spec", "containers")
+        starting = [one for one in containers if _starts_etcd(one)]
+        named = [
+            one
+            for one in containers
+            if one["name"] == "etcd" or re.search(r"etcd([:@]|$)", posixpath.basename(one["image"]))
+        ]
+        if not (starting or named):
+            raise errors.NO_ETCD_FOUND.error(
+                f"no container of {self} runs etcd", next_step="name the StatefulSet of etcd itself"
+            )
+        return (starting or named)[0]
+
+    def claims_of(self, pod: str) -> dict[str, str]:
+        """The claims that only this pod has, by the names of their volumes."""
+        names = (text(claim, "metadata", "name") for claim in mappings(self.manifest, "spec", "volumeClaimTemplates"))
+        claims = {name: f"{name}-{pod}" for name in names}
+        for volume in mappings(self.template, "spec", "volumes") if len(self.pod_names) == 1 else ():
+            if claim := text(volume, "persistentVolumeClaim", "claimName"):
+                claims.setdefault(volume["name"], claim)
+        return claims
+
+    def access_modes(self, claim: str) -> list[str]:
+        """Empty if the claim does not exist."""
+        return list(mapping(self.api.get(self.path("persistentvolumeclaims", claim)), "spec").get("accessModes", ()))
+
+    def pod(self, name: str) -> JsonObject | None:
+        """None if the pod does not exist."""
+        return self.api.get(self.path("pods", name))
+
+    def status_in(self, pod: JsonObject | None) -> JsonObject:
+        """The status of etcd's container; empty if there is none."""
+        statuses = mappings(pod, "status", "containerStatuses")
+        return next((status for status in statuses if status["name"] == self.container["name"]), {})
+
+    def new_pod(self, name: str) -> JsonObject:
+        """The pod as the controller would create it."""
+        template, claims = copy.deepcopy(self.template), self.claims_of(name)
+        labels = mapping(template, "metadata", "labels") | {
+            POD_NAME: name,
+            "apps.kubernetes.io/pod-index": name.rpartition("-")[2],
+            "controller-revision-hash": text(self.manifest, "status", "updateRevision"),
+        }
+        uid = text(self.manifest, "metadata", "uid")
+        owner = {"apiVersion": "apps/v1", "kind": "StatefulSet", "name": self.name, "uid": uid, "controller": True}
+        volumes = [{"name": volume, "persistentVolumeClaim": {"claimName": claim}} for volume, claim in claims.items()]
+        volumes += [volume for volume in mappings(template, "spec", "volumes") if volume["name"] not in claims]
+        identity = {"hostname": name, "subdomain": text(self.manifest, "spec", "serviceName"), "volumes": volumes}
+        return {
+            "apiVersion": "v1",
+            "kind": "Pod",
+            "metadata": mapping(template, "metadata") | {"name": name, "labels": labels, "ownerReferences": [owner]},
+            "spec": template["spec"] | identity,
+        }
+
+    def scale(self, replicas: int, *, is_dry_run: bool = False) -> None:
+        """One request also records the original number, or removes that record when all replicas are back."""
+        original = len(self.pod_names)
+        annotations = {REPLICAS: str(original) if replicas < original else None}
+        path = self.path("statefulsets", self.name, group="apps") + (DRY_RUN if is_dry_run else "")
+        self.send("PATCH", path, {"metadata": {"annotations": annotations}, "spec": {"replicas": replicas}})
+
+
+def words_of(container: JsonObject) -> tuple[str, ...]:
+    """The command line, without the entry point of the image."""
+    return (*container.get("command", ()), *container.get("args", ()))
+
+
+def _starts_etcd(container: JsonObject) -> bool:
+    try:
+        return arguments_of("etcd", words_of(container)) is not None
+    except ValueError:
+        return False

@@ -1,0 +1,39 @@
+"""Stands in for `kubectl exec JOB -- backstay --remote-session`, with the variables in $JOBS/JOB.json.
+
+KILL=POD:TEXT kills the command and all its sessions when a line with that text passes.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import signal
+import subprocess
+import sys
+import threading
+from pathlib import Path
+from typing import IO
+
+
+def main() -> None:
+    job = sys.argv[sys.argv.index("--") - 1]
+    variables = json.loads(Path(os.environ["JOBS"], f"{job}.json").read_text())
+    pod, _, text = os.environ.get("KILL", "").partition(":")
+
+    def forward(source: IO[bytes], target: IO[bytes]) -> None:
+        for line in source:
+            if pod and pod in job and text.encode() in line:
+                os.killpg(0, signal.SIGKILL)
+            target.write(line)
+            target.flush()
+        target.close()
+
+    command = [sys.executable, "-m", "backstay", "--remote-session"]
+    session = subprocess.Popen(command, env=variables, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+    threading.Thread(target=forward, args=(sys.stdin.buffer, session.stdin), daemon=True).start()
+    forward(session.stdout, sys.stdout.buffer)
+    os._exit(session.wait())
+
+
+if __name__ == "__main__":
+    main()
