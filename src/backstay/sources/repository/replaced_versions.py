@@ -57,7 +57,7 @@ class ReplacedVersions:
         for reference in point.manifest.runs:
             if reference.name in self._runs:
                 runs[reference.name] = self._runs[reference.name]
-            elif reference.kind is not ObjectClass.ENTRIES:
+            elif reference.kind not in (ObjectClass.ENTRIES, ObjectClass.COMPANIONS):
                 reader = point.run(reference)
                 chosen = [record for record in reader.records() if self._is_chosen(record.key)]
                 runs[reference.name] = _Run(records=chosen, vanished=reader.footer.vanished)
