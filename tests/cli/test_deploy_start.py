@@ -154,3 +154,23 @@ def test_without_systemd_another_command_is_suggested(host: Host, monkeypatch: p
     assert "add this line: * * * * * /" in refused["next"]
     assert refused["next"].endswith(f"run --once --cluster etcd --config {host.root / 'backstay.toml'} --quiet")
     assert not host.units.exists()
+
+
+def test_a_removal_stops_the_timers_and_keeps_edited_units_and_those_of_others(
+    host: Host, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(host.systemd, "start", lambda unit: None)
+    installed = host.run("deploy", "systemd", "--start", "--identity", "/operator.key")["units"]
+    for name in ("backstay-etcd.timer", "backstay-etcd-2.timer"):
+        (host.units / name).write_text("mine")
+    host.systemd.calls.clear()
+    assert host.run("deploy", "systemd", "--remove", "--dry-run")["units"] == sorted(installed)
+    assert not host.systemd.calls
+
+    kept = host.run("deploy", "systemd", "--remove")["kept"]
+    assert kept["repositories"] == [str(host.root / "near"), str(host.root / "far")]
+    assert host.systemd.calls == ["disable backstay-etcd.timer backstay-etcd-maintain.timer", "daemon-reload"]
+    assert [file.name for file in host.units.iterdir()] == ["backstay-etcd-2.timer"]
+    assert (host.root / "state/removed-units/backstay-etcd.timer").read_text() == "mine"
+    assert not host.run("deploy", "systemd", "--remove")["changed"]
+    host.run("deploy", "systemd", "--start")

@@ -131,6 +131,7 @@ def start_unit(host: Host, later: str = "1 day") -> list[str]:
     """Run the unit when a backup is due. Returns the subjects of its alerts."""
     host.check(f"date -s '+{later}'; : >/var/lib/backstay/mails")
     host.run("systemctl start backstay-etcd")
+    host.until("! systemctl list-jobs | grep backstay-etcd-failed")
     return host.check("sed -n 's/^Subject: //p' /var/lib/backstay/mails").splitlines()
 
 
@@ -164,3 +165,15 @@ def test_a_dead_share_and_a_killed_run_alert(boot: Boot) -> None:
     assert start_unit(host) == [FAILING]
     assert "was killed" in host.check("cat /var/lib/backstay/mails")
     assert start_unit(host, "5 minutes") == [WORKING]
+
+    drop_ins = "/run/systemd/system/backstay-etcd.service.d"
+    host.check(f"mkdir -p {drop_ins}")
+    host.guest.write(f"{drop_ins}/broken.conf", "[Service]\nBindPaths=/missing\n")
+    host.check("systemctl daemon-reload")
+    assert start_unit(host) == [FAILING], "the sandbox cannot start"
+    assert "226" in host.check("cat /var/lib/backstay/mails")
+    host.check(f"rm -r {drop_ins}; systemctl daemon-reload")
+    assert start_unit(host) == [WORKING]
+
+    host.check("systemctl start backstay-etcd.timer; backstay deploy systemd --remove")
+    assert "backstay-etcd" not in host.check("systemctl list-timers --all; ls -R /etc/systemd/system")

@@ -57,6 +57,9 @@ class UnitRunner(Systemd):
     def enable(self, units: Sequence[str]) -> None:
         self.calls.append(f"enable {' '.join(units)}")
 
+    def disable(self, units: Sequence[str]) -> None:
+        self.calls.append(f"disable {' '.join(units)}")
+
     def restart(self, unit: str) -> None:
         self.calls.append(f"restart {unit}")
 

@@ -22,12 +22,21 @@ _INSTALLED = """\
 # Backs up a cluster of /etc/backstay/backstay.toml:
 #   systemctl enable --now backstay@CLUSTER.timer
 """
-_SERVICE = (
-    (_WRITTEN, _INSTALLED),
-    ("a backup of cluster\n", "a backup of %i\n"),
+_INSTANCE = (
+    ("a backup of cluster", "a backup of %i"),
     ("--cluster \\\n    cluster ", "--cluster \\\n    %i "),
     (" \\\n    --state-dir \\\n    /var/lib/backstay\n", "\n"),  # the configuration may name another one
     ("/backstay-cluster.env\n", "/backstay-%i.env\n"),
+)
+_ALERT_SERVICE = (
+    *_INSTANCE,
+    ("# Written by `backstay deploy systemd`.\n", ""),
+    ("backstay-cluster.service", "backstay@%i.service"),
+)
+_SERVICE = (
+    *_INSTANCE,
+    (_WRITTEN, _INSTALLED),
+    ("backstay-cluster-failed.service", "backstay-failed@%i.service"),
     ("ProtectSystem=strict\n", "ProtectSystem=full\n"),  # the directories of the backups must stay writable
     ("ProtectHome=read-only\n", ""),  # they, or `state_dir`, may be below /home or /root
 )
@@ -38,10 +47,11 @@ _TIMER = (
 
 
 def template_units() -> dict[str, str]:
-    """The service and its timer by file name."""
+    """The units by file name."""
     units = systemd_units(_ANY, ["/usr/bin/backstay"], configuration=_CONFIGURATION)
     return {
         "backstay@.service": _changed(units["backstay-cluster.service"], _SERVICE),
+        "backstay-failed@.service": _changed(units["backstay-cluster-failed.service"], _ALERT_SERVICE),
         "backstay@.timer": _changed(units["backstay-cluster.timer"], _TIMER),
     }
 

@@ -2,6 +2,7 @@
 
     NAME.service            one run: back up if a backup is due
     NAME.timer              how often to check
+    NAME-failed.service     sends an alert if a run could not start, or was killed
     NAME-archive.service    only for an archive: stores every change, and never ends
     NAME-maintain.*         deeper verification, merging and sweeping, once an hour, on the host that has the identity
 
@@ -21,6 +22,17 @@ from pathlib import PurePosixPath
 
 from backstay.deploy.deployment import LONGEST_MAINTENANCE, Deployment, above_shares, calendar_text, outermost
 
+UNIT_ENDINGS = (
+    ".timer",
+    ".service",
+    "-failed.service",
+    "-archive.service",
+    "-maintain.timer",
+    "-maintain.service",
+    "-maintain-failed.service",
+)
+"""What can follow NAME."""
+
 _HOUR_MINUTES = 60
 _ROOT = PurePosixPath("/")
 _STATE_ROOT = PurePosixPath("/var/lib")
@@ -37,11 +49,11 @@ _SERVICE = """\
 Description=backstay: {what} of {cluster}
 After=network-online.target
 Wants=network-online.target
-{requires}{advice}
+{on_failure}{requires}{advice}
 [Service]
 {kind}
 {before}ExecStart={command}
-{after}# Keys of object stores and BACKSTAY_PASSWORD, one VARIABLE=value a line, readable by root alone.
+# Keys of object stores and BACKSTAY_PASSWORD, one VARIABLE=value a line, readable by root alone.
 {variables}# Status 75: another run of this cluster is active.
 SuccessExitStatus=75
 {limit}
@@ -69,9 +81,22 @@ LockPersonality=true
 SystemCallArchitectures=native
 {writable}"""
 
-_AFTER_FAILURE = """\
-# Sends an alert if the run could not start, or was killed.
-ExecStopPost=-+/bin/sh -c 'case "$$SERVICE_RESULT" in success) ;; *) exec "$$@" --unit-failed; esac' sh {command}
+_ALERT_SERVICE = """\
+# Written by `backstay deploy systemd`.
+# Sends an alert if a run could not start, or was killed. It has no sandbox, because the sandbox may be what has failed.
+[Unit]
+Description=backstay: reports that {what} of {cluster} has failed
+
+[Service]
+Type=oneshot
+ExecStart=/bin/sh -c '\\
+    SERVICE_RESULT=$$(systemctl show --value -p Result "$$0") \\
+    EXIT_STATUS=$$(systemctl show --value -p ExecMainStatus "$$0") \\
+    "$$@" --unit-failed' {unit} \\
+    {command}
+{variables}SuccessExitStatus=3 75
+TimeoutStartSec=300
+UMask=0077
 """
 
 _INSTALL = """
@@ -114,10 +139,10 @@ def systemd_units(
     """
     name = deployment.name
     apart = [] if identity is None else [identity, deployment.state / "maintainer"]
+    words = _words(deployment, program, configuration, None)
     units = {
-        f"{name}.service": _service(
-            deployment, name, "a backup", _words(deployment, program, configuration, None), hidden=apart
-        ),
+        f"{name}.service": _service(deployment, name, "a backup", words, hidden=apart),
+        f"{name}-failed.service": _alert_service(deployment, name, "a backup", words),
         f"{name}.timer": _timer(deployment, "a backup", deployment.minutes),
     }
     if deployment.has_archive:
@@ -130,6 +155,7 @@ def systemd_units(
         units[f"{own}.service"] = _service(
             deployment, own, what, words, advice=_ADVICE.format(state=deployment.state), longest=LONGEST_MAINTENANCE
         )
+        units[f"{own}-failed.service"] = _alert_service(deployment, own, what, words)
         units[f"{own}.timer"] = _timer(deployment, what, _HOUR_MINUTES)
     return units
 
@@ -180,12 +206,8 @@ def _service(
     # systemd tries to mount the disks of the places first. If that fails, the other places still get their backups.
     mounts = " ".join(dict.fromkeys(unit for place in deployment.places for unit in _mount_units(place)))
     requires = f"Wants={mounts}\nAfter={mounts}\n" if mounts else ""
-    after = "" if never_ends else _AFTER_FAILURE.format(command=" ".join(map(quoted, words)))
     return _SERVICE.format(
-        # The variables of a later file replace those of an earlier one: maintenance may have keys that can delete.
-        variables="".join(
-            f"EnvironmentFile=-/etc/backstay/{file}.env\n" for file in dict.fromkeys((deployment.name, name))
-        ),
+        variables=_variables(deployment, name),
         what=what,
         cluster=deployment.cluster.replace("%", "%%"),
         command=" \\\n    ".join(map(quoted, words)),
@@ -197,7 +219,7 @@ def _service(
         requires=requires,
         has_own_tmp="false" if uses_tmp else "true",
         before=before,
-        after=after,
+        on_failure="" if never_ends else f"OnFailure={name}-failed.service\n",
         protection="full" if _ROOT in places else "strict",
         advice=advice,
         writable=own
@@ -205,6 +227,22 @@ def _service(
         + "".join(f"InaccessiblePaths={_path(f'-{path}')}\n" for path in hidden)
         + (_INSTALL if never_ends else ""),
     )
+
+
+def _alert_service(deployment: Deployment, name: str, what: str, words: Sequence[str]) -> str:
+    """The unit that systemd starts when the service `name` has failed."""
+    return _ALERT_SERVICE.format(
+        what=what,
+        cluster=deployment.cluster.replace("%", "%%"),
+        unit=f"{name}.service",
+        command=" \\\n    ".join(map(quoted, words)),
+        variables=_variables(deployment, name),
+    )
+
+
+def _variables(deployment: Deployment, name: str) -> str:
+    """The variables of a later file replace those of an earlier one: maintenance may have keys that can delete."""
+    return "".join(f"EnvironmentFile=-/etc/backstay/{file}.env\n" for file in dict.fromkeys((deployment.name, name)))
 
 
 def _mount_units(path: PurePosixPath) -> list[str]:

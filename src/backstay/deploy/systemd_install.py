@@ -1,4 +1,4 @@
-"""Installs the units of `systemd_units` on this host, makes the first backup with them, and starts their timers.
+"""Installs the units of `systemd_units` on this host, makes the first backup with them, and starts their timers; or removes them.
 
 The first backup runs in the unit and not in the shell of the user. So it also proves what only the later backups need: the
 variables for the storages, the paths that the unit may write to, and the key that signs backups.
@@ -7,11 +7,13 @@ variables for the storages, the paths that the unit may write to, and the key th
 from __future__ import annotations
 
 import os
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
 from backstay import errors
+from backstay.deploy.deployment import deployment_name
+from backstay.deploy.systemd import UNIT_ENDINGS
 from backstay.durable import Disk, rewrite
 from backstay.errors import ExitStatus
 from backstay.errors.suggest import fragment
@@ -22,6 +24,8 @@ UNITS = "etc/systemd/system"
 """The directory for the units of an administrator, below the root of the host."""
 _COPIES = "units"
 """This directory below the state directory has the units as they were installed, to tell whether somebody has edited them."""
+REMOVED = "removed-units"
+"""This directory below the state directory gets the removed units, because somebody may have edited them."""
 _MODE = 0o644
 _SHOWN = 12
 """The error shows so many lines of the failed backup."""
@@ -115,3 +119,33 @@ def start(service: str, enabled: Sequence[str], systemd: Systemd, replaced: Sequ
             why="\n".join(printed[-_SHOWN:]) or failure.why,
         ) from failure
     return FirstRun(printed, has_warnings)
+
+
+class Removal(NamedTuple):
+    """The units to disable, and the files to move aside."""
+
+    disabled: tuple[str, ...]
+    files: tuple[Path, ...]
+
+
+def plan_removal(cluster: str, all_clusters: Iterable[str], directory: Path) -> Removal:
+    """Find the units of `cluster`, whatever options they were installed with, and the timer of the package."""
+    # The units of a cluster `shop-archive` are not the archive of `shop`.
+    foreign = {deployment_name(other) for other in all_clusters if other != cluster}
+    candidates = (directory / f"{deployment_name(cluster)}{ending}" for ending in UNIT_ENDINGS)
+    files = tuple(file for file in candidates if file.exists() and file.stem not in foreign)
+    disabled = [file.name for file in files if file.name.endswith((".timer", "-archive.service"))]
+    packaged = f"backstay@{cluster}.timer"
+    if os.path.lexists(directory / "timers.target.wants" / packaged):
+        disabled.append(packaged)
+    return Removal(disabled=tuple(disabled), files=files)
+
+
+def remove(removal: Removal, state: Path, systemd: Systemd, disk: Disk) -> None:
+    """Carry out `removal`. A backup that is being made finishes. Raises `HOST_REFUSED`."""
+    if removal.disabled:
+        systemd.disable(removal.disabled)
+    for file in removal.files:
+        rewrite(disk, state / REMOVED / file.name, file.read_bytes(), mode=_MODE)
+        file.unlink()
+    systemd.reload()

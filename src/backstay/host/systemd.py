@@ -74,6 +74,10 @@ class Systemd:
         """Start the units, now and at every boot. Raises `HOST_REFUSED`."""
         self._act("enable", "--now", *units)
 
+    def disable(self, units: Sequence[str]) -> None:
+        """Stop the units, and do not start them at boot any more. Raises `HOST_REFUSED`."""
+        self._act("disable", "--now", *units)
+
     def output(self, unit: str) -> tuple[str, ...]:
         """What the last run of `unit` printed; empty if this host has no journal."""
         if (found := shutil.which("journalctl")) is None:

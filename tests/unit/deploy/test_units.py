@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from backstay.deploy.systemd import quoted, systemd_units
+from backstay.deploy.systemd import UNIT_ENDINGS, quoted, systemd_units
 from tests.support.peers import NOT_FOUND
 from tests.unit.deploy.sample_deployment import deployment
 
@@ -55,6 +55,8 @@ def test_the_archive_is_started_again_whenever_it_ends() -> None:
 def test_the_agent_has_no_identity_and_the_maintainer_has() -> None:
     found = units()
     assert sorted(found) == [
+        "backstay-payments-fra-failed.service",
+        "backstay-payments-fra-maintain-failed.service",
         "backstay-payments-fra-maintain.service",
         "backstay-payments-fra-maintain.timer",
         "backstay-payments-fra.service",
@@ -114,5 +116,9 @@ def test_every_service_reads_the_variables_that_start_has_written() -> None:
         identity=PurePosixPath("/k"),
     )
     services = [text for name, text in units.items() if name.endswith(".service")]
-    assert len(services) == 3
+    assert len(services) == 5
     assert all("EnvironmentFile=-/etc/backstay/backstay-payments-fra.env\n" in text for text in services)
+
+
+def test_a_removal_looks_for_every_unit() -> None:
+    assert set(units(has_archive=True)) == {f"backstay-payments-fra{ending}" for ending in UNIT_ENDINGS}

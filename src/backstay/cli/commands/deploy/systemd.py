@@ -23,6 +23,7 @@ from backstay.runtime.child_processes import program_of
 @own_command(
     examples="""
     sudo backstay deploy systemd --start
+    sudo backstay deploy systemd --remove
     backstay deploy systemd --hosts cp1,cp2,cp3 --start
     backstay deploy systemd payments-fra --to units/
     backstay deploy systemd payments-fra --program /usr/bin/backstay --metrics-dir /var/lib/node_exporter
@@ -69,6 +70,9 @@ from backstay.runtime.child_processes import program_of
     is_flag=True,
     help="Install the units on this host, make the first backup with them, and start the timer for all later ones.",
 )
+@click.option(
+    "--remove", is_flag=True, help="Stop the timers of this host, and remove their units. Backups and keys stay."
+)
 @hosts_option
 @click.option(
     "--root-key",
@@ -91,6 +95,7 @@ def systemd(
     metrics_dir: str,
     identity: str,
     start: bool,
+    remove: bool,
     host_names: str | None,
     kit_files: tuple[Path, ...],
     directory: Path | None,
@@ -106,6 +111,11 @@ def systemd(
 
     With --hosts, each host also gets backstay.toml and its own signing key. The recovery kits stay on this machine.
     """
+    if remove and (start or host_names is not None):
+        raise errors.USAGE.error(
+            "--remove cannot be combined with --start or --hosts",
+            next_step="run `sudo backstay deploy systemd --remove` on each host",
+        )
     if host_names is not None:
         from backstay.cli.commands.deploy.systemd_hosts import start_hosts
 
@@ -116,6 +126,11 @@ def systemd(
             "--root-key needs --hosts", next_step="to admit only this host, run `backstay admit REPO --root-key KIT`"
         )
     deployment = deployment_of(chosen_file(config), cluster, state=state_dir, metrics=metrics_dir)
+    if remove:
+        from backstay.cli.commands.deploy.systemd_remove import remove_units
+
+        remove_units(call, deployment, directory, chosen_file(config).absolute())
+        return ExitStatus.OK
     words = (program,) if program else program_of(sys.argv, sys.executable)
     if program:
         host_path(program, "--program")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import shlex
 from collections.abc import Mapping, Sequence
 from pathlib import Path
@@ -35,8 +36,9 @@ def start_units(
     if manager is None:
         command = [*program, "run", "--once", "--cluster", deployment.cluster, "--config", str(config)]
         line = f"* * * * * {shlex.join(command)} --quiet".replace("%", "\\%")  # cron ends a command at `%`
+        whose = " as root" if os.geteuid() == 0 else ""
         raise errors.HOST_REFUSED.error(
-            "systemd does not run on this host", next_step=f"run `crontab -e` as root, and add this line: {line}"
+            "systemd does not run on this host", next_step=f"run `crontab -e`{whose}, and add this line: {line}"
         )
     root = host_root(call.environment)
     unit_dir = directory or root / UNITS

@@ -134,9 +134,11 @@ class SingleRun:
             return _worse(_worse(report.exit_status, self._status), self._alerts.status)
 
     def report_failed_unit(self) -> ExitStatus:
-        """Send the alert about a failed unit, unless its run has sent one. systemd describes the failure in variables."""
+        """Send the alert about a failed unit, unless its run has sent one. Variables describe the failure."""
         result = self._access.environment.get("SERVICE_RESULT", "unknown")
         status = self._access.environment.get("EXIT_STATUS", "")
+        if result == "success":  # the next run has begun, and reports a killed one itself
+            return ExitStatus.OK
         if result == "exit-code" and status.isdecimal() and ExitStatus.USAGE <= int(status) < _FIRST_OF_SYSTEMD:
             return ExitStatus.OK
         role = MAINTAINER if self._access.is_given else AGENT
