@@ -9,7 +9,7 @@ PYTEST_ARGS ?=
 BASE :=
 
 .DEFAULT_GOAL := help
-.PHONY: help environment demo check test pythons test-kubernetes test-cluster image etcd-suite peers peers-kubernetes lint format labs soak fuzz bench bench-large version release test-release lock clean
+.PHONY: help environment demo docs check test pythons test-kubernetes test-cluster image etcd-suite peers peers-kubernetes lint format labs soak fuzz bench bench-large version release test-release lock clean
 
 help: ## say what there is
 	@echo "backstay: make TARGET, where TARGET is one of"
@@ -18,9 +18,14 @@ help: ## say what there is
 environment: ## the virtual environment .venv with the locked dependencies
 	@$(PYTHON) tools/setup_environment.py
 
-demo: ## a backup, an accident and the recovery, in a temporary directory; about a minute
+demo: ## `backstay demo` without an installation: backups, a deleted namespace, and the way back
 	@$(PYTHON) tools/setup_environment.py --directory .venv-demo --lock requirements/base.lock --only-dependencies
-	@PYTHONPATH="$(CURDIR)/src" .venv-demo/bin/python -m tools.demo
+	@PYTHONPATH="$(CURDIR)/src" .venv-demo/bin/python -m backstay demo --no-console
+
+docs: ## the manual as a site with a search, in build/site; a broken link fails it
+	@$(PYTHON) tools/setup_environment.py --directory .venv-docs --lock requirements/docs.lock --only-dependencies
+	@NO_MKDOCS_2_WARNING=1 .venv-docs/bin/mkdocs build
+	@echo "docs: to read and search the site, run $(PYTHON) -m http.server --bind 127.0.0.1 --directory build/site"
 
 check: environment ## lint, types and the unit tests of what changed since main (or BASE=COMMIT); about a minute
 	@BASE="$(BASE)" $(RUN) -m tools.run_tests check -- $(PYTEST_ARGS)
@@ -89,5 +94,5 @@ lock: environment ## requirements/*.lock from pyproject.toml
 	@$(RUN) -m tools.lock_dependencies
 
 clean: ## remove what make has made here (the cache of peers stays)
-	@rm -rf .venv .venv-3.* .venv*.lock build .pytest_cache .mypy_cache .ruff_cache .import_linter_cache .hypothesis
+	@rm -rf .venv .venv-demo .venv-docs .venv-3.* .venv*.lock build .pytest_cache .mypy_cache .ruff_cache .import_linter_cache .hypothesis
 	@find src tests tools -name __pycache__ -type d -prune -exec rm -rf {} +

@@ -15,7 +15,7 @@ from collections.abc import Sequence
 from types import FrameType
 from typing import NoReturn
 
-_BEGIN_LABS = ("lab", "quiz")
+_BEGIN_LABS = ("lab", "quiz", "demo")
 """These commands can start a new lab from the shell of another lab. They run without the fence of the other lab, because it would
 refuse connections to the servers of the new lab."""
 _CYCLES_AFTER = 50_000, 20, 20

@@ -10,6 +10,7 @@ from typing import Any
 import pytest
 
 from backstay.cli.app import run
+from backstay.config.template import with_repository
 from backstay.testing import Etcd
 from tests.support import distribution_hosts
 from tests.support.terminal import on_a_terminal
@@ -145,3 +146,81 @@ def test_a_tab_knows_clusters_repositories_and_backups(host: Host) -> None:
     assert offered("backstay list n") == ["near"]
     (backup,) = host.run("list", "near")
     assert backup["id"] in offered("backstay restore near --at ")
+
+
+def test_an_added_repository_opens_with_the_key_that_has_left_the_host(host: Host) -> None:
+    host.run("config", "init", "--to", "a")
+    key = Path("operator.key").rename("elsewhere.key")
+    file = Path("backstay.toml")
+    before = file.read_text()
+    assert not host.run("config", "add", "--to", "usb=b", "--dry-run")["written"]
+    for target, status in (("near=b", 2), ("usb=a", 2), ("usb=not/mounted", 8)):
+        host.run("config", "add", "--to", target, status=status)
+    assert (file.read_text(), Path("b").exists(), Path("recovery-usb.txt").exists()) == (before, False, False)
+
+    assert host.run("config", "add", "--to", "usb=b")["recipients"] == ["operator"]
+    assert file.read_text().startswith(before.replace('["near"]', '["near", "usb"]'))
+    host.run("run", "--once")
+    for identity in (key, "recovery-usb.txt"):
+        host.run("restore", "usb", "--to", f"{identity}.db", "--identity", identity)
+
+    host.environment["BACKSTAY_STATE_DIR"] = str(host.directory / "of-a-stranger")
+    host.run("config", "add", "--to", "c", status=7)
+
+
+@pytest.mark.parametrize(
+    ("has_key", "options", "fits"),
+    [
+        (True, ["--new-identity=new.key"], True),
+        (False, [], True),
+        (False, ["-i", "away.key"], True),
+        (False, ["--new-identity=new.key"], False),
+    ],
+)
+def test_init_uses_the_configured_key_or_the_check_reports_it(
+    host: Host, has_key: bool, options: list[str], fits: bool
+) -> None:
+    host.run("config", "init", "--to", "a")
+    file, key = Path("backstay.toml"), host.directory / "operator.key"
+    file.write_text(with_repository(file.read_text(), "etcd", "third", str(host.directory / "c"), str(key)))
+    moved = key if has_key else key.rename("away.key")
+    host.run("init", "third", "--recovery-kit", "third.txt", *options)
+    moved.rename(key)
+    mistakes = host.run("config", "check", status=0 if fits else 2)["mistakes"]
+    assert [mistake["key"] for mistake in mistakes] == ([] if fits else ["repositories.third.identity"])
+
+
+@pytest.mark.parametrize("newline", ["\n", "\r\n"])
+@pytest.mark.parametrize("key", ["[clusters.etcd]\n  repositories", "clusters.'etcd'.repositories"])
+@pytest.mark.parametrize("value", ['["a"]', "['a',] # no ]", '[\n "a", # "x"\n]\n', '[\n "a" # last\n]\n[tiers.x]'])
+def test_a_repository_is_added_to_a_list_in_any_layout(key: str, value: str, newline: str) -> None:
+    text = with_repository(f"# mine\n{key} = {value}".replace("\n", newline), "etcd", "b", "/b", "")
+    document = tomllib.loads(text)
+    assert document["clusters"]["etcd"]["repositories"] == ["a", "b"]
+    assert document["repositories"] == {"b": {"location": "/b"}}
+
+
+def test_status_begins_with_its_verdict_and_fits_one_screen(host: Host) -> None:
+    def first_line(status: int) -> str:
+        exit_status, screen = on_a_terminal("status", environment={**host.environment, "NO_COLOR": "1"})
+        lines = screen.splitlines()
+        assert (exit_status, len(lines) < 24, max(map(len, lines)) <= 80) == (status, True, True), screen
+        return lines[0]
+
+    host.run("config", "init", "--to", "a", "--to", "b", "--schedule", "02:00", "--keep-daily", "7")
+    host.run("run", "--once")
+    assert first_line(0).startswith("OK: ")
+    Path("b").rename("unmounted")
+    host.run("run", "--now", status=3)
+    Path("unmounted").rename("b")
+    assert first_line(0).startswith("FAILED: far: the last backup failed")
+
+
+def test_restore_takes_a_snapshot_file(host: Host) -> None:
+    host.run("snapshot", "save", "backup.db")
+    for target in ("data/", "copy.db"):
+        host.run("restore", "backup.db", "--to", target, "--dry-run")
+        assert not Path(target).exists()
+        host.run("restore", "backup.db", "--to", target)
+        assert host.run("get", target, "color") == host.run("get", "live", "color")
+    host.run("restore", "backup.db", "--to", "old/", "--at", "yesterday", status=2)

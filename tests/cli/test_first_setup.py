@@ -28,7 +28,7 @@ SLIPS = (
     ("kube export backup.db --to out", "Did you mean `--output`? It takes DIR"),
     ("retention sweep near --yes", "asks no question"),
     ("restart", "Did you mean `backstay deploy systemd --start`?"),
-    ("stop", "systemctl disable --now backstay-CLUSTER.timer"),
+    ("stop", "backstay deploy systemd --remove"),
     ("expire", "Did you mean `backstay retention plan`?"),
     ("config migrate", "Did you mean `backstay config check`?"),
 )

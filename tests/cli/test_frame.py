@@ -25,7 +25,7 @@ def test_the_full_help_lists_commands_under_their_headings(capsys: pytest.Captur
 
 
 @pytest.mark.parametrize(
-    ("arguments", "begin"), [((), "backstay: backups of any etcd"), (("snapshot",), "Usage: backstay snapshot")]
+    ("arguments", "begin"), [((), "Backups of any etcd"), (("snapshot",), "Usage: backstay snapshot")]
 )
 def test_a_group_alone_shows_where_to_begin(
     arguments: tuple[str, ...], begin: str, capsys: pytest.CaptureFixture[str]

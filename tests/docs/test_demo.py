@@ -1,30 +1,84 @@
-"""`make demo` tells its story on one screen or two, whatever the user's variables are."""
+"""`backstay demo` tells its story, leads a browser to the deleted namespace, and leaves nothing behind."""
 
 from __future__ import annotations
 
+import json
 import os
+import pty
+import re
+import signal
 import subprocess
 import sys
+import urllib.request
 from pathlib import Path
 
 import pytest
 
-ROOT = Path(__file__).resolve().parents[2]
+from backstay.lab.demo import STORY, TO_TRY, command_of
+
+DEMO = [sys.executable, "-m", "backstay", "demo"]
+
+
+@pytest.fixture
+def environment(tmp_path: Path) -> dict[str, str]:
+    """A user whose variables would mislead every command."""
+    return {
+        "PATH": os.defpath,
+        "NO_COLOR": "1",
+        "BACKSTAY_STATE_DIR": str(tmp_path / "state"),
+        "BACKSTAY_CONFIG": str(tmp_path / "missing.toml"),
+        "KUBECONFIG": str(tmp_path / "missing.yaml"),
+        "ETCDCTL_ENDPOINTS": f"unix://{tmp_path}/missing",
+        "ETCD_NAME": "another",
+        "HOME": str(tmp_path),
+        "TMPDIR": str(tmp_path),
+    }
+
+
+def test_in_a_terminal_the_link_leads_to_the_deleted_namespace(tmp_path: Path, environment: dict[str, str]) -> None:
+    """It takes some seconds, but no other test restores a namespace from several backups with companions."""
+    ours, theirs = pty.openpty()
+    with (
+        open(ours) as screen,
+        subprocess.Popen(DEMO, stdin=theirs, stdout=theirs, stderr=theirs, env=environment) as demo,
+    ):
+        os.close(theirs)
+        try:
+            seen = ""
+            while "Ctrl-C" not in seen:
+                seen += screen.readline()
+                assert "code: " not in seen, seen
+            assert "OK: the last backup" in seen
+            assert "objects restored" in seen
+            (link,) = re.findall(r"http://127\S+", seen)
+            browser = urllib.request.build_opener(urllib.request.ProxyHandler({}), urllib.request.HTTPCookieProcessor())
+            while True:  # a slow page first asks the browser to come again
+                with browser.open(link) as answer:
+                    page, link = answer.read().decode(), answer.url
+                if 'http-equiv="refresh"' not in page:
+                    break
+            assert "Namespace production was deleted" in page
+            assert "--page" not in page, "the commands on the page have no such option"
+            (directory,) = re.findall(r"go to\s+(\S+)", seen)
+            for line in TO_TRY:
+                subprocess.run(
+                    command_of(line), cwd=directory, env={"HOME": directory}, capture_output=True, check=True
+                )
+        finally:
+            demo.send_signal(signal.SIGTERM)
+    assert demo.returncode == 0
+    assert list(tmp_path.iterdir()) == []
 
 
 @pytest.mark.soak
-def test_the_demo_loses_nothing_in_70_lines_and_ignores_the_users_variables(tmp_path: Path) -> None:
-    variables = {
-        "BACKSTAY_STATE_DIR": str(tmp_path / "state"),
-        "BACKSTAY_CONFIG": str(tmp_path / "missing.toml"),
-        "ETCDCTL_ENDPOINTS": "http://127.0.0.1:1",
-        "ETCD_NAME": "another",
-        "HOME": str(tmp_path),
-    }
-    command = [sys.executable, "-m", "tools.demo"]
-    done = subprocess.run(command, cwd=ROOT, env=os.environ | variables, capture_output=True, text=True, check=False)
+@pytest.mark.parametrize("output", ["table", "json"])
+def test_without_a_terminal_it_ends_by_itself(tmp_path: Path, environment: dict[str, str], output: str) -> None:
+    done = subprocess.run([*DEMO, "-q", "-o", output], env=environment, capture_output=True, text=True, check=False)
     assert (done.returncode, done.stderr) == (0, "")
     assert len(done.stdout.splitlines()) <= 70
-    assert "Lost: nothing" in done.stdout
-    assert "Try next" in done.stdout
+    assert "objects restored" in done.stdout
+    if output == "json":
+        assert [step["command"] for step in json.loads(done.stdout)] == [
+            line for chapter in STORY for line in chapter.lines
+        ]
     assert list(tmp_path.iterdir()) == []

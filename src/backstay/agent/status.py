@@ -106,8 +106,7 @@ COPIES_MISSING = declare(
     "A recommended copy of the backups is missing or out of date. By the 3-2-1 rule, you need two copies beside etcd itself, on "
     "different storage systems, and one of them at another site. backstay also asks for a copy in an object store, and for a "
     "copy that is readable without backstay. If at least two repositories have up-to-date backups, this finding is only a note.",
-    "add the missing copies to backstay.toml; if they are already in the file, run `backstay run --now --cluster NAME`, "
-    "which brings them up to date or prints the error",
+    "add a repository with `backstay config add --to REPO`; if one is out of date, run `backstay run --now --cluster NAME`",
 )
 VERIFICATION_OLD = declare(
     "verification-old",

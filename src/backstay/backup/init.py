@@ -41,6 +41,8 @@ class InitOptions:
     passphrase: str = field(default="", repr=False)
     plaintext: bool = False
     single_writer: bool = False
+    inherited: tuple[TrustedRecipient, ...] = ()
+    """Recipients of another repository, which can read this one too."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,7 +91,7 @@ def planned_recipients(options: InitOptions, entropy: Entropy) -> tuple[list[Tru
     require_label(options.writer_label)
     if options.plaintext:
         return [], None
-    recipients = [new_recipient(label, public) for label, public in options.recipients]
+    recipients = [*options.inherited, *(new_recipient(label, public) for label, public in options.recipients)]
     if options.passphrase:
         rule = PassphraseRule(entropy(SALT_SIZE))
         recipients.append(TrustedRecipient(rule.identity(options.passphrase).public, "passphrase", passphrase=rule))

@@ -44,7 +44,7 @@ class CommandRow:
 
 
 GROUPS: dict[str, str] = {
-    "config": "Create, check and explain backstay.toml",
+    "config": "Create, extend, check and explain backstay.toml",
     "lab": "Broken clusters to practise on",
     "deploy": "Schedule backups with systemd or with a CronJob",
     "hold": "Protect backups from deletion",
@@ -121,6 +121,7 @@ TABLE: tuple[CommandRow, ...] = (
         ("run", "Back up a cluster whenever a backup is due", "run.command"),
         ("status", "Show whether the backups are recent, and tested", "status"),
         ("config init", "Choose where backups go, when, and how long they are kept", "config.init"),
+        ("config add", "Add a repository, which the existing keys open", "config.add"),
         ("config check", "Find every mistake in backstay.toml", "config.check:check"),
         ("config explain", "Show the schedule and the repositories of each cluster", "config.explain:explain"),
         ("recipient list", "List who can read a repository's backups", "recipient:list_recipients"),
@@ -184,6 +185,7 @@ TABLE: tuple[CommandRow, ...] = (
     ),
     *_section(
         Section.LEARN,
+        ("demo", "Back up a sample cluster, and bring a namespace back", "demo"),
         ("doctor", "Find out what is wrong with the etcd of this host", "doctor"),
         ("explain", "Explain an error or a finding, and what to do", "explain.command"),
         ("lab list", "List the labs with progress, and what to type next", "lab.commands:list_labs"),

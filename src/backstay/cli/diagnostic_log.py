@@ -42,6 +42,8 @@ class DiagnosticLog:
 
     def start(self, command: str, environment: Mapping[str, str], *, verbosity: int, as_json: bool) -> None:
         """Begin the log of `command`. With a `verbosity` of 1 or 2, show it on stderr."""
+        if self._command:  # one command hands over to another
+            return
         self._command = command
         self._environment = environment
         self._verbosity = verbosity

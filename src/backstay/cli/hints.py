@@ -29,7 +29,8 @@ _COMMANDS = {
     "backstay serve --from": "mount",
     "backstay config init": "setup, configure, init-config, generate-config, config generate, config create",
     "backstay config check": "validate, check-config, config validate, config test, "
-    "config edit, config set, config add, config migrate, config upgrade",
+    "config edit, config set, config migrate, config upgrade",
+    "backstay config add --to REPO": "add, add-repository, config add-repository",
     "backstay config check --test-alert": "alert, notify",
     "backstay deploy systemd --start": "schedule, cron, timer, start, enable, restart, resume, service, "
     "deploy crontab, deploy service, deploy timer",
@@ -39,7 +40,7 @@ _COMMANDS = {
     "backstay run --test": "test",
     "backstay init": "repo-create, rcreate, repo, stanza-create",
     "backstay copy": "transfer, upload, sync, replicate, clone",
-    "backstay hold add": "protect, lock",
+    "backstay hold add": "protect",
     "backstay status": "logs, report, summary, monitor, health, healthcheck, jobs, next",
     "backstay kube dump": "dump",
     "backstay kube diff": "diff",
@@ -52,7 +53,7 @@ _COMMANDS = {
     "backstay snapshot rotate": "rotate, snapshot prune",
     "backstay snapshot salvage": "repair",
     "backstay cluster up": "up",
-    "sudo systemctl disable --now backstay-CLUSTER.timer": "stop, disable, pause, suspend",
+    "sudo backstay deploy systemd --remove": "stop, disable, pause, suspend, uninstall, deploy remove, deploy stop",
     "backstay --help": "help",
     "backstay config explain": "config list, config get, config print, config show, config view",
     "backstay snapshot verify": "snapshot check",
@@ -129,7 +130,7 @@ _MISSING_OPTIONS = {
     "--apply --start":
         "The command prints manifests: send them to `kubectl apply -f -`",
     "--stop --remove --uninstall --disable":
-        "`sudo systemctl disable --now backstay-CLUSTER.timer` ends the backups",
+        "`sudo backstay deploy systemd --remove` ends the backups",
     "--all -a":
         "A run saves one cluster to all its repositories: start one for each cluster. Commands that list something show all of it",
     "--log-file --logfile --syslog":
@@ -168,8 +169,6 @@ def unknown_command(ctx: click.Context, group: str, name: str, paths: Collection
     commands = list(dict.fromkeys(path.split()[0] for path in paths))
     if swallowed := _swallowed_command(ctx, commands):
         return swallowed
-    if not group and any(path.split()[:2] == ["ctl", name] for path in paths):
-        return f"Did you mean `{suggest(OWN, 'backstay ctl {}', name)}`?"
     if meant := _same_command(f"{group} {name}".lstrip()):
         return f"Did you mean `{meant}`?"
     near = difflib.get_close_matches(name, commands, n=1)

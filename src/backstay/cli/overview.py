@@ -10,6 +10,7 @@ from typing import NamedTuple
 import click
 
 from backstay.cli.command_groups import LazyGroup
+from backstay.cli.etcdctl_lines import is_for_ctl
 
 PURPOSE = "Backups of any etcd that are proven to restore, and recovery when it is down."
 
@@ -24,26 +25,23 @@ class Example(NamedTuple):
 
 STEPS: dict[str, tuple[Example, ...]] = {
     "Try it": (
-        Example("snapshot save", "sudo backstay snapshot save backup.db", "save this host's etcd, and verify the file"),
+        Example("demo", "backstay demo", "a sample cluster, on any laptop"),
+        Example("snapshot save", "sudo backstay snapshot save backup.db", "save and verify this host's etcd"),
         Example("drill", "sudo backstay drill backup.db", "prove that a real etcd starts on it"),
     ),
     "Set it up": (
         Example("config init", "sudo backstay config init --to DIR", "choose where backups go, and when"),
         Example("deploy systemd", "sudo backstay deploy systemd --start", "back up now, and then on schedule"),
     ),
-    "See that it works": (Example("status", "sudo backstay status", "the newest backup, and its last drill"),),
+    "See that it works": (Example("status", "sudo backstay status", "OK, or what is wrong"),),
     "Look inside": (
         Example("console", "sudo backstay console", "backups and changes in the browser"),
         Example("kube get", "sudo backstay kube get backup.db pods -A", "objects, as kubectl shows them"),
         Example("kube top", "sudo backstay kube top live", "why the database is large"),
     ),
     "Get something back": (
-        Example(
-            "kube restore", "sudo backstay kube restore REPO -n NAME", "a deleted namespace, into the running cluster"
-        ),
-        Example(
-            "restore", "sudo backstay restore REPO --to old.db", "a backup as a file; --at yesterday for an older one"
-        ),
+        Example("kube restore", "sudo backstay kube restore REPO -n NAME", "a deleted namespace"),
+        Example("restore", "sudo backstay restore REPO --to old.db", "a backup, as a file"),
     ),
     "Recover": (
         Example("doctor", "sudo backstay doctor", "what is wrong, and the next command"),
@@ -57,14 +55,22 @@ _OWN_LINE = ("serve", "ctl")
 def first_page() -> str:
     """What `backstay` alone prints."""
     width = max(len(example.line) for examples in STEPS.values() for example in examples)
-    lines = [f"backstay: {PURPOSE[0].lower()}{PURPOSE[1:]}", ""]
+    lines = [PURPOSE, ""]
     for title, examples in STEPS.items():
         lines += [title, *(f"  {example.line:<{width}}  {example.effect}" for example in examples)]
-    return "\n".join([*lines, "", "More commands: backstay --help. Options and examples: backstay COMMAND --help."])
+    return "\n".join([*lines, "", "Practise: backstay lab. Run an etcd: backstay serve. More: backstay --help."])
 
 
 class RootGroup(LazyGroup):
     """The top of the command tree, whose help fits one screen."""
+
+    def resolve_command(
+        self, ctx: click.Context, args: list[str]
+    ) -> tuple[str | None, click.Command | None, list[str]]:
+        may_be_ctl = "ctl" in self.below() and not ctx.resilient_parsing
+        if may_be_ctl and is_for_ctl(ctx, args, self.get_command(ctx, args[0])):
+            args = ["ctl", *args]
+        return super().resolve_command(ctx, args)
 
     def format_help(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         if self.path:

@@ -71,7 +71,7 @@ def read(content: bytes) -> Reading:
     The last results are kept, because a command may need the same file once for each cluster.
     """
     try:
-        text = decode_text(content).replace("\r\n", "\n").replace("\r", "\n")
+        text = text_with_newlines(content)
     except UnicodeDecodeError as problem:
         return _unreadable(
             line_at(content, problem.start), f"it is not UTF-8: {problem.reason}", "save the file as UTF-8"
@@ -96,6 +96,11 @@ def read(content: bytes) -> Reading:
     configuration = reader.configuration(document)
     mistakes = tuple(sorted(reader.mistakes))
     return Reading(None if mistakes else configuration, mistakes)
+
+
+def text_with_newlines(content: bytes) -> str:
+    """The text of a file, with the line ends of Unix. Raises `UnicodeDecodeError`."""
+    return decode_text(content).replace("\r\n", "\n").replace("\r", "\n")
 
 
 def _unreadable(line: int, problem: str, suggestion: str) -> Reading:

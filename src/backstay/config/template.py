@@ -1,4 +1,4 @@
-"""Writes the text of a first `backstay.toml`: short, with comments. The caller checks the text before saving it."""
+"""Writes the text of a first `backstay.toml`, and adds repositories to it. The caller checks the text before saving it."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ import json
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
+from backstay.config.toml_lines import end_of_last_string
 from backstay.policy.tiers import BUILT_IN, Tier
 
 OWN_TIER = "own"
@@ -38,6 +39,23 @@ def text_of(options: ClusterSettings) -> str:
     return "\n".join(_lines(options)) + "\n"
 
 
+def with_repository(text: str, cluster: str, name: str, location: str, identity: str) -> str:
+    """The configuration `text` with one more repository for `cluster`. Comments and layout stay. Raises `ValueError`."""
+    end = end_of_last_string(text, ("clusters", cluster, "repositories"))
+    section = "".join(f"{line}\n" for line in _repository_lines(name, location, identity))
+    if "\r\n" in text:
+        section = section.replace("\n", "\r\n")
+    return f"{text[:end]}, {_text(name)}{text[end:]}{section}"
+
+
+def _repository_lines(name: str, location: str, identity: str) -> Iterator[str]:
+    yield f"\n[repositories.{_key(name)}]"
+    yield f"location = {_text(location)}"
+    if identity:
+        yield f"identity = {_text(identity)}  # opens the backups; needed only where you restore"
+    yield '# site = "..."  # where this storage is; keep backups at two sites'
+
+
 def _lines(options: ClusterSettings) -> Iterator[str]:
     yield "# Settings of backstay. After a change: backstay config check"
     if options.alert:
@@ -51,14 +69,9 @@ def _lines(options: ClusterSettings) -> Iterator[str]:
         yield f"like = {_text(options.tier)}  # supplies the values that are not set below"
         yield from (f"{key} = {_text(value)}" for key, value in options.changes.items())
     for name, location in options.repositories.items():
-        yield f"\n[repositories.{_key(name)}]"
-        yield f"location = {_text(location)}"
-        yield f"identity = {_text(options.identity)}  # opens the backups; needed only where you restore"
-        yield '# site = "..."  # where this storage is; keep backups at two sites'
+        yield from _repository_lines(name, location, options.identity)
     if len(options.repositories) == 1:
-        yield "\n# With one repository, a lost disk loses all backups. A second one:"
-        yield "# [repositories.far]"
-        yield '# location = "s3://bucket/etcd"  # and add "far" to `repositories` below'
+        yield "\n# To add a repository: backstay config add --to s3://bucket/etcd"
     yield f"\n[clusters.{_key(options.cluster)}]"
     yield f"endpoints = {_list(options.endpoints)}"
     for key in ("cacert", "cert", "key", "user"):

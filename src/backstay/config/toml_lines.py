@@ -62,6 +62,20 @@ def line_of(lines: Mapping[KeyPath, int], path: KeyPath) -> int:
     return 1
 
 
+def end_of_last_string(text: str, path: KeyPath) -> int:
+    """The position behind the last element of the list of strings at `path`. Raises `ValueError` if that is in an inline table."""
+    line = lines_of_keys(text).get(path)
+    if line is None:
+        raise ValueError(f"{'.'.join(path)} has no line of its own")
+    start = sum(len(earlier) + 1 for earlier in text.split("\n")[: line - 1])
+    _, equals_sign = _dotted(text, start)
+    _, elements = _end_of_value(text, equals_sign + 1)
+    last = _STRING.match(text, elements[-1]) if elements else None
+    if last is None:
+        raise ValueError(f"{'.'.join(path)} is not a list of strings")
+    return last.end()
+
+
 def _note(found: dict[KeyPath, int], path: KeyPath, line: int) -> None:
     # A table without a header begins at its first key.
     for length in range(1, len(path) + 1):

@@ -11,6 +11,7 @@ import functools
 import itertools
 import logging
 import re
+import socket
 import sys
 from asyncio.subprocess import Process
 from collections.abc import Callable, Mapping
@@ -93,11 +94,8 @@ class Console:
 
     async def listen(self, port: int) -> int:
         """Begin to listen; returns the port. 0 is any free port. Raises `LISTENING_FAILED`."""
-        loop = asyncio.get_running_loop()
         try:
-            self._listening = await loop.create_server(
-                lambda: _Connection(self._serve, Conn(next(self._numbers)), self._connections), HOST, port
-            )
+            listener = socket.create_server((HOST, port))
         except OSError as problem:
             raise errors.LISTENING_FAILED.error(
                 f"port {port} cannot be used",
@@ -105,8 +103,18 @@ class Console:
                 why=problem.strerror or str(problem),
                 next_step="choose another port with --port, or a free one with --port 0",
             ) from problem
-        found: int = self._listening.sockets[0].getsockname()[1]
-        return found
+        return await self.listen_on(listener)
+
+    async def listen_on(self, listener: socket.socket) -> int:
+        """Begin to listen on a bound socket; returns its port."""
+
+        def connection() -> _Connection:
+            return _Connection(self._serve, Conn(next(self._numbers)), self._connections)
+
+        listener.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        self._listening = await asyncio.get_running_loop().create_server(connection, sock=listener)
+        port: int = listener.getsockname()[1]
+        return port
 
     def prepare(self) -> None:
         """Begin to read the data for the first page. If reading fails, that page shows the error."""

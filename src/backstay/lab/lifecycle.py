@@ -28,7 +28,7 @@ from backstay.lab.judge import PATIENCE_SECONDS, Judgement, judge
 from backstay.lab.shell import write_shell
 from backstay.lab.state.attempt import Attempt, now, read_attempt, read_beat
 from backstay.lab.state.directories import LabDirectory, LabsDirectory, remove
-from backstay.lab.state.progress import Achievement, Progress, read_progress, write_progress
+from backstay.lab.state.progress import Achievement, Progress, edit_progress, read_progress
 from backstay.telemetry import Progress as ProgressReport
 
 STUCK_SECONDS, STUCK_CHECKS = 300.0, 3
@@ -264,9 +264,8 @@ class Practice:
             current.attempt.note("saw the solution", now())
             current.keep()
         if current.attempt.solved_after is None:
-            progress = self.progress
-            progress.of(current.lab.name).seen = True
-            write_progress(self.place, progress)
+            with edit_progress(self.place) as progress:
+                progress.of(current.lab.name).seen = True
 
     def clean(self) -> list[str]:
         """Remove the directories of all labs, but keep progress and notes; returns the names of the removed labs."""
@@ -280,10 +279,8 @@ class Practice:
                 if not (notes.is_dir() and any(notes.iterdir())):
                     remove(lab_dir.directory)
                 removed.append(lab_dir.directory.name)
-            progress = self.progress
-            progress.current = ""
             if removed:
-                write_progress(self.place, progress)
+                self._make_current("")
             return removed
 
     def _lab_directories(self) -> list[LabDirectory]:
@@ -292,19 +289,16 @@ class Practice:
         return [self.place.of(path.name) for path in sorted(self.place.directory.iterdir()) if path.is_dir()]
 
     def _achieve(self, attempt: Attempt) -> None:
-        progress = self.progress
-        achieved = progress.of(attempt.lab)
         assert attempt.solved_after is not None
-        if not attempt.saw_solution:
+        with edit_progress(self.place) as progress:
+            achieved = progress.of(attempt.lab)
             is_better = achieved.solved_after is None or attempt.solved_after < achieved.solved_after
-            if is_better:
+            if is_better and not attempt.saw_solution:
                 progress.labs[attempt.lab] = Achievement(attempt.solved_after, attempt.hints, now())
-        write_progress(self.place, progress)
 
     def _make_current(self, name: str) -> None:
-        progress = self.progress
-        progress.current = name
-        write_progress(self.place, progress)
+        with edit_progress(self.place) as progress:
+            progress.current = name
 
 
 def _is_free(port: int) -> bool:

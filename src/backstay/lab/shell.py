@@ -62,7 +62,7 @@ def write_shell(lab: Lab, lab_dir: LabDirectory, settings: LabSettings) -> None:
     lines = [f"export {name}={shlex.quote(text)}\n" for name, text in variables.items()]
     write_whole(lab_dir.behind / "variables", "".join(lines))
     write_whole(lab_dir.behind / "backstay.toml", "# A lab has no configured clusters.\n")
-    _write_kubeconfig(lab_dir, settings)
+    write_kubeconfig(lab_dir, settings)
 
 
 def shell_environment(
@@ -117,7 +117,7 @@ def _script(path: Path, line: str) -> None:
     write_whole(path, f"#!/bin/sh\n{line}\n", 0o755)
 
 
-def _write_kubeconfig(lab_dir: LabDirectory, settings: LabSettings) -> None:
+def write_kubeconfig(lab_dir: LabDirectory, settings: LabSettings) -> None:
     """Write a kubeconfig, so that other programs find the lab's API server and never the learner's own cluster."""
     port = settings.ports.get("api-server", 1)
     cluster = {

@@ -89,7 +89,7 @@ def get(
     KEY is the whole key; write bytes that are not text as `\\xNN`. The value of a Secret is hidden unless you add
     --show-secrets.
 
-    To see a Kubernetes object decoded, use `backstay kube get`.
+    To see a Kubernetes object decoded, use `backstay kube get`. Without SOURCE, the command runs as `backstay ctl get`.
     """
     key, at = key_bytes(wanted), Revision(revision)
     if not key:

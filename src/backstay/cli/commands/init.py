@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import socket
 import sys
+from dataclasses import replace
 from pathlib import Path
 
 import click
@@ -20,6 +21,7 @@ from backstay.cli.output.tables import columns, pairs
 from backstay.crypto.key_slots import identity_of
 from backstay.durable import LocalDisk, write_durable
 from backstay.errors.suggest import OWN, suggest
+from backstay.resolve.configured_keys import existing_recipients, public_keys
 from backstay.resolve.new_repository import identity_text, make_repository
 
 recipient_option = click.option(
@@ -87,8 +89,9 @@ def command(
 
     At least two keys (recipients) can decrypt the backups, so you can lose one key and still restore. One key is kept offline.
     The text under "Recovery kit" is shown once: print it and lock it away.
+    If REPO is a name in backstay.toml, the key that the file names for it becomes a recipient.
 
-    For scheduled backups, use `backstay config init`, which also creates the repositories.
+    For scheduled backups, use `backstay config init`, which also creates the repositories, or `backstay config add`.
     """
     parse_location(call.location)  # report an invalid location before any other error
     if plaintext and (recipient or offline_recipient or new_identity or call.access.passphrase):
@@ -109,6 +112,8 @@ def command(
         plaintext,
         single_writer,
     )
+    if not plaintext:
+        options = _with_existing_keys(options, call)
     planned, _ = init.planned_recipients(options, os.urandom)
     for path in filter(None, (new_identity, recovery_kit)):
         if path.exists():
@@ -150,6 +155,35 @@ def command(
         call.reporting.warn("backups in this repository are NOT encrypted")
     if recovery_kit is not None:
         _print_made(made, call)
+    if written := [str(path) for path in (new_identity, recovery_kit) if path is not None]:
+        call.reporting.note(f"move these secret keys to another machine: {', '.join(written)}")
+
+
+def _with_existing_keys(options: InitOptions, call: RepositoryCall) -> InitOptions:
+    """Add the key that backstay.toml names for this repository. If no recipient is given, also use --identity, or else inherit."""
+    named = call.access.named
+    has_recipients = bool(options.recipients or options.passphrase)
+    files = [] if has_recipients else [Path(name) for name in call.access.identity_files]
+    if named is not None and named.entry.identity is not None and named.entry.identity.exists():
+        files.append(named.entry.identity)
+    for file in files:
+        given = {public: label for label, public in (*options.recipients, *options.offline_recipients)}
+        keys = public_keys(file)
+        if given.keys().isdisjoint(keys):
+            label = (
+                f"{file.stem}-{len(given) + 1}" if file.stem in (*given.values(), init.RECOVERY_LABEL) else file.stem
+            )
+            options = replace(options, recipients=(*options.recipients, (label, keys[0])))
+            call.reporting.note(f"{file} will open this repository")
+    if has_recipients or files or named is None:
+        return options
+    clusters = named.configuration.clusters_of(named.entry.name)
+    others = [entry for cluster in clusters for entry in cluster.repositories if entry != named.entry]
+    if len(clusters) != 1 or (existing := existing_recipients(others, call.access, call.reporting)) is None:
+        return options
+    model, recipients = existing
+    call.reporting.note(f"the keys of {model.name} will open this repository")
+    return replace(options, inherited=recipients)
 
 
 def _print_made(made: Founded, call: RepositoryCall, kit: str = "") -> None:
@@ -207,4 +241,11 @@ def labelled_recipients(texts: tuple[str, ...]) -> list[tuple[str, str]]:
 
 def _labelled(text: str, default: str) -> tuple[str, str]:
     label, separator, public = text.rpartition("=")
-    return (label, public) if separator and label else (default, text)
+    if not separator or not label:
+        label, public = default, text
+    if os.path.isfile(public):
+        raise errors.RECIPIENT_INVALID.error(
+            f"`{public}` is a file, but a recipient is a public key",
+            next_step="write the key itself, age1...; for a file with a secret key, use `backstay init REPO --identity FILE`",
+        )
+    return label, public

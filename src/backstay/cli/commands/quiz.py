@@ -18,7 +18,7 @@ from backstay.cluster.etcd_binary import find_etcd
 from backstay.lab.quiz import WORLD, Question, choose, read_questions
 from backstay.lab.quiz.facts import is_right
 from backstay.lab.reference_solutions import Bench, bench
-from backstay.lab.state.progress import write_progress
+from backstay.lab.state.progress import edit_progress
 
 
 @own_command(
@@ -54,7 +54,6 @@ def command(call: Call, *, section: int | None, count: int, etcd: Path | None) -
         call.show(questions, str)
         return
     practice = output.practice()
-    progress = practice.progress
     program = find_etcd(etcd, "") if etcd is not None else None
     with bench(WORLD, program, output.Steps(call.reporting)) as lab:
         click.echo(
@@ -62,15 +61,15 @@ def command(call: Call, *, section: int | None, count: int, etcd: Path | None) -
             "Ctrl-D ends the quiz.\n"
         )
         right = asked = 0
-        for question in choose(questions, progress.quiz, count):
+        for question in choose(questions, practice.progress.quiz, count):
             try:
                 was_right = _ask(question, lab)
             except (click.Abort, EOFError):
                 break
             asked += 1
             right += was_right
-            progress.quiz[str(question.number)] = progress.quiz.get(str(question.number), 0) + 1 if was_right else 0
-            write_progress(practice.place, progress)
+            with edit_progress(practice.place) as progress:
+                progress.quiz[str(question.number)] = progress.quiz.get(str(question.number), 0) + 1 if was_right else 0
     click.echo(
         f"\n{right} of {asked} answers were right. The next quiz begins with the questions that you answered wrong."
     )

@@ -19,6 +19,7 @@ from backstay.console.templates import command_text
 from backstay.console.text_format import counted, full_moment, moment, read_stamp
 from backstay.console.time_scale import ruler_of
 from backstay.kube.categories import Category, category_of
+from backstay.kube.cluster_uid import why_other_cluster
 from backstay.kube.compare import Change, ObjectChange
 from backstay.kube.compare.redaction import shown
 from backstay.kube.export.deletion_times import deletions
@@ -29,7 +30,6 @@ from backstay.kube.history.accidents import accidents
 from backstay.kube.history.losses import Losses, Scope
 from backstay.kube.history.revisions import revisions_of
 from backstay.kube.objects.revision_times import Moments
-from backstay.kube.safe_access import text
 from backstay.kube.values import Identity
 from backstay.sources import key_text
 from backstay.text.values import Revision
@@ -40,7 +40,10 @@ _MOST_COMPARED = 1500
 """If nothing was deleted in its history, a file is compared with the revision before this number of writes."""
 _NAMED = 4
 _NOBODY_KNOWN = "etcd does not store who deleted something; the API server’s audit log does."
-_OTHER_CLUSTER = "The running etcd belongs to another cluster. To choose an etcd, start the console with `--endpoints`."
+_OTHER_CLUSTER = (
+    "The running etcd looks like another cluster",
+    "To choose an etcd, start the console with --endpoints.",
+)
 _SIGNS = {
     Change.CREATED: ("+", "new"),
     Change.DELETED: ("−", "gone"),
@@ -133,8 +136,9 @@ def page(visit: Visit) -> Answer:
             lambda: compare(before, after, wanted or None),
         )
         frame = {**_frame(visit, before, after, first, last), "words": words}
-        if last.is_running and len({_cluster_uid(before), _cluster_uid(after)} - {""}) > 1:
-            visit.remarks += (_OTHER_CLUSTER,)
+        doubt = why_other_cluster(before.objects, after.objects) if last.is_running else ""
+    if doubt:
+        visit.remarks += (f"{doubt[0].upper()}{doubt[1:]}.",)
     if (change := wanted_change(visit)) is not None:
         kind = visit.given("kind")
         entries = [other.entry for other in found.differences if kind in ("", other.identity.group_resource)]
@@ -143,9 +147,9 @@ def page(visit: Visit) -> Answer:
     focus = wanted or (next(iter(found.namespaces)) if len(found.namespaces) == 1 else "")
     gone = [difference for difference in found.differences if _is_gone(difference, focus)]
     others = [difference for difference in found.differences if not _is_gone(difference, focus)]
-    heading, details = _heading(found, wanted)
+    heading, details = _OTHER_CLUSTER if doubt else _heading(found, wanted)
     return visit.page(
-        "changes.html", heading, **frame, heading=heading, details=details, found=found,
+        "changes.html", heading, **frame, heading=heading, details=details, found=found, is_other_cluster=bool(doubt),
         counts={change.value: found.counts[change] for change in Change},
         focus=focus, groups=_groups(visit, gone, focus), gone=len(gone),
         held=[(difference, target_of(visit, difference.entry, first, last)) for difference in found.differences if difference.held],
@@ -163,11 +167,6 @@ def _frame(visit: Visit, before: State, after: State, first: Moment, last: Momen
         ruler = ruler_of(visit, after, first, last, names=("from", "to"))
     revisions = int(before.objects.revision), int(after.objects.revision)
     return {"current": "changes", "ruler": ruler, "first": first, "last": last, "revisions": revisions}
-
-
-def _cluster_uid(state: State) -> str:
-    found = state.objects.get(state.objects.find("namespaces"), "kube-system")
-    return text(found.json, "metadata", "uid") if found is not None else ""
 
 
 def _kind_words(visit: Visit) -> Words:

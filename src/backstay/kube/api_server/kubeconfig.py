@@ -121,10 +121,10 @@ def _read(file: Path) -> dict[str, Any]:
     try:
         document = load_yaml(read_small(file, _LARGEST_BYTES))
     except (OSError, ValueError) as problem:
-        raise _unusable("the kubeconfig cannot be read", [file], why=str(problem)) from problem
+        raise _malformed("the kubeconfig cannot be read", file, why=str(problem)) from problem
     if not isinstance(document, dict):
         why = "the file is empty" if document is None else "it has no `clusters:`, `users:` and `contexts:`"
-        raise _unusable("the file is not a kubeconfig", [file], why=why)
+        raise _malformed("the file is not a kubeconfig", file, why=why)
     return document
 
 
@@ -206,6 +206,11 @@ def _plugin(entry: object, server: str, authority: str, cluster: Mapping[str, An
         told,
         str(entry.get("installHint") or ""),
     )
+
+
+def _malformed(what: str, file: Path, *, why: str) -> errors.BackstayError:
+    next_step = "check the file and its permissions, or name another one with --kubeconfig"
+    return errors.CONFIGURATION_INVALID.error(what, where=str(file), why=why, next_step=next_step)
 
 
 def _unusable(what: str, files: list[Path], *, why: str = "", next_step: str = "") -> errors.BackstayError:

@@ -48,14 +48,17 @@ def find_supervisor(lab_dir: LabDirectory) -> Supervisor | None:
     )
 
 
-def start_supervisor(lab_dir: LabDirectory, *, is_owned: bool) -> Supervisor:
-    """Start the supervisor and join its namespaces. If `is_owned`, the supervisor ends with this process. Raises `LAB_FAILED`."""
+def start_supervisor(lab_dir: LabDirectory, *, is_owned: bool, is_isolated: bool = True) -> Supervisor:
+    """Start the supervisor and join its namespaces. Raises `LAB_FAILED`.
+
+    If `is_owned`, the supervisor ends with this process. Unless `is_isolated`, it stays in the namespaces of this process.
+    """
     before = read_supervisor(lab_dir)
     is_inside = before is not None and bool(before["room"]) and before["room"] == linux_namespaces.room_of()
     (lab_dir.behind / FILE).unlink(missing_ok=True)
     settings = read_settings(lab_dir)
     assert settings is not None
-    words = [*(["owned"] if is_owned else []), *(["inside"] if is_inside else [])]
+    words = [*(["owned"] if is_owned else []), *(["inside"] if is_inside or not is_isolated else [])]
     kept = {name: text for name, text in os.environ.items() if not name.startswith("BACKSTAY_")}
     with (lab_dir.behind / "supervisor.log").open("ab") as log:
         process = subprocess.Popen(

@@ -19,8 +19,9 @@ from typing import Any, Self
 from backstay.etcd import Client, ConnectionOptions, Credentials
 from backstay.kube.encryption import Decryption, read_configuration, secretbox
 from backstay.kube.encryption.providers import KeyProvider, NamedKey
-from backstay.kube.objects import Settings, open_objects
+from backstay.kube.objects import Choice, Settings, open_objects
 from backstay.kube.resources import Resource
+from backstay.kube.safe_access import text
 from backstay.kube.values import JsonObject, KubernetesObject
 from backstay.sources.live import LiveSource
 
@@ -84,6 +85,17 @@ class ObjectStore:
                 if head.identity.namespace == name:
                     self._client.kv.delete_range(head.key)
         self._client.kv.delete_range(self.objects.layout.key(resource, name, where))
+        if resource.resource in ("namespaces", "persistentvolumeclaims"):
+            self._release_volumes()
+
+    def _release_volumes(self) -> None:
+        """Mark the volumes whose claim is gone, as Kubernetes' volume controller does."""
+        volumes = self.objects.find("persistentvolumes")
+        claims = self.objects.find("persistentvolumeclaims")
+        for volume in list(self.objects.objects(Choice(volumes))):
+            name, namespace = (text(volume.json, "spec", "claimRef", field) for field in ("name", "namespace"))
+            if volume.json is not None and name and self._find(claims, name, namespace) is None:
+                self._write(volumes, {**volume.json, "status": {"phase": "Released"}}, volume.identity.name, "")
 
     def address_of(self, wanted: JsonObject, namespace: str) -> tuple[Resource, str, str]:
         """The resource, name and namespace of a document. Raises `Refused`."""

@@ -5,10 +5,13 @@
 
 from __future__ import annotations
 
+import fcntl
 import json
+from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import asdict, dataclass, field
 
-from backstay.durable import LocalDisk, durable_file
+from backstay.durable import LocalDisk, durable_file, translated
 from backstay.lab.state.directories import LabsDirectory
 
 VERSION = 1
@@ -52,8 +55,13 @@ def read_progress(labs_dir: LabsDirectory) -> Progress:
         return Progress()
 
 
-def write_progress(labs_dir: LabsDirectory, progress: Progress) -> None:
-    """Save the progress atomically. Raises the errors of the disk."""
+@contextmanager
+def edit_progress(labs_dir: LabsDirectory) -> Iterator[Progress]:
+    """Read the progress, and save what the block makes of it. Other terminals wait meanwhile. Raises the errors of the disk."""
     labs_dir.directory.mkdir(mode=0o700, parents=True, exist_ok=True)
-    with durable_file(LocalDisk(), labs_dir.progress, replaces=True) as file:
-        file.write([json.dumps({"version": VERSION, **asdict(progress)}, indent=1).encode()])
+    with translated(labs_dir.progress), (labs_dir.directory / ".progress.lock").open("a") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        progress = read_progress(labs_dir)
+        yield progress
+        with durable_file(LocalDisk(), labs_dir.progress, replaces=True) as file:
+            file.write([json.dumps({"version": VERSION, **asdict(progress)}, indent=1).encode()])

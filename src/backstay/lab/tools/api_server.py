@@ -133,6 +133,7 @@ def handler(store: Store, objects: Objects | None) -> type[http.server.BaseHTTPR
 
     class Handler(http.server.BaseHTTPRequestHandler):
         protocol_version = "HTTP/1.1"
+        disable_nagle_algorithm = True  # headers and body are written separately
 
         def do_GET(self) -> None:
             status, body = 200, b"ok"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from pathlib import Path
 
 import click
@@ -12,8 +13,11 @@ from backstay.cli.options.shared import chosen_file, config_option, switch_optio
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.tables import printable
 from backstay.config.model import Configuration
-from backstay.config.parser import Reading, check_file
+from backstay.config.parser import Reading, check_file, text_with_newlines
+from backstay.config.problems import Mistake
+from backstay.config.toml_lines import line_of, lines_of_keys
 from backstay.errors import ExitStatus
+from backstay.errors.suggest import OWN, suggest
 from backstay.text.plural import counted
 
 
@@ -31,15 +35,44 @@ from backstay.text.plural import counted
 def check(call: Call, *, file: str, config: str, test_alert: bool) -> int:
     """Read FILE, or the usual configuration, and list every mistake with its line, the expected value, and a suggestion.
 
-    Only the file is checked: the command contacts no cluster and no storage. The exit status is 2 if there are mistakes, and 3 if
-    --test-alert could not send its message.
+    If the key file that a repository names as `identity` is on this host, the command checks that it fits the repository.
+    It contacts nothing else. The exit status is 2 if there are mistakes, and 3 if --test-alert could not send its message.
     """
     path = chosen_file(file or config)
     reading = check_file(path)
+    if reading.configuration is not None and (mistakes := tuple(_wrong_keys(path, reading.configuration, call))):
+        reading = Reading(configuration=None, mistakes=mistakes)
     call.show(_reading_plain(path, reading), lambda: _reading_text(path, reading))
     if reading.configuration is None:
         return ExitStatus.USAGE
     return _test_alert(reading.configuration, call) if test_alert else ExitStatus.OK
+
+
+def _wrong_keys(path: Path, configuration: Configuration, call: Call) -> Iterator[Mistake]:
+    """The settings `identity` whose key does not open its repository. Warns of those that could not be checked."""
+    entries = [entry for entry in configuration.repositories.values() if entry.identity is not None]
+    if not entries:
+        return
+    from backstay.resolve.configured_keys import check_identities
+    from backstay.resolve.repositories import Access
+
+    with call.reporting.waiting("checking the keys"):
+        results = check_identities(entries, Access.from_arguments((), call.environment))
+    if absent := [entry.name for entry in entries if entry.name not in results]:
+        call.reporting.note(f"not checked, because it is not on this host: the key of {', '.join(absent)}")
+    lines = lines_of_keys(text_with_newlines(path.read_bytes()))
+    for name, result in results.items():
+        key = ("repositories", name, "identity")
+        if isinstance(result, errors.BackstayError):
+            call.reporting.warn(f"the key of {name} was not checked: {result}")
+        elif not result:
+            yield Mistake(
+                line=line_of(lines, key),
+                key=".".join(key),
+                problem=f"{configuration.repositories[name].identity} does not open this repository",
+                expected=f"the key of a recipient that `{suggest(OWN, 'backstay recipient list {}', name)}` shows",
+                suggestion="name such a key, or add this one with `backstay recipient add`",
+            )
 
 
 def _test_alert(configuration: Configuration, call: Call) -> ExitStatus:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import sys
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 
@@ -170,7 +170,7 @@ def command(
         call.reporting.note(reason)
     if not places:
         places, cluster, tier, alert = _asked(cluster, tier or (_TIER if changes else ""), alert)
-    repositories = _named(places)
+    repositories = named_locations(places)
     directory = (keys or file.parent).absolute()
     kept = Keys(directory / "operator.key", {name: directory / f"recovery-{name}.txt" for name in repositories})
     settings = _cluster_settings(reached, cluster or _CLUSTER, tier or _TIER, repositories, kept.operator)
@@ -198,7 +198,7 @@ def command(
         make_repositories(
             repositories, kept, access, call.reporting, recipients=recipients, single_writer=single_writer
         )
-        _tell_shared_disk(repositories, host_root(environment), call.reporting)
+        tell_shared_disk(repositories, host_root(environment), call.reporting)
         write_durable(LocalDisk(), file, text.encode(), mode=0o644)  # other users may read it: it has no secret
         if alert.strip():
             send_test(read_receiver(alert), cluster or _CLUSTER, environment, call.reporting)
@@ -226,7 +226,8 @@ def _exists_error(file: Path) -> errors.BackstayError:
     return errors.TARGET_EXISTS.error(
         f"the file `{file}` already exists, and this command does not change existing files",
         where=str(file),
-        next_step="specify another file name, or edit the existing file and check it with `backstay config check FILE`",
+        next_step="to add a repository, run `backstay config add --to REPO`. For other changes, such as the schedule, edit the "
+        "file, and run `backstay config check` and `sudo backstay deploy systemd --start`. Or specify another file name",
     )
 
 
@@ -270,14 +271,15 @@ def _asked(cluster: str, tier: str, alert: str) -> tuple[tuple[str, ...], str, s
     return (location,), cluster, tier, alert
 
 
-def _named(locations: Sequence[str]) -> dict[str, str]:
-    """Locations by name, directories as absolute paths."""
+def named_locations(locations: Sequence[str], taken: Collection[str] = ()) -> dict[str, str]:
+    """The values of --to by name, directories as absolute paths. Other repositories already have the names in `taken`."""
     found: dict[str, str] = {}
-    for number, written in enumerate(locations):
+    stem = "repository" if taken else "place"  # scripts rely on the names that `config init` gives
+    for number, written in enumerate(locations, start=len(taken)):
         name, separator, location = written.partition("=")
         if not separator or "/" in name:
-            name, location = PLACES[number] if number < len(PLACES) else f"place-{number + 1}", written
-        if name in found:
+            name, location = PLACES[number] if number < len(PLACES) else f"{stem}-{number + 1}", written
+        if name in found or name in taken:
             raise errors.USAGE.error(
                 f"two repositories have the name {name!r}",
                 where="--to",
@@ -319,7 +321,7 @@ def _absolute(path: str) -> str:
     return os.path.abspath(path) if path else ""
 
 
-def _tell_shared_disk(repositories: dict[str, str], root: Path, reporting: Reporting) -> None:
+def tell_shared_disk(repositories: dict[str, str], root: Path, reporting: Reporting) -> None:
     """Name the directories that are on the disk of the system. Often another disk should be mounted there."""
     directories = [
         Path(parsed.path) for parsed in map(parse_location, repositories.values()) if parsed.scheme == "file"

@@ -15,9 +15,11 @@ from backstay import errors
 from backstay.cli.commands.kube.options import KubeSettings, kube_options
 from backstay.cli.context import Call, own_command
 from backstay.errors.suggest import READ_ONLY, Command, fragment, suggest
+from backstay.lab.isolation.console_socket import claim_socket
 from backstay.text.values import Revision
 
 if TYPE_CHECKING:
+    from backstay.console.server import Console
     from backstay.console.site import Site
 
 _PORT = 23790
@@ -39,9 +41,10 @@ _PORT = 23790
 )
 @click.option("--show-secrets", is_flag=True, help="Show the values of Secrets too.")
 @click.option("--no-browser", is_flag=True, help="Print the link, but do not open a browser.")
+@click.option("--page", default="", hidden=True, help="For `demo`: the page to which the link leads.")
 @click.argument("source", required=False, default="")
 def command(
-    call: Call, *, source: str, port: int | None, show_secrets: bool, no_browser: bool, kube: KubeSettings
+    call: Call, *, source: str, port: int | None, show_secrets: bool, no_browser: bool, page: str, kube: KubeSettings
 ) -> None:
     """Open a cluster's past in the browser: its backups, and the stored objects and changes.
 
@@ -74,16 +77,18 @@ def command(
     if len(site.datasets) == 1:  # the list of clusters needs only a few of them
         compile_templates()
     gc.freeze()  # otherwise the collector walks all modules and templates again and again while an index is made
-    asyncio.run(_serve(site, call, environment, port, opens=not no_browser))
+    asyncio.run(_serve(site, call, environment, port, page=page, opens=not no_browser))
 
 
-async def _serve(site: Site, call: Call, environment: Mapping[str, str], port: int | None, *, opens: bool) -> None:
+async def _serve(
+    site: Site, call: Call, environment: Mapping[str, str], port: int | None, *, page: str, opens: bool
+) -> None:
     from backstay.console.server import Console
 
     found = 0
 
     def address(token: str) -> str:
-        return f"http://127.0.0.1:{found}/?token={quote(token)}"
+        return f"http://127.0.0.1:{found}/{quote(page)}?token={quote(token)}"
 
     def renewed(token: str) -> None:
         call.reporting.note(
@@ -92,12 +97,7 @@ async def _serve(site: Site, call: Call, environment: Mapping[str, str], port: i
 
     console = Console(site, renewed, environment)
     try:
-        try:
-            found = await console.listen(_PORT if port is None else port)
-        except errors.BackstayError:
-            if port is not None:
-                raise
-            found = await console.listen(0)
+        found = await _listen(console, call, port)
         url = address(console.guard.token)
         is_remote = bool(call.environment.get("SSH_CONNECTION"))
         tunnel = _tunnel(call, found)
@@ -117,6 +117,19 @@ async def _serve(site: Site, call: Call, environment: Mapping[str, str], port: i
         await _until_interrupted()
     finally:
         await console.close()
+
+
+async def _listen(console: Console, call: Call, port: int | None) -> int:
+    if (of_lab := claim_socket(call.environment)) is not None:
+        if port:
+            call.reporting.note("--port is ignored, because a browser can reach only one port of a lab")
+        return await console.listen_on(of_lab)
+    try:
+        return await console.listen(_PORT if port is None else port)
+    except errors.ListeningFailed:
+        if port is not None:
+            raise
+        return await console.listen(0)
 
 
 async def _until_interrupted() -> None:

@@ -14,7 +14,7 @@ from backstay.cli.options.shared import given_flags
 from backstay.console.responses import Options, Words
 from backstay.resolve.repositories import Access
 
-_OWN = frozenset(("source", "port", "no_browser", "show_secrets", "passphrase", "at", "cluster", "revision"))
+_OWN = frozenset(("source", "port", "no_browser", "page", "show_secrets", "passphrase", "at", "cluster", "revision"))
 _REPORTING = frozenset(("output", "quiet", "log_format", "progress"))
 _REPOSITORY = frozenset(("identity", "state_dir", "config", "limit_upload", "limit_download"))
 _KUBE = frozenset(("encryption_config", "kms_keys", "kms_socket", "kubernetes_version", "prefix"))

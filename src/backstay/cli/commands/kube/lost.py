@@ -69,6 +69,7 @@ def lost(
     To see every difference, also in objects that controllers create, use `backstay kube diff`.
     """
     from backstay.cli.output import object_changes as render
+    from backstay.kube.cluster_uid import why_other_cluster
     from backstay.kube.compare import Change, shown
     from backstay.kube.export.deletion_times import deletions
     from backstay.kube.export.lost import lost
@@ -85,6 +86,7 @@ def lost(
             kube, first, Scope(requests=requests, namespace=namespace, overwritten=named), call.reporting
         )
     with kube.both(first, last, call.reporting, at_second=str(to_revision) if to_revision else None) as (before, after):
+        doubt = why_other_cluster(before, after) if last == _LIVE else ""
         resources, names = compared(types, before, after, namespace)
         answer = lost(before, after, resources=resources, namespace=namespace, names=names)
         for change in awaited(answer.changes, call.reporting, "comparing"):
@@ -106,7 +108,7 @@ def lost(
                 color=colours,
             )
         click.echo(_ending(answer, counts))
-        if counts[Change.DELETED]:
+        if counts[Change.DELETED] and not doubt:
             click.echo(f"\nbring it back: {_restoring(first, _LIVE if to_revision else last, namespace, kube)}")
     else:
         call.show(
@@ -122,6 +124,8 @@ def lost(
             },
             lambda: "",
         )
+    if doubt:
+        call.reporting.warn(f"{doubt}. To choose an etcd, add --endpoints")
     if is_absent:
         return ExitStatus.USAGE
     is_lost = any(counts[kind] for kind in Change if kind is not Change.CREATED)

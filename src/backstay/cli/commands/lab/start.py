@@ -21,6 +21,7 @@ from backstay.lab.cluster.launcher import Supervisor, find_supervisor
 from backstay.lab.cluster.settings import BACKSTAY
 from backstay.lab.current import Current
 from backstay.lab.definition import NAMES, Lab, load
+from backstay.lab.isolation import console_socket
 from backstay.lab.lifecycle import Practice, Start
 from backstay.lab.shell import real_etcd, shell_command, shell_environment
 from backstay.lab.state.attempt import now
@@ -93,7 +94,8 @@ def resume(call: Call, *, name: str | None, length: str, no_shell: bool) -> None
     is_inside = before is not None and output.is_inside(before.place)
     options = _start_options(None, length, is_owned=not (no_shell or is_inside))
     is_there = before is not None and find_supervisor(before.place) is not None
-    current, supervisor = practice.resume(options, name or "")
+    console = _console_socket(call)
+    current, _ = practice.resume(options, name or "")
     change = output.last_change(current.place.host)
     told = f"Your clock is at {output.clock(current.attempt.seconds(now()))}. {change}".rstrip()
 
@@ -104,7 +106,7 @@ def resume(call: Call, *, name: str | None, length: str, no_shell: bool) -> None
 
     call.show(_data(current), text)
     if not (no_shell or is_inside or call.output is not Format.TABLE):
-        _shell(practice, current, supervisor, is_owner=not is_there)
+        _shell(practice, current, console, is_owner=not is_there)
 
 
 @own_command(examples="backstay lab reset\nbackstay lab reset exam --yes", asks=True)
@@ -161,11 +163,12 @@ def _until(length: str) -> float:
 
 def _begin(practice: Practice, lab: Lab, options: Start, call: Call) -> None:
     begun = time.monotonic()
+    console = _console_socket(call)
     current, supervisor = practice.begin(lab, options, output.Steps(call.reporting))
     took = time.monotonic() - begun
     call.show(_data(current), lambda: _opening(current, supervisor, took))
     if options.is_owned and call.output is Format.TABLE:
-        _shell(practice, current, supervisor, is_owner=True)
+        _shell(practice, current, console, is_owner=True)
 
 
 def _opening(current: Current, supervisor: Supervisor, took: float) -> str:
@@ -182,14 +185,22 @@ def _opening(current: Current, supervisor: Supervisor, took: float) -> str:
     return "\n".join(lines)
 
 
-def _shell(practice: Practice, current: Current, supervisor: Supervisor, *, is_owner: bool) -> None:
+def _console_socket(call: Call) -> int:
+    """The descriptor of a socket outside the lab, which stays open until the command ends. Call this before entering the lab."""
+    return click.get_current_context().with_resource(console_socket.open_socket(call.environment)).fileno()
+
+
+def _shell(practice: Practice, current: Current, console: int, *, is_owner: bool) -> None:
     """Open a shell in the lab. If `is_owner` is true, the lab is paused when the user leaves this shell."""
     environment = shell_environment(current.lab, current.place, current.settings, invocation.current().environment)
+    environment[console_socket.VARIABLE] = str(console)
     if current.attempt.is_blind:
         environment["LAB_NAME"] = "lab"
     before = signal.signal(signal.SIGINT, signal.SIG_IGN)  # Ctrl-C is for the programs in the shell
     try:
-        subprocess.run(shell_command(current.place), cwd=current.place.host, env=environment, check=False)
+        subprocess.run(
+            shell_command(current.place), cwd=current.place.host, env=environment, pass_fds=[console], check=False
+        )
     finally:
         signal.signal(signal.SIGINT, before)
         latest = practice.current() if is_owner else None

@@ -101,7 +101,7 @@ def command(
     only_plan: bool,
     encryption_config: Path | None,
 ) -> int:
-    """Restore a backup of REPO to a snapshot file, or to a data directory on which etcd starts.
+    """Restore a backup of REPO to a snapshot file, or to a data directory on which etcd starts. REPO may also be a snapshot file.
 
     Without --at, it restores the newest state: the last backup, and the later changes if REPO has an archive of them. The exit
     status is 3 if a gap in the archive hides newer changes. If REPO's index of backups is damaged (exit status 6), --at still
@@ -138,6 +138,11 @@ def command(
             where="--encryption-config",
             next_step="leave out --encryption-config: a restore copies encrypted objects unchanged",
         )
+    if os.path.isfile(call.location):
+        from backstay.cli.commands.restore.snapshot_file import restore_file
+
+        restore_file(call, target, directory, needs_repository=bool(at or cluster or companions or only_plan))
+        return ExitStatus.OK
     if remark := utc_remark(at or "", call.now()):
         call.reporting.note(remark)
     options = directory.directory_options(target) if target else None

@@ -86,7 +86,7 @@ def went_on(scene: Scene) -> str:
 
 
 FACTS = (
-    Fact("the nine objects of production are as they were on Monday", is_back),
+    Fact("the objects of production are as they were on Monday", is_back),
     Fact(
         "the objects that others wrote since lunch exist",
         others_kept,

@@ -1,0 +1,125 @@
+"""`backstay config add`: create a further repository for the existing keys, and add it to backstay.toml."""
+
+from __future__ import annotations
+
+import os
+import socket
+from pathlib import Path
+
+import click
+
+from backstay import errors
+from backstay.backup.init import Founded, InitOptions
+from backstay.cli.commands.config.init import named_locations, next_commands, tell_shared_disk
+from backstay.cli.commands.init import single_writer_option
+from backstay.cli.context import Call, own_command
+from backstay.cli.options.shared import chosen_file, config_option
+from backstay.cli.output.tables import pairs
+from backstay.config.parser import load, read
+from backstay.config.template import with_repository
+from backstay.deploy.deployment import deployment_name
+from backstay.durable import LocalDisk, rewrite, write_durable
+from backstay.resolve.clusters import host_root
+from backstay.resolve.configured_keys import existing_recipients
+from backstay.resolve.new_repository import make_repository
+from backstay.resolve.repositories import Access
+from backstay.resolve.repository_names import named_cluster
+from backstay.text.encoding import decode_text
+
+_BY_HAND = "add the repository to the file yourself, and create it with `backstay init NAME --recovery-kit FILE`"
+
+
+@own_command(
+    examples="""
+    sudo backstay config add --to usb=/mnt/usb/etcd
+    backstay config add --to cloud=s3://bucket/etcd --cluster payments --dry-run
+    """,
+    changes=True,
+)
+@config_option
+@click.option(
+    "--to",
+    "target",
+    required=True,
+    metavar="[NAME=]REPO",
+    help="The new repository: a directory, s3://..., az://..., gs://... or sftp://...",
+)
+@click.option("--cluster", default="", metavar="NAME", help="The cluster, if backstay.toml has several.")
+@click.option(
+    "--keys",
+    type=click.Path(path_type=Path),
+    metavar="DIR",
+    help="The directory for the new recovery kit. Default: the directory of backstay.toml.",
+)
+@single_writer_option
+def command(call: Call, *, config: str, target: str, cluster: str, keys: Path | None, single_writer: bool) -> None:
+    """Create one more repository, and add it to backstay.toml. It gets the backups from now on.
+
+    The keys of the cluster's first repository, such as operator.key, open the new one too. They need not be on this host.
+    Only the recovery kit is new. Run the command on a host that makes the backups.
+    """
+    given_file = chosen_file(config)
+    file = given_file.resolve()
+    configuration = load(file)
+    chosen = named_cluster(configuration, cluster, file)
+    ((name, location),) = named_locations([target], configuration.repositories).items()
+    access = Access.from_arguments((), call.environment).of(configuration)
+    existing = existing_recipients(chosen.repositories, access, call.reporting)
+    if existing is None:
+        raise errors.KEY_UNAVAILABLE.error(
+            f"this user writes to no encrypted repository of `{chosen.name}` that answers, so there are no keys to take over",
+            next_step=f"run the command with sudo, on a host that makes the backups. Or {_BY_HAND}",
+        )
+    model, recipients = existing
+    text = _extended_text(file, chosen.name, name, location, model.identity)
+    kit = (keys or file.parent).absolute() / f"recovery-{name}.txt"
+    if kit.exists():
+        raise errors.TARGET_EXISTS.error(
+            f"the key file `{kit}` exists, and this command does not overwrite keys",
+            next_step="specify another name with `--to NAME=REPO`, or another directory with --keys",
+        )
+
+    def save_kit(_: Founded, kit_text: str) -> None:
+        write_durable(LocalDisk(), kit, kit_text.encode())
+
+    labels = [recipient.label for recipient in recipients]
+    rows = [
+        ("Would add" if call.dry_run else "Added", f"{name} at {location}"),
+        ("Opened by", f"the keys of {model.name}: {', '.join(labels)}"),
+    ]
+    ending = "Nothing was written."
+    if not call.dry_run:
+        options = InitOptions(
+            writer_label=socket.gethostname() or "this host", inherited=recipients, single_writer=single_writer
+        )
+        make_repository(location, options, access, call.reporting, save_kit)
+        rewrite(LocalDisk(), file, text.encode())
+        tell_shared_disk({name: location}, host_root(call.environment), call.reporting)
+        if "://" in location:
+            call.reporting.note(
+                f"if /etc/backstay/{deployment_name(chosen.name)}.env exists, add this storage's credentials to it"
+            )
+        rows.append(("Move away", f"{kit} is for emergencies: print it and lock it away"))
+        ending = "\n  ".join(["Next:", *next_commands(given_file, chosen.name)])
+    result = {
+        "file": str(file),
+        "name": name,
+        "location": location,
+        "recipients": labels,
+        "recovery_kit": str(kit),
+        "written": not call.dry_run,
+    }
+    call.show(result, lambda: f"{pairs(rows)}\n\n{ending}")
+
+
+def _extended_text(file: Path, cluster: str, name: str, location: str, identity: Path | None) -> str:
+    """The new text of `file`. Raises `USAGE` now, while no repository has been created."""
+    if not os.access(file.parent, os.W_OK):
+        raise errors.USAGE.error(f"this user cannot change `{file}`", next_step="run the command with sudo")
+    try:
+        text = with_repository(decode_text(file.read_bytes()), cluster, name, location, str(identity or ""))
+    except ValueError as problem:
+        raise errors.USAGE.error(f"backstay cannot edit `{file}`", why=str(problem), next_step=_BY_HAND) from problem
+    if mistakes := read(text.encode()).mistakes:
+        raise errors.USAGE.error(f"`{name}` cannot be added", why=mistakes[0].problem, next_step=mistakes[0].suggestion)
+    return text

@@ -1,0 +1,48 @@
+"""`backstay restore FILE`: hands a snapshot file over to the command that restores such files."""
+
+from __future__ import annotations
+
+import click
+
+from backstay import errors
+from backstay.cli.commands.restore.data_dir import DirectoryOptions
+from backstay.cli.commands.snapshot import restore, save
+from backstay.cli.options.repository import RepositoryCall
+
+
+def restore_file(call: RepositoryCall, target: str, directory: DirectoryOptions, *, needs_repository: bool) -> None:
+    """Run `snapshot restore` if `target` is a directory, else `snapshot save --from`, which unpacks and verifies the file."""
+    if needs_repository:
+        raise errors.USAGE.error(
+            f"`{call.location}` is a file, but --at, --cluster, --companions and --plan need a repository",
+            next_step="leave out these options; --dry-run shows the plan for a file",
+        )
+    words = [f"--identity={file}" for file in call.access.identity_files]
+    if call.dry_run:
+        words.append("--dry-run")
+    if directory.directory_options(target) is None:
+        command = save.command
+        words += [f"--from={call.location}", "--", target]
+    else:
+        command = restore.command
+        words += [*_directory_words(target, directory), "--", call.location]
+    own = click.get_current_context()
+    with command.make_context(own.info_name, words, parent=own.parent) as ctx:
+        command.invoke(ctx)
+
+
+def _directory_words(target: str, directory: DirectoryOptions) -> list[str]:
+    values = {
+        "--all-members" if directory.all_members else "--data-dir": target,
+        "--name": directory.name,
+        "--initial-cluster": directory.initial_cluster,
+        "--initial-cluster-token": directory.initial_cluster_token,
+        "--initial-advertise-peer-urls": directory.initial_advertise_peer_urls,
+        "--wal-dir": directory.wal_dir,
+        "--bump-revision": directory.bump_revision,
+        "--mark-compacted": bool(directory.bump_revision),
+        "--keep-revision": directory.keep_revision,
+        "--lease": directory.leases,
+        "--clear-alarms": directory.clear_alarms,
+    }
+    return [f"{option}={value}" for option, value in values.items() if value is not None]

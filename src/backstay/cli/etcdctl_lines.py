@@ -1,0 +1,72 @@
+"""Recognises a command line of etcdctl that would be an error for backstay's own commands. It then runs as `backstay ctl`.
+
+    put a 1, member list    backstay has no such command
+    get a, get / --prefix   backstay's `get` needs SOURCE and KEY, and has no such option
+    check perf              there is no repository of that name
+
+`get a b` stays backstay's: if a mistyped SOURCE were read as a range of keys, the command would succeed with a wrong answer.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Sequence
+from pathlib import Path
+
+import click
+
+from backstay import errors
+from backstay.cli.command_groups import spell_out_switches
+from backstay.cli.invocation import Invocation
+
+
+def is_for_ctl(ctx: click.Context, words: Sequence[str], own: click.Command | None) -> bool:
+    """`words` begin with the name of a command, and `own` is backstay's command of that name."""
+    name, *rest = words
+    if own is None:
+        return name in _ctl().list_commands(ctx)
+    if name == "check":
+        return bool(rest) and rest[0] in ("perf", "datascale") and not _is_source(ctx, rest[0])
+    if name != "get":
+        return False
+    arguments = _arguments(ctx, own, rest)
+    if arguments is not None and len(arguments) != 1:
+        return False
+    keys = _arguments(ctx, _ctl().get_command(ctx, name) or own, rest)
+    return keys is not None and bool(keys) and not _is_source(ctx, keys[0])
+
+
+def _ctl() -> click.Group:
+    from backstay.cli.commands.ctl.command_table import command
+
+    return command
+
+
+def _arguments(ctx: click.Context, command: click.Command, words: Sequence[str]) -> list[str] | None:
+    """The words that are not options or their values; None if `command` lacks one of the options."""
+    options: list[click.Parameter] = [parameter for parameter in command.params if isinstance(parameter, click.Option)]
+    only_options = click.Command(command.name, params=options)
+    parser = only_options.make_parser(click.Context(only_options, parent=ctx))
+    try:
+        _, arguments, _ = parser.parse_args(spell_out_switches(options, words))
+    except click.UsageError:
+        return None
+    return arguments
+
+
+def _is_source(ctx: click.Context, word: str) -> bool:
+    """Whether `word` names something with keys. An ordinary directory does not: `/` is the most common prefix."""
+    from backstay.repository.object_names import DESCRIPTION
+    from backstay.resolve.repository_names import look_up
+    from backstay.sources.open import LIVE
+
+    location = word.partition("@")[0]
+    if location == LIVE or "://" in word or os.path.isfile(word):
+        return True
+    if location and any(os.path.exists(os.path.join(location, part)) for part in (DESCRIPTION, "member", "snap/db")):
+        return True
+    invocation = ctx.find_object(Invocation)
+    try:
+        return look_up(location, "", invocation.environment if invocation else {}, Path()) is not None
+    except (errors.BackstayError, OSError):
+        return False

@@ -1,0 +1,18 @@
+"""Tells clusters apart by the uid of their namespace kube-system, which nobody can delete."""
+
+from __future__ import annotations
+
+from backstay.kube.objects import Objects
+from backstay.kube.safe_access import text
+
+
+def why_other_cluster(before: Objects, after: Objects) -> str:
+    """Why `after` does not look like a later state of `before`; empty if it does, or if that is unknown."""
+    old, new = (objects.get(objects.find("namespaces"), "kube-system") for objects in (before, after))
+    if old is None:
+        return ""
+    opening = f"the {after.source.describe()} looks like another cluster, or has lost all its data"
+    if new is None:
+        return f"{opening}: it has no namespace kube-system"
+    uids = {text(namespace.json, "metadata", "uid") for namespace in (old, new)} - {""}
+    return f"{opening}: its namespace kube-system has another uid" if len(uids) > 1 else ""

@@ -1,0 +1,117 @@
+"""The sample cluster of `backstay demo`, and the commands of its story.
+
+It is the control plane of the labs, in a temporary directory: `backstay serve` is its etcd, and its API server is a stand-in. It
+has no network of its own, so that a browser can reach the console. The labs' fence keeps its commands from every other server.
+"""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+import tempfile
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import NamedTuple
+
+from backstay import errors
+from backstay.errors.suggest import OWN, suggest
+from backstay.lab.cluster import control_plane
+from backstay.lab.cluster.launcher import start_supervisor, stop_supervisor
+from backstay.lab.cluster.scene import Scene
+from backstay.lab.cluster.settings import make_settings
+from backstay.lab.isolation import process_marks
+from backstay.lab.shell import write_kubeconfig
+from backstay.lab.state.directories import LabDirectory
+
+_MODULES = {"backstay": "backstay", "kubectl": "backstay.lab.tools.kubectl"}
+
+
+class Chapter(NamedTuple):
+    """A part of the story, with command lines as a person would type them."""
+
+    title: str
+    lines: tuple[str, ...]
+
+
+STORY = (
+    Chapter(
+        "Set up encrypted backups to two repositories",
+        ("backstay config init --cluster shop --to backups --to nas", "backstay run --now", "backstay status"),
+    ),
+    Chapter(
+        "Somebody deletes a namespace, and the backups go on",
+        ("kubectl delete namespace production", "backstay run --now"),
+    ),
+    Chapter(
+        "Bring it back, while the cluster keeps running",
+        ("backstay kube restore near -n production --yes",),
+    ),
+)
+CHANGES_PAGE = "shop/changes"
+TO_TRY = (
+    suggest(OWN, "backstay list near"),
+    suggest(OWN, "backstay kube get near pods -A"),
+    suggest(OWN, "backstay kube top near"),
+)
+
+
+class SampleCluster:
+    """A running sample cluster. Commands run in `directory`, with the variables in `environment`."""
+
+    def __init__(self, scene: Scene) -> None:
+        self.directory = scene.host
+        self.environment = {
+            **scene.settings.python,
+            process_marks.INSIDE: str(scene.place.behind),
+            "BACKSTAY_HOST_ROOT": str(scene.host),
+            "BACKSTAY_STATE_DIR": str(scene.path("var/lib/backstay")),
+            "BACKSTAY_CACHE_DIR": str(scene.path("var/cache/backstay")),
+            "KUBECONFIG": str(scene.place.behind / "kubeconfig"),
+        }
+
+    def run(self, line: str) -> str:
+        """Run a line of the story without the user's variables, and return its result. Raises `LAB_FAILED`."""
+        home = str(self.directory)
+        done = subprocess.run(
+            command_of(line),
+            cwd=self.directory,
+            env={**self.environment, "PATH": os.defpath, "HOME": home, "TMPDIR": home},
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            text=True,
+            check=False,
+        )
+        if done.returncode != 0:
+            raise errors.LAB_FAILED.error(
+                f"the demo has failed: `{line}` ended with status {done.returncode}",
+                why=done.stdout + done.stderr,
+                next_step="check that the directory for temporary files has 300 MB free; otherwise report this as a bug",
+            )
+        return done.stdout.replace(f"{home}/", "").rstrip()
+
+
+def command_of(line: str) -> list[str]:
+    """The program and the arguments for a line of the story."""
+    program, *arguments = line.split()
+    return [sys.executable, "-P", "-m", _MODULES[program], *arguments]
+
+
+@contextmanager
+def sample_cluster() -> Iterator[SampleCluster]:
+    """Start the cluster. Its processes and files are gone after the block. Raises `LAB_FAILED`."""
+    with tempfile.TemporaryDirectory(prefix="backstay-demo-") as directory:
+        lab_dir = LabDirectory(Path(directory).resolve())
+        lab_dir.make()
+        settings = make_settings(
+            lab_dir, None, port_names=("client", "peer", "api-server"), scheme="https", look_seconds=0.3
+        )
+        write_kubeconfig(lab_dir, settings)
+        try:
+            start_supervisor(lab_dir, is_owned=True, is_isolated=False)
+            scene = Scene(lab_dir, settings)
+            control_plane.set_up(scene, "before")
+            yield SampleCluster(scene)
+        finally:
+            stop_supervisor(lab_dir)
