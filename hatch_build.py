@@ -43,9 +43,9 @@ class NativeExtension(BuildHookInterface[Any]):
             return
         root = Path(self.root)
         if version != "editable":
-            write_pages = runpy.run_path(str(root / "tools" / "manpages.py"))["write_pages"]
-            for page in write_pages(root / "build" / "man"):
-                build_data["shared_data"][str(page)] = f"share/man/man1/{page.name}"
+            write_page = runpy.run_path(str(root / "tools" / "manpages.py"))["write_single_page"]
+            page = write_page(root / "build" / "man")
+            build_data["shared_data"][str(page)] = f"share/man/man1/{page.name}"
         output = root / "build" / "native"
         output.mkdir(parents=True, exist_ok=True)
         try:

@@ -36,6 +36,7 @@ LOCKS: dict[str, tuple[str, tuple[str, ...]]] = {
         " The oldest dependencies that we promise to work with, extras included.",
         ("pyproject.toml", "--all-extras", "--resolution=lowest-direct"),
     ),
+    "docs.lock": (" What `make docs` needs: in an environment of its own.", ("--group=pyproject.toml:docs",)),
     "foreign-clients.lock": (
         " Clients that others wrote, for tests: in an environment of their own.",
         ("--group=pyproject.toml:foreign-clients",),

@@ -1,7 +1,7 @@
 """Man pages out of the reference pages, which say what `--help` says: `python tools/manpages.py [DIRECTORY]`.
 
-`hatch_build.py` calls this while it makes the wheel, so an installation has `man backstay-run`. Standard library only, for
-nothing else is there then. The pages carry no date: the same source gives the same bytes.
+The packages have a page for each command. The wheel has them all in one, because pipx lists every page that it installs.
+Standard library only, for `hatch_build.py` has nothing else. The pages carry no date: the same source gives the same bytes.
 A page is complete: the options that the reference explains once stand in the page of every command that takes them.
 
     docs/reference/commands.md   ## backstay run       text, usage, tables of options, examples   ->  backstay-run.1
@@ -27,8 +27,8 @@ _SENTENCE = re.compile(r"[.:;](?=\s|$)")
 _ROW = re.compile(r"^\| (.*?[^\\]) \|(?: (.*?) )?\|$")
 
 
-def write_pages(directory: Path, *, root: Path = ROOT) -> list[Path]:
-    """Write a page for every command of the reference; the files."""
+def _sections(root: Path) -> dict[str, str]:
+    """The text of each command in the reference, with the options that it shares with others."""
     texts = {name: text for page in REFERENCE for name, text in _SECTION.findall((root / page).read_text("utf-8"))}
     texts["backstay ctl"] += texts.pop(SHARED)
     groups = {name.lower().replace(" ", "-"): table.strip("\n") for name, table in _GROUP.findall(texts.pop(COMMON))}
@@ -36,7 +36,25 @@ def write_pages(directory: Path, *, root: Path = ROOT) -> list[Path]:
     def tables(line: re.Match[str]) -> str:
         return "\n\n".join(groups[name] for name in _LINK.findall(line[0]))
 
-    texts = {name: _ALSO.sub(tables, text) for name, text in texts.items()}
+    return {name: _ALSO.sub(tables, text) for name, text in texts.items()}
+
+
+def write_single_page(directory: Path, *, root: Path = ROOT) -> Path:
+    """Write `backstay.1` with a section for every command."""
+    texts = _sections(root)
+    lines = list(page("backstay", texts.pop("backstay"), []))
+    for command, text in texts.items():
+        _title, _name, *parts = page(command, text, [])
+        lines += [f".SH {escaped(command)}", *(re.sub(r"^\.SH", ".SS", part) for part in parts)]
+    directory.mkdir(parents=True, exist_ok=True)
+    path = directory / "backstay.1"
+    path.write_text("\n".join(lines) + "\n", encoding="utf-8")
+    return path
+
+
+def write_pages(directory: Path, *, root: Path = ROOT) -> list[Path]:
+    """Write a page for every command of the reference; the files."""
+    texts = _sections(root)
     directory.mkdir(parents=True, exist_ok=True)
     written = []
     for command, text in texts.items():

@@ -27,3 +27,4 @@ jobs:
           persist-credentials: false
       - uses: ./.github/actions/setup
       - run: .ci/run
+      - run: make docs

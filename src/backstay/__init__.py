@@ -8,12 +8,13 @@ from typing import TYPE_CHECKING, Any
 from backstay import moved as moved
 
 if TYPE_CHECKING:
+    from backstay import errors as errors
     from backstay.client import connect as connect
     from backstay.client import connect_async as connect_async
     from backstay.library import Backup as Backup
     from backstay.library import open_source as open_source
 
-__version__ = "0.3.0"
+__version__ = "0.4.0"
 __all__ = ["Backup", "__version__", "connect", "connect_async", "open_source"]
 
 
@@ -27,4 +28,8 @@ def __getattr__(name: str) -> Any:
         from backstay import client
 
         return getattr(client, name)
+    if name == "errors":
+        import importlib
+
+        return importlib.import_module("backstay.errors")
     raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

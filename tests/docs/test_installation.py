@@ -71,7 +71,7 @@ def test_a_line_of_the_readme_installs_backstay(tool: str, place: str, clone: Pa
     answer = json.loads(run([str(installed / "backstay"), "version", "-o", "json"], tmp_path, environment))
     assert answer["implementation"] == native.IMPLEMENTATION
     if tool == "pip install":
-        assert (installed.parent / "share/man/man1/backstay-run.1").is_file()
+        assert ".SH backstay run\n" in (installed.parent / "share/man/man1/backstay.1").read_text()
 
 
 @pytest.mark.parametrize(
@@ -102,4 +102,4 @@ def test_a_build_without_the_extension_gives_a_whole_package_that_says_why(
     with zipfile.ZipFile(wheel) as package:
         assert package.read("backstay/native_absent.txt").decode() == f"{reason}\n"
         assert not [name for name in package.namelist() if name.endswith(".so")]
-        assert any(name.endswith("data/share/man/man1/backstay-run.1") for name in package.namelist())
+        assert any(name.endswith("data/share/man/man1/backstay.1") for name in package.namelist())

@@ -24,11 +24,13 @@ ELSEWHERE = ("console", "kube restore", "doctor", "recover")
 """These need a browser, an API server or a kubelet. Their guides run them; here they are only parsed, by `test_guides.py`."""
 
 
-def test_the_steps_are_those_of_the_help_and_fit_the_first_screen() -> None:
+def test_the_steps_are_those_of_the_help_and_the_demo_is_on_the_first_screen() -> None:
     assert re.findall(r"^# \d\. ([\w ]+)", BLOCK, re.MULTILINE) == list(STEPS)
-    paths = [example.path for examples in STEPS.values() for example in examples]
+    paths = [example.path for examples in STEPS.values() for example in examples if example.path != "demo"]
     assert all(line.startswith(f"sudo backstay {path} ") for line, path in zip(COMMANDS, paths, strict=True))
-    assert len(README.partition("\n## ")[0].splitlines()) <= 40
+    first_screen = README.partition("\n## ")[0]
+    assert len(first_screen.splitlines()) <= 24
+    assert ".png)" in first_screen and "backstay demo" in first_screen
 
 
 def test_the_steps_work_as_typed(

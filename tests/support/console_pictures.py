@@ -1,4 +1,4 @@
-"""Takes the pictures of the console in the README and the guide, from the golden store of a real cluster.
+"""Takes the pictures of the console in the guide, from the golden store of a real cluster.
 
 python -m tests.support.console_pictures          docs/console.png, docs/console-object.png
 """

@@ -1,7 +1,7 @@
-"""What the runs say, as figures and as the table of docs/compatibility.md: test by test, etcd beside backstay.
+"""What the runs say, as figures and as the table of docs/compatibility.md: totals, etcd beside backstay.
 
 A case counts when all members that it started had a store of one member with the real etcd. It counts once: as published
-if it is so there, else in the one-member form. What etcd itself does not pass or skips here judges nobody, and is listed.
+if it is so there, else in the one-member form. What etcd itself does not pass or skips here judges nobody, and is counted apart.
 """
 
 from __future__ import annotations
@@ -15,11 +15,6 @@ from tools.etcd_suite.running import PASSED, SKIPPED, Case, Result, Runner
 
 DOCUMENT = Path(__file__).resolve().parents[2] / "docs" / "compatibility.md"
 BEGIN, END = "<!-- etcd-suite: begin, written by make etcd-suite -->", "<!-- etcd-suite: end -->"
-
-_FORMS = (
-    "In the column *form*, *published* is etcd's unchanged test, and *one-member* is the test with a single member. "
-    "In tests with `V3Discovery` in their names, backstay is only the discovery service."
-)
 
 
 def is_one_member(result: Result, case: Case) -> bool:
@@ -182,14 +177,6 @@ def render(report: Report) -> str:
         ]
         lines.append(f"- tests/{package}: {by_test(wrong)}")
     for package in PACKAGES:
-        lines += ["", f"### tests/{package}, test by test", "", _FORMS, ""]
-        lines += [
-            f"| test | form | cases | passed by etcd {report.version} | passed by backstay |",
-            "|---|---|---|---|---|",
-        ]
-        for row in report.rows:
-            if row.package == package:
-                lines.append(f"| {row.test} | {row.form} | {len(row.cases)} | {row.count(0)} | {row.count(1)} |")
         lines += ["", f"### tests/{package}: what is not counted", ""]
         lines += judges_nobody(report, package)
     return "\n".join(lines) + "\n"
@@ -201,9 +188,9 @@ def judges_nobody(report: Report, package: str) -> list[str]:
     for owner, test, why in report.others:
         if owner == package:
             reasons.setdefault(why, []).append(test)
-    lines = [f"- {why} ({len(tests)}): {', '.join(tests)}" for why, tests in sorted(reasons.items())]
+    lines = [f"- {why}: {len(tests)} tests" for why, tests in sorted(reasons.items())]
     own = [
         name for row in report.rows if row.package == package for name, (real, _) in row.cases.items() if real != PASSED
     ]
-    lines.append(f"- cases that etcd itself does not pass, or skips, in this set-up ({len(own)}): {by_test(own)}")
+    lines.append(f"- cases that etcd itself does not pass, or skips, in this set-up: {len(own)}")
     return lines

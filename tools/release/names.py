@@ -5,7 +5,7 @@
     src/backstay/__init__.py            the version
     deploy/chart/Chart.yaml             the version, which is also the tag of the chart's image
     README.md, docs/guide/              commands that build, download and install a file
-    CHANGELOG.md                        the section that is "not released yet" gets the version and the date
+    CHANGELOG.md                        the section "Unreleased" gets the version and the date
 
 `make release` does the same in its copy of the commit, so a commit that names no version yet can be released too.
 """
@@ -25,7 +25,7 @@ ROOT = Path(__file__).resolve().parent.parent.parent
 PAGES = ("README.md", "docs/guide/install.md", "docs/guide/helm.md")
 CHANGES = "CHANGELOG.md"
 VERSION = re.compile(r"\d+\.\d+\.\d+")
-_UNRELEASED = re.compile(r"^## \S+ \(not released yet\)$", re.MULTILINE)
+_UNRELEASED = re.compile(r"^## (?:Unreleased|\S+ \(not released yet\))$", re.MULTILINE)
 _SOURCES = {
     "pyproject.toml": '\nversion = "{}"\n',
     "src/backstay/__init__.py": '\n__version__ = "{}"\n',
