@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import platform
+import subprocess
 from pathlib import Path
 
 from tests.support import peers
@@ -28,6 +29,12 @@ def sha_instructions() -> str:
         return "without SHA instructions"
     is_masked = "OPENSSL_ia32cap" in os.environ and "cpu.sha=off" in os.environ.get("GODEBUG", "")
     return "SHA instructions masked for OpenSSL and Go" if is_masked else "with SHA instructions"
+
+
+def file_system(directory: Path) -> str:
+    """Whether `directory` is in memory, where a sync costs nothing."""
+    kind = subprocess.check_output(["stat", "--file-system", "--format=%T", directory], text=True).strip()
+    return "files in memory" if kind == "tmpfs" else "files on a disk"
 
 
 def load() -> str:

@@ -16,7 +16,7 @@ state_dir = "{place}/state"
 
 [tiers.own]
 like = "production"
-archive = "7d"
+{archive}
 
 [repositories.near]
 location = "{place}/near"
@@ -42,10 +42,11 @@ class ProtectedHost:
         self.environment = {"BACKSTAY_HOST_ROOT": str(plane.root), "PATH": "", "TMPDIR": str(place.parent)}
         self.out = self.err = ""
 
-    def configure(self) -> None:
+    def configure(self, *, archives: bool = True) -> None:
         """Write backstay.toml, and create the repository unless it exists."""
         self.place.mkdir(exist_ok=True)
-        self.config.write_text(_TOML.format(place=self.place, endpoint=self.plane.endpoint, pki=self.plane.path(PKI)))
+        archive = 'archive = "7d"' if archives else ""
+        self.config.write_text(_TOML.format(place=self.place, endpoint=self.plane.endpoint, pki=self.plane.path(PKI), archive=archive))
         self.environment["BACKSTAY_CONFIG"] = str(self.config)
         if not self.near.exists():
             self.near.mkdir()
