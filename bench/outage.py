@@ -157,7 +157,9 @@ def main(arguments: list[str]) -> int:
         store = stores.prepare(SIZES[size], stores.cache_directory())
         lines.append(line(store, [measure(store, peer, chosen.directory) for _ in range(chosen.runs)]))
     method = f"{peer}; {surroundings.machine()}; {surroundings.file_system(chosen.directory)}; {surroundings.load()}."
-    document = "\n".join([*lines, "", f"{method} Medians of {chosen.runs} runs. The kubelet and the API server are stand-ins."])
+    document = "\n".join(
+        [*lines, "", f"{method} Medians of {chosen.runs} runs. The kubelet and the API server are stand-ins."]
+    )
     print(document)
     if chosen.write:
         put_section("outage", document)

@@ -46,7 +46,9 @@ class ProtectedHost:
         """Write backstay.toml, and create the repository unless it exists."""
         self.place.mkdir(exist_ok=True)
         archive = 'archive = "7d"' if archives else ""
-        self.config.write_text(_TOML.format(place=self.place, endpoint=self.plane.endpoint, pki=self.plane.path(PKI), archive=archive))
+        self.config.write_text(
+            _TOML.format(place=self.place, endpoint=self.plane.endpoint, pki=self.plane.path(PKI), archive=archive)
+        )
         self.environment["BACKSTAY_CONFIG"] = str(self.config)
         if not self.near.exists():
             self.near.mkdir()

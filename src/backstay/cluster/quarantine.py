@@ -2,7 +2,7 @@
 
 drill and recover use this module. The etcd listens on Unix sockets and not on a port, because every process of the host, including
 pods in the host's network, could read all Secrets through a port. The etcd ends with the `with` block, and also if this process is
-killed. It works on the restored directory and not on a copy, so the directory keeps its changes, for example a resumed compaction.
+killed. It changes the directory and does not sync it, so the caller must throw the directory away afterwards.
 A member of a larger cluster cannot be tested in this way, because one member alone has no quorum.
 """
 
@@ -89,6 +89,8 @@ def _launch(program: EtcdProgram, data_dir: Path, log_path: Path, name: str, soc
         f"--listen-peer-urls=unix://{_PEERS}",
         "--enable-grpc-gateway=false",
         "--logger=zap",
+        "--heartbeat-interval=10",  # a single member also waits for its election
+        "--election-timeout=100",
     ]
     with log_path.open("wb") as log:
         return subprocess.Popen(
@@ -97,7 +99,8 @@ def _launch(program: EtcdProgram, data_dir: Path, log_path: Path, name: str, soc
             stdin=subprocess.PIPE,
             stdout=log,
             stderr=subprocess.STDOUT,
-            env=etcd_environment(),
+            # The data is thrown away. This is a variable, because early releases refuse the flag.
+            env={**etcd_environment(), "ETCD_UNSAFE_NO_FSYNC": "true"},
             start_new_session=True,
         )
 

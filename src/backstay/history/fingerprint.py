@@ -11,6 +11,7 @@ from array import array
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field, replace
 from enum import IntEnum
+from itertools import compress
 
 from backstay.formats import schema
 from backstay.formats.kubernetes_storage import KUBERNETES_PREFIXES
@@ -106,7 +107,8 @@ class KeyTable:
 
     def hashes_of(self, *kinds: KeyKind) -> Iterator[int]:
         """The hashes of the keys that have one of these kinds."""
-        return (key for key, kind in zip(self.hashes, self.kinds, strict=True) if kind in kinds)
+        is_wanted = bytes(kind in kinds for kind in range(256))
+        return compress(self.hashes, self.kinds.translate(is_wanted))
 
     def lasting_since(self, revision: int) -> int:
         """How many lasting keys existed at `revision` already."""

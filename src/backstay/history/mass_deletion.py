@@ -16,12 +16,8 @@ def revision_before_deletion(source: Source, state: Fingerprint, since: int, max
 
     `state` is the fingerprint of `source`. The deletion may have taken many revisions. Raises the errors of reading.
     """
-    assert state.records is not None and state.keys is not None
     start = Revision(max(since, source.compact_revision, 1))
-    # A few keys that came and went while the store was young are not a mass deletion.
-    allowed = max_key_loss * state.keys.count(*LASTING) if state.keys.count(KeyKind.USER) else 0
-    deletions = sum(mark & 1 for mark in state.records.marks[bisect_right(state.records.mains, start) :])
-    if start >= state.revision or (state.compact_revision <= start and deletions <= allowed):
+    if not may_have_mass_deletion(state, start, max_key_loss):
         return None
     changes: Counter[int] = Counter()
     for created, deleted in _lives_of_deleted_keys(source, start):
@@ -33,7 +29,22 @@ def revision_before_deletion(source: Source, state: Fingerprint, since: int, max
             most = existing
             best = revision - 1
         existing += changes[revision]
-    return best if most > allowed else None
+    return best if most > _allowed_loss(state, max_key_loss) else None
+
+
+def may_have_mass_deletion(state: Fingerprint, since: int, max_key_loss: float) -> bool:
+    """False if the fingerprint shows too few deletions after the revision `since`."""
+    assert state.records is not None
+    if since >= state.revision:
+        return False
+    deletions = sum(mark & 1 for mark in state.records.marks[bisect_right(state.records.mains, since) :])
+    return since < state.compact_revision or deletions > _allowed_loss(state, max_key_loss)
+
+
+def _allowed_loss(state: Fingerprint, max_key_loss: float) -> float:
+    """A few keys that came and went while the store was young are not a mass deletion."""
+    assert state.keys is not None
+    return max_key_loss * state.keys.count(*LASTING) if state.keys.count(KeyKind.USER) else 0
 
 
 def _lives_of_deleted_keys(source: Source, start: Revision) -> list[tuple[int, int]]:

@@ -41,6 +41,8 @@ class Relation(Enum):
 
 def compare(state: Fingerprint, other: Fingerprint) -> Relation:
     """What `state` is to `other`."""
+    if state is other and state.records is not None:
+        return Relation.SAME
     if state.revision < other.revision:
         mirrored = compare(other, state)
         return Relation.BEHIND if mirrored is Relation.AHEAD else mirrored
@@ -64,6 +66,8 @@ def missing_keys(state: Fingerprint, other: Fingerprint) -> int | None:
     """How many lasting keys of `other` do not exist in `state`; None if that is unknown."""
     if state.keys is None or other.keys is None:
         return None
+    if state is other:
+        return 0
     present = set(state.keys.hashes)
     return sum(key not in present for key in other.keys.hashes_of(*LASTING))
 

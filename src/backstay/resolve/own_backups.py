@@ -13,9 +13,7 @@ from backstay.resolve.repositories import SYSTEM_STATE, Access
 
 def own_backups(etcd: Installation | None, access: Access, root: Path, cluster: str = "") -> list[list[LastBackup]]:
     """For each destination, the backups that list the member of `etcd`, or are of the configured `cluster`; oldest first."""
-    state = access.state_directory
-    if state == Path(SYSTEM_STATE):
-        state = root / state.relative_to("/")
+    state = state_directory_below(root, access)
     own = own_member(etcd, ()) if etcd is not None else None
 
     def is_own(backup: LastBackup) -> bool:
@@ -23,6 +21,12 @@ def own_backups(etcd: Installation | None, access: Access, root: Path, cluster: 
         return backup.cluster == cluster or (own is not None and (own.name, set(own.peer_urls)) in listed)
 
     return [backups for backups in all_last_backups(state) if any(map(is_own, backups))]
+
+
+def state_directory_below(root: Path, access: Access) -> Path:
+    """The state directory of the host whose files are below `root`."""
+    state = access.state_directory
+    return root / state.relative_to("/") if state == Path(SYSTEM_STATE) else state
 
 
 def remembered_members(destinations: list[list[LastBackup]]) -> tuple[Member, ...]:

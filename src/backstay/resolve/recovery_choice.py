@@ -19,6 +19,7 @@ from backstay.host.discovery import EtcdHost, HostFiles, Installation, Installat
 from backstay.host.member import hold_file
 from backstay.recover import RecoverOptions, gather_host
 from backstay.recover.bootstrap.facts import refuse_in_use
+from backstay.recover.bootstrap.old_cluster import answers_at_once
 from backstay.recover.earlier_recoveries import earlier_recoveries
 from backstay.recover.host import new_host
 from backstay.recover.host.eligibility import refuse_unwritable
@@ -36,6 +37,7 @@ from backstay.repository.points.selection import LATEST
 from backstay.resolve.own_backups import remembered_members
 from backstay.resolve.recovery_sources import Found, RecoverySources
 from backstay.resolve.sources import Sources
+from backstay.restore.drill_times import recall_times
 from backstay.runtime.clock import Clock
 from backstay.runtime.closeable import Closing
 from backstay.telemetry import Progress, Reporter
@@ -50,6 +52,8 @@ class SourceRequest:
     rolls_forward: bool = False
     ask: Ask = lambda sources: None
     elsewhere: OtherHostSources = NO_OTHER_HOSTS
+    defers: bool = False
+    """Whether the choice may be an `UnreadBackup`."""
 
 
 class SourceChooser(Closing):
@@ -89,7 +93,11 @@ class SourceChooser(Closing):
         reader, choice = self._choose(
             found, member, facts.etcd, _beside(facts), options, refuse_running=lambda: refuse_in_use(facts, self._clock)
         )
-        options = replace(options, remembered_members=remembered_members(self._search.own_backups))
+        options = replace(
+            options,
+            remembered_members=remembered_members(self._search.own_backups),
+            drill_times=recall_times(self._search.state_directory, choice.facts.file_size),
+        )
         fetched = choice.local.fetched
         reader.release(kept=fetched)
         if staged is not None:
@@ -145,7 +153,7 @@ class SourceChooser(Closing):
         comparison = self._gather(found, member, etcd, beside, skip_hash_check=options.skip_hash_check)
         reader, named = comparison.reader, self._named
         if named is None:
-            reading = reader.read(find_best(comparison, reader.candidates, self._request.ask))
+            reading = comparison.open(find_best(comparison, reader.candidates, self._request.ask))
         else:
             is_own = member.files is not None and options.snapshot.resolve().is_relative_to(member.files.directory)
             if is_own and self._is_plain_path() and not options.is_stopped_first:
@@ -170,8 +178,13 @@ class SourceChooser(Closing):
         wanted = (*named.candidates, *named.others) if named is not None else ()
         candidates = _once_each([*wanted, *directories, *search.known(found, urls, member.files)], named)
         search.attach_fingerprints(candidates)
+        for directory in candidates:
+            if etcd is not None and member.files is not None and directory.files == member.files:
+                directory.is_served = is_locked(member.files.database) and answers_at_once(etcd, self._clock)
         reader = self._reader([*candidates, *search.vanished(candidates)], beside)
-        return Comparison(reader, member, earlier_recoveries(self._host), search.max_key_loss)
+        return Comparison(
+            reader, member, earlier_recoveries(self._host), search.max_key_loss, defers=self._request.defers
+        )
 
     def _read_named(self, comparison: Comparison, named: Found) -> Reading:
         """Raises the errors of reading the source, and `ROLL_FORWARD_UNPROVEN`."""
@@ -193,7 +206,7 @@ class SourceChooser(Closing):
                     next_step="remove one of the two",
                 )
             return reader.roll(candidate.backup or candidate)
-        return reader.read(candidate)
+        return comparison.open(candidate)
 
     def _best_in_repository(self, comparison: Comparison, candidates: Sequence[Candidate]) -> Candidate:
         """The user has named the repository, so it counts even if it is of another cluster, or has only an empty one."""

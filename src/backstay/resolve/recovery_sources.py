@@ -49,7 +49,7 @@ from backstay.resolve.buckets import download_snapshot, explain_address, is_addr
 from backstay.resolve.clusters import reach_and_report
 from backstay.resolve.configured_backups import clusters_at, folder_of, host_configuration, with_saved_variables
 from backstay.resolve.identities import given_identities
-from backstay.resolve.own_backups import own_backups
+from backstay.resolve.own_backups import own_backups, state_directory_below
 from backstay.resolve.point_in_time import backup_after, dated_revision, opened_objects
 from backstay.resolve.repositories import (
     Access,
@@ -101,6 +101,7 @@ class RecoverySources(Closing):
         self._opened = ExitStack()
         self.own_backups: list[list[LastBackup]] = []
         """What this host remembers of the backups of its etcd, after `recall`."""
+        self.state_directory = state_directory_below(host.root, sources.access)
         self.max_key_loss = MAX_KEY_LOSS
 
     @cached_property
@@ -131,6 +132,7 @@ class RecoverySources(Closing):
                 if configured.name == place.cluster:
                     cluster = configured.name
                     self.max_key_loss = configured.max_key_loss
+        self.state_directory = state_directory_below(self._host.root, access)
         self.own_backups = own_backups(etcd, access, self._host.root, cluster)
 
     def known(self, found: EtcdHost, urls: Sequence[str], own: MemberFiles | None) -> list[Candidate]:

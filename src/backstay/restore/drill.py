@@ -1,12 +1,12 @@
 """Tests a restore: restores a file into a scratch directory, starts a real etcd there, and compares etcd's content with the file.
 
-Called by `backstay drill`. A drill writes only to its scratch directory, and deletes it at the end. If a drill is killed, the next
+Called by `backstay drill`. A drill writes data only to a scratch directory, and deletes it. If a drill is killed, the next
 drill deletes its directory. If something could not be compared, the report says so and the level is not `drilled`.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from datetime import datetime
 from pathlib import Path
@@ -19,7 +19,8 @@ from backstay.errors import BackstayError
 from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions
 from backstay.formats.hashkv import HashKV
-from backstay.restore.server_check import ServerAnswer, ask, count_by_resource, unasked
+from backstay.restore.drill_times import DrillTimes, remember_times
+from backstay.restore.server_check import ServerAnswer, ask, count_restored, unasked
 from backstay.rotate.file_names import record_name
 from backstay.rotate.metadata_file import LONGEST_BYTES, hash_when_saved
 from backstay.runtime.clock import Clock
@@ -29,8 +30,6 @@ from backstay.snapshot.opened import Unpacking
 from backstay.snapshot.opened.downloads import shown
 from backstay.snapshot.restore import Changes, RestorePlan, RestoreResult, Target
 from backstay.snapshot.restore.plan import encryption_notice
-from backstay.sources import Selection
-from backstay.sources.open import open_direct
 from backstay.telemetry import Progress
 from backstay.text.values import Revision
 
@@ -54,6 +53,10 @@ class DrillOptions:
     password: str = ""
     unpacking: Unpacking | None = None
     members: int = 1
+    state_directory: Path | None = None
+    """Where this host keeps the times of its drills."""
+    restore: Callable[[Target], tuple[RestorePlan, RestoreResult]] | None = None
+    """Writes and proves the data directory, if the source is not a file."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -120,8 +123,8 @@ def _drill(
     with scratch_directory(options.scratch or scratch_place(), in_clear=True) as scratch:
         data_dir = scratch / "data"
         plan, result, source_hash = _restore(options, data_dir, disk, progress, watch)
-        with watch.phase("count"), open_direct(str(data_dir / "member" / "snap" / "db")) as stored:
-            resources = count_by_resource(stored.keys(Selection(), sizes=False))
+        with watch.phase("count"):
+            resources = count_restored(data_dir)
         comparisons: tuple[ServerAnswer, ...] = ()
         notes: tuple[str, ...] = ()
         recorded = _recorded(options.source, source_hash) if source_hash is not None else ()
@@ -142,6 +145,8 @@ def _drill(
         notes += (encryption_notice(plan.encrypted_with), "the drill did not test whether you still have the key file")
     passed = all(answer.agrees for answer in (*recorded, *comparisons))
     answered = any(comparison.answered is not None for comparison in comparisons)
+    if passed and answered and options.members == 1 and options.state_directory is not None:
+        remember_times(options.state_directory, _times(watch, result), disk)
     return DrillReport(
         source=shown(options.source),
         began=began,
@@ -157,6 +162,16 @@ def _drill(
         notes=notes,
         members=options.members,
         encrypted_with=plan.encrypted_with,
+    )
+
+
+def _times(watch: _Stopwatch, result: RestoreResult) -> DrillTimes:
+    seconds = {phase.name: phase.seconds for phase in watch.phases}
+    return DrillTimes(
+        size=result.database_size,
+        restore=seconds["restore"] + seconds["count"],
+        start=seconds["start"],
+        compare=seconds["compare"],
     )
 
 
@@ -184,6 +199,10 @@ def _restore(
 ) -> tuple[RestorePlan, RestoreResult, HashKV | None]:
     cluster = snapshot_restore.new_cluster()
     targets = (Target(MEMBER_NAME, data_dir),)
+    if options.restore is not None:
+        watch.add("check", 0.0)  # the records are checked while they are restored
+        with watch.phase("restore"):
+            return *options.restore(targets[0]), None
     with snapshot_restore.open_source(
         options.source, skip_hash_check=options.skip_hash_check, unpacking=options.unpacking
     ) as store:

@@ -1,7 +1,6 @@
 """Verifies a point up to `drilled`: restores the point, starts a real etcd on the data, and checks the answers of etcd.
 
-Called by `backstay verify --level drilled`. The point is restored to a snapshot file,
-which goes through the same drill as any other (`restore.drill`). The scratch directory is private, and deleted afterwards.
+Called by `backstay verify --level drilled`. The point is restored straight into the data directory of the drill (`restore.drill`).
 """
 
 from __future__ import annotations
@@ -9,14 +8,15 @@ from __future__ import annotations
 from pathlib import Path
 
 from backstay.cluster.etcd_binary import EtcdProgram
-from backstay.durable import Disk, scratch_directory
+from backstay.durable import Disk
 from backstay.errors import BackstayError, findings
 from backstay.errors.findings import Finding, Severity
 from backstay.repository.points.reader import PointReader
 from backstay.repository.repository import Entropy
 from backstay.restore.drill import DrillOptions, DrillReport, drill
-from backstay.restore.restore import plan_restore, restore
+from backstay.restore.restore import DataDirOptions, plan_restore, restore
 from backstay.runtime.clock import Clock
+from backstay.snapshot.restore import RestorePlan, RestoreResult, Target, new_cluster
 from backstay.telemetry import Progress
 
 POINT_NOT_DRILLED = findings.declare(
@@ -46,14 +46,27 @@ def drill_point(
     entropy: Entropy,
     progress: Progress,
     members: int = 1,
+    state_directory: Path | None = None,
 ) -> DrillReport:
-    """Restore `point` and drill the file, as a cluster of `members`. Raises the errors of restoring and of starting etcd."""
-    with scratch_directory(scratch, in_clear=True) as directory:
-        file = directory / "point.db"
-        plan = plan_restore(point, file)
-        restore(point, plan, disk=disk, clock=clock, entropy=entropy, progress=progress)
-        options = DrillOptions(file, program, directory, user=user, password=password, members=members)
-        return drill(options, disk=disk, clock=clock, progress=progress)
+    """Restore `point` and drill it, as a cluster of `members`. Raises the errors of restoring and of starting etcd."""
+
+    def restore_into(target: Target) -> tuple[RestorePlan, RestoreResult]:
+        plan = plan_restore(point, target.directory, directory=DataDirOptions(cluster=new_cluster(), targets=(target,)))
+        restored = restore(point, plan, disk=disk, clock=clock, entropy=entropy, progress=progress)
+        assert restored.directory_plan is not None and restored.directory is not None
+        return restored.directory_plan, restored.directory
+
+    options = DrillOptions(
+        source=Path(point.manifest.id),
+        program=program,
+        scratch=scratch,
+        user=user,
+        password=password,
+        members=members,
+        state_directory=state_directory,
+        restore=restore_into,
+    )
+    return drill(options, disk=disk, clock=clock, progress=progress)
 
 
 def finding_of(report: DrillReport, subject: str) -> Finding | None:

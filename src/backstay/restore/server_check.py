@@ -5,13 +5,18 @@ from __future__ import annotations
 import contextlib
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
+from pathlib import Path
 
 from backstay import errors
 from backstay.etcd import Client, HashKV
+from backstay.snapshot.opened import open_file
 from backstay.snapshot.restore import RestoreResult
-from backstay.sources import Entry, Selection
+from backstay.sources import Selection
 from backstay.sources.live import LiveSource
+from backstay.sources.source import NEWEST
+from backstay.sources.stored import StoredSource
 from backstay.text.values import Revision
 
 
@@ -38,8 +43,10 @@ def unasked(result: RestoreResult, resources: Mapping[str, int]) -> tuple[Server
 
 def ask(client: Client, result: RestoreResult, resources: Mapping[str, int]) -> tuple[ServerAnswer, ...]:
     """Compare HashKV, the number of keys, and the number of keys of every resource."""
-    answer = _hash_kv(client, result)
-    counted = count_by_resource(LiveSource(client).keys(Selection(), Revision(result.hash_revision), sizes=False))
+    with ThreadPoolExecutor(1, thread_name_prefix="backstay-hash-kv") as pool:
+        hashing = pool.submit(_hash_kv, client, result)
+        counted = _count_served(client, Revision(result.hash_revision), resources)
+        answer = hashing.result()
     return (
         ServerAnswer(
             _hash_name(result),
@@ -49,6 +56,23 @@ def ask(client: Client, result: RestoreResult, resources: Mapping[str, int]) -> 
         ServerAnswer("keys", str(sum(resources.values())), str(sum(counted.values()))),
         *_by_resource(resources, counted),
     )
+
+
+def _count_served(client: Client, revision: Revision, expected: Mapping[str, int]) -> Mapping[str, int]:
+    """etcd counts a range in its index, which is far faster than listing it. The keys are listed only to explain a difference."""
+    source = LiveSource(client)
+
+    def count(name: str) -> int:
+        key = _PREFIX + name.encode()
+        below = source.count(Selection(prefix=key + b"/"), revision, sizes=False).keys
+        return below or client.kv.range(key, revision=revision, count_only=True).count
+
+    if len(expected) <= _MOST_COUNTED:
+        counted = Counter({name: count(name) for name in expected if name != OTHER})
+        counted[OTHER] = source.count(Selection(), revision, sizes=False).keys - counted.total()
+        if counted == Counter(expected):
+            return +counted
+    return count_by_resource(entry.key for entry in source.keys(Selection(), revision, sizes=False))
 
 
 def _by_resource(resources: Mapping[str, int], counted: Mapping[str, int]) -> Iterator[ServerAnswer]:
@@ -82,6 +106,8 @@ def _hash_kv(client: Client, result: RestoreResult) -> HashKV:
 OTHER = "(other keys)"
 _PREFIX = b"/registry/"
 _GROUPED = b"."
+_MOST_COUNTED = 2000
+"""Each resource takes one request."""
 
 
 def resource_of(key: bytes) -> str:
@@ -98,9 +124,15 @@ def resource_of(key: bytes) -> str:
     return first.decode("utf-8", "backslashreplace")
 
 
-def count_by_resource(entries: Iterable[Entry]) -> Mapping[str, int]:
+def count_restored(data_directory: Path) -> Mapping[str, int]:
+    """The keys of a restored directory by resource."""
+    with StoredSource(open_file(data_directory / "member" / "snap" / "db")) as source:
+        return count_by_resource(fields[0] for fields in source.key_fields(NEWEST))
+
+
+def count_by_resource(keys: Iterable[bytes]) -> Mapping[str, int]:
     """The number of keys of each resource, the largest first.
 
     Leaves out the empty key, which a restore writes to raise the revision.
     """
-    return dict(Counter(resource_of(entry.key) for entry in entries if entry.key).most_common())
+    return dict(Counter(map(resource_of, filter(None, keys))).most_common())

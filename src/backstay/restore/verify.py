@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import shutil
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from datetime import datetime
 from pathlib import Path
@@ -13,10 +13,10 @@ from typing import TYPE_CHECKING, TypeAlias
 from backstay import __version__, errors
 from backstay.blobs.wrappers.download import DownloadingStore
 from backstay.durable import scratch_directory
-from backstay.errors.findings import Finding
+from backstay.errors.findings import Finding, Severity
 from backstay.repository import object_names
 from backstay.repository.archive.index import is_log
-from backstay.repository.lineage.catalogue import Catalogue
+from backstay.repository.lineage.catalogue import DAMAGE, Catalogue
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.lineage.point_states import as_stored
 from backstay.repository.notes.verification_results import Fact, PointFact
@@ -92,11 +92,12 @@ def verify(
             if level >= Level.COHERENT:
                 stack.enter_context(_downloaded_once(repository, as_stored(point, verifier.listed), spill))
             began = clock.monotonic() if clock is not None else 0.0
-            outcome = verifier.verify(point, level)
+            if drill is not None and level >= Level.REBUILT:
+                outcome = _drilled(repository, verifier, point, drill)
+            else:
+                outcome = verifier.verify(point, level)
             if outcome is None:
                 continue
-            if drill is not None:
-                outcome = _drilled(repository, outcome, drill, verifier.listed)
             seconds = clock.monotonic() - began if clock is not None else None
             verified.append(replace(outcome, seconds=seconds))
     return RepositoryVerification(tuple(verified), tuple(found))
@@ -134,15 +135,30 @@ def fact_of(verified: RepositoryVerification, now: datetime, level: str) -> Fact
 
 
 def _drilled(
-    repository: Repository, verified: PointVerification, drill: Drill, listed: Mapping[str, int]
-) -> PointVerification:
-    if verified.reached < Level.REBUILT:
-        return verified
+    repository: Repository, verifier: PointVerifier, point: Manifest, drill: Drill
+) -> PointVerification | None:
+    """The restore of a drill proves the level `rebuilt`. That level is checked alone only to explain a failure."""
     from backstay.restore.drill_backup import failed, finding_of
 
+    verified = verifier.verify(point, Level.COHERENT)
+    if verified is None or verified.findings:
+        return verified and replace(verified, wanted=Level.REBUILT)
     try:
-        report = drill(PointReader(repository, verified.manifest, listed))
-    except (errors.EtcdDoesNotStart, errors.PointUnproven, errors.SourceUnsound) as problem:
-        return replace(verified, findings=(failed(problem, verified.manifest.where),))
-    found = finding_of(report, verified.manifest.where)
-    return replace(verified, findings=() if found is None else (found,), server=report.server)
+        report = drill(PointReader(repository, verified.manifest, verifier.listed))
+    except (
+        errors.EtcdDoesNotStart,
+        errors.PointUnproven,
+        errors.SourceUnsound,
+        errors.FormatInvalid,
+        *DAMAGE,
+    ) as problem:
+        found: Finding | None = failed(problem, verified.manifest.where)
+        server = ""
+    else:
+        found = finding_of(report, verified.manifest.where)
+        server = report.server
+    if found is None or found.severity is not Severity.ERROR:
+        verified = replace(verified, reached=Level.REBUILT, wanted=Level.REBUILT)
+    elif (verified := verifier.verify(point, Level.REBUILT)) is None or verified.findings:
+        return verified
+    return replace(verified, findings=() if found is None else (found,), server=server)

@@ -11,7 +11,7 @@ import pytest
 from backstay import errors
 from backstay.durable import LocalDisk
 from backstay.errors import BackstayError
-from backstay.recover.bootstrap import steps
+from backstay.recover.bootstrap import new_data
 from backstay.recover.sources.candidate import LocalSource, MemberFiles
 from backstay.snapshot import restore as restoring
 from backstay.snapshot.restore import Target
@@ -27,12 +27,12 @@ def test_a_snapshot_that_was_replaced_since_the_plan_was_made_is_not_restored(tm
     plan = SimpleNamespace(
         snapshot=snapshot, local=LocalSource(snapshot), rolled_with=None, own=MemberFiles.of(tmp_path / "old"),
         skip_hash_check=False, revision_before=examined.revision,
-        data_target=target, log_target=None, targets=(Target("default", target),), fenced=(),
+        data_target=target, log_target=None, targets=(Target("default", target),), fenced=(), is_built=False,
         initial_cluster="default=http://127.0.0.1:2380", cluster_token="token",
     )  # fmt: skip
     work = SimpleNamespace(plan=plan, disk=LocalDisk(), progress=SilentProgress(), source=examined, unpacking=None)
     replace(snapshot, snapshot_of(b"n", keys=6))
     with pytest.raises(BackstayError, match="has changed since it was examined") as raised:
-        steps.restore(cast(Any, work))
+        new_data.restore(cast(Any, work))
     assert raised.value.kind is errors.SOURCE_CHANGED
     assert not target.exists()

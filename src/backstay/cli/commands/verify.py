@@ -137,7 +137,7 @@ def verify_backups(
         drill = functools.partial(
             drill_point, program=etcd_for_drills(etcd, call.access.environment), scratch=spill, user=name,
             password=password, members=members, disk=LocalDisk(), clock=call.clock, entropy=os.urandom,
-            progress=progress,
+            progress=progress, state_directory=call.access.state_directory,
         )  # fmt: skip
     try:
         with call.opened(writes=True) as opened:

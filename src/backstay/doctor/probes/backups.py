@@ -24,7 +24,7 @@ from backstay.history.fingerprint import Fingerprint, KeyTable, fingerprint_of, 
 from backstay.host.discovery import Installation
 from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.recover.bootstrap.old_cluster import FIRST_REVISION
-from backstay.recover.sources.member import AUTHORITY_FLAG, PUBLISHED
+from backstay.recover.sources.authority import AUTHORITY_FLAG, PUBLISHED
 from backstay.restore.backup_files import BackupFacts, BackupFile
 from backstay.snapshot.opened import open_file
 from backstay.sources import Selection, key_text

@@ -45,6 +45,7 @@ from backstay.recover.sources.candidate import LocalSource, MemberFiles
 from backstay.recover.sources.choice import Choice, choice_of, why_not_all
 from backstay.recover.sources.reader import reopened
 from backstay.recover.votes import voter_of, votes_of
+from backstay.restore.drill_times import DrillTimes
 from backstay.runtime.clock import Clock
 from backstay.runtime.wait import poll
 from backstay.snapshot import restore as snapshot_restore
@@ -88,6 +89,7 @@ class RecoverOptions:
     credentials: Credentials = NO_CREDENTIALS
     remembered_members: tuple[Member, ...] = ()
     """The members that the backups of this host have listed."""
+    drill_times: DrillTimes | None = None
     is_stopped_first: bool = False
     """For a preview by `recover --hosts`, which stops this host and those in `seen` before it makes the real plan."""
 

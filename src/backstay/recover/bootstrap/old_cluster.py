@@ -34,6 +34,7 @@ from backstay.snapshot.restore import Fence
 from backstay.snapshot.restore.members import DEFAULT_NAME, DEFAULT_PEER_URLS, DEFAULT_TOKEN
 from backstay.text.values import ClusterId, MemberId, hex_id
 
+_AT_ONCE_SECONDS = 0.3
 ASK_SECONDS = 3.0
 
 FIRST_REVISION = 1
@@ -154,6 +155,13 @@ def with_short_deadline(urls: Iterable[str], credentials: Credentials) -> Connec
     """Connection options with a deadline of a few seconds, because the member may be dead."""
     options = ConnectionOptions.of(urls, credentials)
     return replace(options, dial_timeout_seconds=ASK_SECONDS, command_timeout_seconds=ASK_SECONDS)
+
+
+def answers_at_once(etcd: Installation, clock: Clock) -> bool:
+    """Whether `etcd` serves a read without delay. False proves nothing."""
+    options = ConnectionOptions.of([etcd.endpoint], etcd.credentials)
+    impatient = replace(options, dial_timeout_seconds=_AT_ONCE_SECONDS, command_timeout_seconds=_AT_ONCE_SECONDS)
+    return serves_reads(impatient, clock=clock) is True
 
 
 def who_runs(members: Sequence[Member], etcd: Installation, clock: Clock) -> tuple[RunningMember, ...]:

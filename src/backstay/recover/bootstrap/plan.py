@@ -1,7 +1,7 @@
 """The plan for founding a cluster, as a value: --plan prints it, people confirm it, and the journal keeps it.
 
 Pure. The plan has everything that is needed to resume the recovery in another process. Seconds are estimates from
-measured rates.
+this host's last drill.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from pathlib import Path
 from backstay import errors
 from backstay.cluster.etcd_binary import EtcdProgram
 from backstay.errors.suggest import OWN, suggest
-from backstay.host.control_plane import API_SERVER, CONTROLLERS, ETCD, Supervisor
+from backstay.host.control_plane import API_SERVER, CONTROLLERS, ETCD
 from backstay.host.member.data_dir_swap import DirectoryExchange
 from backstay.recover.bootstrap.facts import RecoverFacts, RecoverOptions
 from backstay.recover.bootstrap.old_cluster import (
@@ -33,6 +33,7 @@ from backstay.recover.host.plan import (
 )
 from backstay.recover.sources.candidate import LocalSource, MemberFiles
 from backstay.recover.sources.choice import Choice, SourceRow
+from backstay.restore.drill_times import WITHOUT_A_DRILL, DrillTimes
 from backstay.snapshot import restore as snapshot_restore
 from backstay.snapshot.restore import DEFAULT_BUMP, Changes, Fence, RestorePlan, Target
 from backstay.text.values import ClusterId, MemberId, hex_id, size_text
@@ -45,10 +46,11 @@ CHANGES = Changes(bump=DEFAULT_BUMP, clear_alarms=True)
 LOG_BYTES = 64 << 20
 """The space that etcd reserves for the next file of its log when it starts."""
 
-_RESTORE_BYTES_PER_SECOND = 8e6
-_COPY_BYTES_PER_SECOND = 100e6
-_STOP_POD_SECONDS = 30.0
-_STOP_UNIT_SECONDS = 5.0
+_STOP_SECONDS = 1.5
+_START_SECONDS = 0.5
+_API_SERVER_SECONDS = 2.0
+_RENAME_SECONDS = 0.05
+"""A drill does not measure these. They hold if the kubelet or systemd reacts at once."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,6 +112,9 @@ class RecoverPlan(new_host.InstallingPlan):
     newest_backup: str = ""
     compared: tuple[str, ...] = ()
     """The ids of the sources among which this one was chosen, for the `RecoveryRecord`."""
+    is_built: bool = False
+    """Whether `snapshot` is the new data directory itself, which `new_data.build` writes before the journal begins."""
+    is_timed_by_drill: bool = False
 
     @property
     def local(self) -> LocalSource:
@@ -164,7 +169,8 @@ def make_plan(facts: RecoverFacts, options: RecoverOptions, began: datetime, hos
         snapshot = staging / snapshot.relative_to(local.fetched)
     why_others_unknown = _why_others_unknown(facts) or choice.why_not_newest
     files = options.new_files.to_install() if options.new_files is not None else ()
-    steps = _steps(facts, restore, program, exchanges, host["aside"])
+    times = (options.drill_times or WITHOUT_A_DRILL).scaled_to(facts.source.file_size)
+    steps = _steps(facts, restore, program, exchanges, host["aside"], times)
     notices = _notices(facts, restore, why_offline, is_by_hand=not options.is_stopped_first)
     if options.new_files is not None:
         steps = new_host.with_installation(steps, files, before="stop")
@@ -184,6 +190,8 @@ def make_plan(facts: RecoverFacts, options: RecoverOptions, began: datetime, hos
         missing_keys=choice.missing_keys,
         newest_backup=choice.newest_backup,
         compared=choice.compared,
+        is_built=choice.unread is not None,
+        is_timed_by_drill=options.drill_times is not None,
         snapshot=snapshot,
         snapshot_size=facts.source.file_size,
         skip_hash_check=local.skip_hash_check,
@@ -300,6 +308,8 @@ def needed_bytes(size: int, local: LocalSource) -> int:
 def _why_offline(facts: RecoverFacts, options: RecoverOptions) -> str:
     """The reason why no real etcd can prove the directory before its use; "" if there is no such reason. Raises `TARGET_FULL`."""
     needed = needed_bytes(facts.source.file_size, facts.choice.local)
+    if facts.choice.unread is not None:
+        needed += facts.choice.unread.spilled_bytes
     if facts.disk is not None and facts.disk.is_read_only:
         raise errors.TARGET_UNWRITABLE.error(
             f"`{facts.disk.mount_point}` is mounted read-only, so backstay cannot restore data there",
@@ -327,40 +337,46 @@ def _steps(
     program: EtcdProgram | None,
     exchanges: tuple[DirectoryExchange, ...],
     aside: Path,
+    times: DrillTimes,
 ) -> list[PlannedStep]:
-    size = restore.source_size
+    serving = times.start + times.compare
     names = [component.name for component in facts.components]
-    with_pods = any(component.supervisor is Supervisor.STATIC_POD for component in facts.components)
-    running = any(component.was_running for component in facts.components)
-    stopping = (_STOP_POD_SECONDS if with_pods else _STOP_UNIT_SECONDS) if running else 1.0
-    check = PlannedStep("check", f"check that {restore.source} is unchanged and that there is room for it", 1.0)
-    stop = PlannedStep("stop", stop_title(facts, aside), stopping)
+    check = PlannedStep(
+        "check", f"check that {restore.source} is unchanged and that there is room for it", _RENAME_SECONDS
+    )
+    stop = PlannedStep("stop", stop_title(facts, aside), _STOP_SECONDS)
     steps = [
         PlannedStep(
             "restore",
             f"restore into {exchanges[0].restored} (revision {restore.revision_before} raised to {restore.revision_after})",
-            1.0 + size / _RESTORE_BYTES_PER_SECOND,
+            times.restore,
         ),
     ]
     if program is None:
-        steps.append(PlannedStep("prove", "prove the restored directory offline: structure, records, HashKV", 1.0))
+        steps.append(
+            PlannedStep("prove", "prove the restored directory offline: structure, records, HashKV", _RENAME_SECONDS)
+        )
     else:
         what = f"start {program.title} on a copy, on private ports, and compare revision, HashKV and keys"
-        steps.append(PlannedStep("prove", what, 4.0 + size / _COPY_BYTES_PER_SECOND + size / _RESTORE_BYTES_PER_SECOND))
+        steps.append(PlannedStep("prove", what, serving))
     # Restore while everything still runs, so that a failure stops nothing. If etcd writes to the source, stop it first.
     steps = [check, stop, *steps] if facts.is_source_in_use else [check, *steps, stop]
     swapped = "; ".join(
         f"{exchange.live} to {exchange.kept}, and the restored directory into its place" for exchange in exchanges
     )
-    steps.append(PlannedStep("exchange", f"move {swapped}", 1.0))
+    steps.append(PlannedStep("exchange", f"move {swapped}", _RENAME_SECONDS))
     if facts.old.others and can_be_guarded(facts):
         steps.append(guard_step(facts))
-    steps.append(PlannedStep(ETCD, f"start etcd and wait until {facts.etcd.endpoint} serves this data", 10.0))
+    steps.append(
+        PlannedStep(ETCD, f"start etcd and wait until {facts.etcd.endpoint} serves this data", _START_SECONDS + serving)
+    )
     if API_SERVER in names:
         where = f"https://{facts.api_server_address}:{facts.api_server_port}/readyz"
-        steps.append(PlannedStep(API_SERVER, f"start {API_SERVER} and wait until {where} returns 200", 15.0))
+        steps.append(
+            PlannedStep(API_SERVER, f"start {API_SERVER} and wait until {where} returns 200", _API_SERVER_SECONDS)
+        )
     if rest := [name for name in CONTROLLERS if name in names]:
-        steps.append(PlannedStep("controllers", f"start {' and '.join(rest)}", 1.0))
+        steps.append(PlannedStep("controllers", f"start {' and '.join(rest)}", _RENAME_SECONDS))
     return steps
 
 

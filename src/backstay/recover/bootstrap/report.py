@@ -118,12 +118,15 @@ def report(work: Work[RecoverPlan]) -> RecoverReport:
     ]
     notes += [f"more may be lost: {plan.why_others_unknown}"] if plan.why_others_unknown and not plan.adopts_log else []
     notes += unread if why_incomplete else []
+    built_seconds = restored.get("built_seconds", 0.0)
+    seconds = dict(journal.seconds())
+    seconds["restore"] = round(seconds["restore"] + built_seconds, 3)
     return RecoverReport(
         id=plan.id,
         snapshot=plan.source,
         cluster_name=plan.cluster_name,
-        seconds_to_ready=round((ready - journal.began).total_seconds(), 3),
-        seconds=journal.seconds(),
+        seconds_to_ready=round((ready - journal.began).total_seconds() + built_seconds, 3),
+        seconds=seconds,
         revision_before=before,
         revision_after=after,
         keys=sum(prediction.resources.values()),
@@ -150,6 +153,8 @@ def _loss(plan: RecoverPlan, why_incomplete: str, unpacking: Unpacking | None) -
         return unknown("there was no old data", None)
     if not any(first.kept.rglob("*.wal")) and plan.log_directory is None:
         return unknown("the old data has no log", first.kept)  # an etcd that found no data leaves an empty database
+    if plan.is_built:
+        return unknown("when the plan was made, the old data was missing, or was an empty cluster", first.kept)
     if plan.rolled_with is not None or plan.local.reads_log_of(plan.own) or plan.snapshot == plan.own.database:
         # The source has everything that can be read in the old data, so a comparison would show nothing.
         return unknown(why_incomplete, first.kept) if why_incomplete else nothing(first.kept)

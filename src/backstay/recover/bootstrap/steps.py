@@ -7,98 +7,24 @@ Each step may run again after any interruption, and `undo` undoes all of them fr
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import asdict, replace
+from dataclasses import asdict
 
 from backstay import errors
 from backstay.cluster.etcd_search import find_again
 from backstay.durable import remove_leftovers
 from backstay.errors.suggest import OWN, suggest
-from backstay.formats.recovery_record import RecoveryRecord, encode_recoveries
-from backstay.history.fingerprint import recoveries_of
 from backstay.host.control_plane import API_SERVER, ETCD, Supervisor
 from backstay.host.member.data_dir_swap import remove_tree
-from backstay.recover.bootstrap import verify
+from backstay.recover.bootstrap import new_data, verify
 from backstay.recover.bootstrap.old_cluster import first_answering
-from backstay.recover.bootstrap.plan import CHANGES, RecoverPlan, cluster_of, needed_bytes
+from backstay.recover.bootstrap.plan import RecoverPlan, cluster_of
 from backstay.recover.bootstrap.verify import Prediction
 from backstay.recover.host import control_plane
 from backstay.recover.host.bootstrap_guard import install_guard, remove_guard, update_guard
 from backstay.recover.host.new_host_steps import install_files, restart_kubelet, uninstall_files
 from backstay.recover.journal import RecoveryJournal
-from backstay.recover.sources.choice import why_not_all
-from backstay.recover.sources.reader import reopened
 from backstay.recover.step_context import Act, Result, Work
-from backstay.snapshot import restore as snapshot_restore
-from backstay.snapshot.opened.folder import glance
 from backstay.snapshot.restore import RestoreResult
-
-
-def check(work: Work[RecoverPlan]) -> Result:
-    """Raise an error if the snapshot has changed since it was examined, or if there is no room."""
-    plan = work.plan
-    if not plan.snapshot.exists():
-        raise errors.SOURCE_NOT_FOUND.error(
-            f"somebody has deleted or moved `{plan.snapshot}`, the data to recover from",
-            where=str(plan.snapshot),
-            next_step="copy the data back to this path",
-        )
-    size = plan.snapshot.stat().st_size
-    if _is_fixed(plan) and size != plan.snapshot_size and not glance(plan.snapshot).packed:
-        raise _changed(plan, f"{size} bytes instead of {plan.snapshot_size}")
-    disk = work.host.disk(plan.data_target)
-    if disk is not None and disk.available < needed_bytes(plan.snapshot_size, plan.local):
-        raise errors.TARGET_FULL.error(
-            f"the disk has too little free space for the restored data in `{plan.data_target}`",
-            where=disk.mount_point,
-            next_step="make room on this disk, but do not delete or move etcd's files",
-        )
-    return {}
-
-
-def _is_fixed(plan: RecoverPlan) -> bool:
-    """Whether the source is one file that nothing should change. A log grows, and a database is flushed, until etcd is stopped."""
-    return plan.snapshot.is_file() and plan.rolled_with is None and plan.snapshot != plan.own.database
-
-
-def _changed(plan: RecoverPlan, why: str) -> errors.BackstayError:
-    what = "the snapshot has changed since it was examined"
-    return errors.SOURCE_CHANGED.error(what, where=str(plan.snapshot), why=why)
-
-
-def restore(work: Work[RecoverPlan]) -> Result:
-    """Write the new directory beside the old one, with the same owner and mode, and predict the answers of a server on it."""
-    plan = work.plan
-    # A killed run may have left a whole directory, but writing it again costs less than checking it.
-    for leftover in (plan.data_target, plan.log_target):
-        if leftover is not None:
-            remove_tree(leftover, work.disk)
-    cluster, targets = cluster_of(plan), plan.targets
-    with reopened(plan.local, work.unpacking, plan.data_target.parent, work.progress) as (store, why_incomplete):
-        source = work.source
-        if source is None or source.state != store.state:
-            source = snapshot_restore.examine(store, skip_hash_check=plan.skip_hash_check, progress=work.progress)
-            if source.revision < plan.revision_before or (_is_fixed(plan) and source.revision != plan.revision_before):
-                raise _changed(plan, f"revision {source.revision} instead of {plan.revision_before}")
-        changes = replace(CHANGES, bump=plan.revision_after - plan.revision_before)
-        restore_plan = snapshot_restore.make_plan(source, changes, cluster, targets)
-        record = RecoveryRecord.of(
-            plan.compared,
-            member=plan.founder,
-            source_revision=restore_plan.revision_before,
-            raised_to=restore_plan.revision_after,
-            keys=plan.lasting_keys,
-        )
-        cluster = replace(cluster, recoveries=encode_recoveries([*recoveries_of(store), record]))
-        result = snapshot_restore.restore(store, restore_plan, cluster, targets, disk=work.disk, progress=work.progress)
-    control_plane.give_to_owner(plan, plan.data_target, plan.log_target)
-    resources = verify.count_restored(plan.data_target / "member" / "snap" / "db")
-    return {
-        "restored": asdict(result),
-        "record": asdict(record),
-        "resources": dict(resources),
-        "revisions": [restore_plan.revision_before, restore_plan.revision_after],
-        "why_incomplete": why_not_all(plan.local, why_incomplete, plan.own),
-    }
 
 
 def prove(work: Work[RecoverPlan]) -> Result:
@@ -158,9 +84,9 @@ def start_etcd(work: Work[RecoverPlan]) -> Result:
 
 
 ACTS: Mapping[str, Act] = {
-    "check": check,
+    "check": new_data.check,
     "stop": control_plane.stop,
-    "restore": restore,
+    "restore": new_data.restore,
     "prove": prove,
     "files": install_files,
     "exchange": exchange,

@@ -23,13 +23,10 @@ from backstay.host.member.data_dir_swap import remove_tree
 from backstay.recover.bootstrap.plan import RecoverPlan
 from backstay.recover.host.plan import HostPlan
 from backstay.recover.step_context import Work
-from backstay.restore.server_check import ServerAnswer, ask, count_by_resource
+from backstay.restore.server_check import ServerAnswer, ask
 from backstay.runtime.clock import Clock
 from backstay.runtime.wait import poll
-from backstay.snapshot.opened import open_file
 from backstay.snapshot.restore import RestoreResult
-from backstay.sources import Selection
-from backstay.sources.stored import StoredSource
 
 ANSWER_SECONDS = 2.0
 _WANTS_USER = (errors.PermissionDenied, errors.AuthenticationFailed)
@@ -49,12 +46,6 @@ class Prediction:
 
     result: RestoreResult
     resources: Mapping[str, int]
-
-
-def count_restored(database: Path) -> Mapping[str, int]:
-    """The keys of a restored database by resource."""
-    with StoredSource(open_file(database)) as source:
-        return count_by_resource(source.keys(Selection(), sizes=False))
 
 
 def prove_in_quarantine(work: Work[RecoverPlan], program: EtcdProgram, prediction: Prediction) -> RecoveryProof:

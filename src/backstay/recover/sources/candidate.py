@@ -10,6 +10,7 @@ from pathlib import Path
 
 from backstay.errors import BackstayError
 from backstay.history.last_backups import LastBackup
+from backstay.recover.sources.unread_backup import UnreadBackup
 from backstay.repository.points.companions import CompanionFile
 from backstay.snapshot import restore as snapshot_restore
 from backstay.snapshot import roll_forward
@@ -138,6 +139,10 @@ class Candidate:
     """For an archive: opens it with all its revisions, which the fetched file lacks."""
     at_revision: Callable[[int], Candidate] | None = None
     """For a repository: the candidate of an earlier revision."""
+    open_unread: Callable[[], UnreadBackup | None] | None = None
+    """For a backup in a repository: reads what a plan needs."""
+    is_served: bool = False
+    """For a data directory: whether an etcd was seen to answer on it."""
     companions: Callable[[], Sequence[CompanionFile]] = tuple
     """Reads the certificates and the configuration that were stored with the backup."""
 

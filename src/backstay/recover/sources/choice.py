@@ -14,13 +14,16 @@ from pathlib import Path
 from backstay import errors
 from backstay.errors import BackstayError
 from backstay.errors.suggest import OWN, Command, fragment, suggest
+from backstay.formats.recovery_record import RecoveryRecord
 from backstay.history.fingerprint import LASTING
 from backstay.history.heads import KnownState
 from backstay.history.relation import Relation, differing_values, missing_keys, unique_keys
 from backstay.recover.log_end import last_entry, last_write, why_not_the_end
 from backstay.recover.sources.candidate import Candidate, Kind, LocalSource, MemberFiles, changed
 from backstay.recover.sources.comparison import EMPTY, Comparison
+from backstay.recover.sources.member import LocalMember
 from backstay.recover.sources.reader import Reading, caught
+from backstay.recover.sources.unread_backup import UnreadBackup
 from backstay.repository.points.companions import CompanionFile
 from backstay.snapshot.opened import OpenedStore
 from backstay.snapshot.restore import SourceFacts
@@ -54,7 +57,7 @@ class SourceRow:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Choice:
-    """The chosen source, verified. `rows` begin with it. `is_named` is true if the user has chosen it."""
+    """The chosen source, verified unless it is `unread`. `rows` begin with it. `is_named` is true if the user has chosen it."""
 
     name: str
     local: LocalSource
@@ -81,6 +84,9 @@ class Choice:
     rolled_file: Path | None = None
     """The result of rolling forward, as long as the reader is open."""
     companions: Callable[[], Sequence[CompanionFile]] = tuple
+    unread: UnreadBackup | None = None
+    """Set if `local` does not exist yet."""
+    recoveries: tuple[RecoveryRecord, ...] = ()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -133,7 +139,7 @@ def choose(comparison: Comparison, reading: Reading, *, is_named: bool, elsewher
     lacks += [elsewhere.why_not_newest] if elsewhere.why_not_newest and files is not None else []
     row, *runners_up = _rows(comparison, reading)
     notices = [*lacks[:RUNNERS_UP], *reading.notes, *_doubts(comparison, reading)]
-    if is_named and files is None and own is not None and has_log:
+    if is_named and files is None and own is not None and has_log and reading.unread is None:
         row, notice = _preview(comparison, own, reading, row)
         notices.insert(0, notice)
     backups = [one for one in reader.candidates if one in comparison.states and one.files is None]
@@ -159,6 +165,8 @@ def choose(comparison: Comparison, reading: Reading, *, is_named: bool, elsewher
         highest_revision=max([elsewhere.highest_revision, *saved]),
         rolled_file=reading.store.place if reading.local.rolled_with is not None else None,
         companions=(reading.base or reading).candidate.companions,
+        unread=reading.unread,
+        recoveries=state.recoveries,
     )
 
 
@@ -268,13 +276,21 @@ def _doubts(comparison: Comparison, reading: Reading) -> Iterator[str]:
     state = reading.state
     if state.fingerprint.is_empty and reading.facts is not None and reading.facts.kubernetes_prefix:
         yield f"{reading.name} may be the wrong source: {EMPTY}"
-    elif not reading.local.is_within(comparison.member.files) and (why := comparison.member.why_foreign(reading.store)):
+    elif why := _why_foreign(comparison.member, reading):
         yield f"{reading.name} may be the wrong source: {why}"
+    if reading.unread is not None:
+        yield f"the records of {reading.name} are not verified yet; if they are damaged, backstay plans again"
     if reading.damage:
         yield reading.damage
     for held in comparison.reader.candidates:
         if held.is_held and held is not reading.candidate:
             yield f"{held.name} is held as a backup from before a loss of data; after this recovery, it expires as usual"
+
+
+def _why_foreign(member: LocalMember, reading: Reading) -> str:
+    if reading.unread is not None:
+        return member.why_foreign_by(reading.unread.authority, reading.unread.facts.members)
+    return "" if reading.local.is_within(member.files) else member.why_foreign(reading.store)
 
 
 def _preview(comparison: Comparison, own: MemberFiles, reading: Reading, row: SourceRow) -> tuple[SourceRow, str]:

@@ -15,7 +15,7 @@ from backstay.errors import BackstayError
 from backstay.history.breaks import has_data_of, has_lost_keys
 from backstay.history.fingerprint import LASTING
 from backstay.history.heads import KnownState, contained_in, find_heads
-from backstay.history.mass_deletion import revision_before_deletion
+from backstay.history.mass_deletion import may_have_mass_deletion, revision_before_deletion
 from backstay.history.relation import Relation, differing_values
 from backstay.recover.earlier_recoveries import EarlierRecovery
 from backstay.recover.sources.candidate import Candidate, Kind
@@ -31,14 +31,24 @@ _log = logging.getLogger(__name__)
 
 
 class Comparison:
-    """The states of the candidates of `reader`, as far as `add` has got them."""
+    """The states of the candidates of `reader`, as far as `add` has got them.
+
+    With `defers`, the caller can restore an `UnreadBackup`, and plans again if that backup is damaged.
+    """
 
     def __init__(
-        self, reader: Reader, member: LocalMember, recoveries: Sequence[EarlierRecovery], max_key_loss: float
+        self,
+        reader: Reader,
+        member: LocalMember,
+        recoveries: Sequence[EarlierRecovery],
+        max_key_loss: float,
+        *,
+        defers: bool = False,
     ) -> None:
         self.reader = reader
         self.member = member
         self.max_key_loss = max_key_loss
+        self._defers = defers
         self._recoveries = list(recoveries)
         self._searched: set[Candidate] = set()
         self._rewound: set[Candidate] = set()
@@ -64,7 +74,7 @@ class Comparison:
                 self.left_out[candidate] = reason
 
     def heads(self, candidates: Sequence[Candidate], *, skip_locked: bool = False) -> list[Candidate]:
-        """The sources that no other one replaces. Each is verified, unless it needs a key."""
+        """The sources that no other one replaces. Each is verified, unless it needs a key or stays unread."""
         while True:
             known = len(self.states), len(self.unreadable)
             self.add(candidates)
@@ -86,6 +96,12 @@ class Comparison:
             if known == (len(self.states), len(self.unreadable)) and set(usable) <= set(self.states.values()):
                 _log.info("sources that no other one contains: %s", ", ".join(head.name for head in heads) or "none")
                 return heads
+
+    def open(self, candidate: Candidate) -> Reading:
+        """`candidate` as the source of a plan. Raises as `Reader.read` does."""
+        if self._defers and self.member.files is not None:
+            return self.reader.describe(candidate, self.member.files)
+        return self.reader.read(candidate)
 
     def not_contained_in(self, chosen: KnownState) -> list[Candidate]:
         """The sources that have, or may have, data of the cluster which `chosen` lacks. A damaged file shows nothing."""
@@ -146,7 +162,7 @@ class Comparison:
             self._verify(candidate)
 
     def _verify(self, candidate: Candidate) -> None:
-        verified = caught(lambda: self.reader.verify(self.reader.read(candidate)))
+        verified = caught(lambda: self.reader.verify(self.open(candidate)))
         if isinstance(verified, BackstayError):
             self.unreadable[candidate] = verified
 
@@ -221,6 +237,9 @@ class Comparison:
         if (since >= state.fingerprint.revision and not has_uncompared_past) or candidate in self._searched:
             return
         self._searched.add(candidate)
+        oldest = max(1, state.fingerprint.compact_revision)
+        if candidate.history is None and not may_have_mass_deletion(state.fingerprint, oldest, self.max_key_loss):
+            return
         history = candidate.history() if candidate.history else StoredSource(self.reader.read(candidate).store)
         revision = revision_before_deletion(history, state.fingerprint, since, self.max_key_loss)
         if revision is None and has_uncompared_past:

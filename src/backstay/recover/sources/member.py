@@ -7,8 +7,7 @@ certificate authority in etcd, and each installation has its own authority. With
 from __future__ import annotations
 
 import contextlib
-import re
-from collections.abc import Iterator
+from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -19,16 +18,12 @@ from backstay.host.control_plane import API_SERVER
 from backstay.host.discovery import EtcdHost, HostFiles, Installation
 from backstay.host.discovery.static_pod import read_api_server
 from backstay.recover.bootstrap.old_cluster import known_members, own_member, stored
+from backstay.recover.sources.authority import AUTHORITY_FLAG, PUBLISHED, certificates_in
 from backstay.recover.sources.candidate import MemberFiles
 from backstay.snapshot.members import members_of
 from backstay.snapshot.opened import OpenedStore
 from backstay.snapshot.restore.members import DEFAULT_PEER_URLS
 from backstay.sources.stored import StoredSource
-
-AUTHORITY_FLAG = "client-ca-file"
-"""The API server's flag for the CA of its clients. The API server publishes this CA in every cluster, under the key `PUBLISHED`."""
-PUBLISHED = b"/registry/configmaps/kube-system/extension-apiserver-authentication"
-_CERTIFICATE = re.compile(rb"-----BEGIN CERTIFICATE-----.+?-----END CERTIFICATE-----", re.DOTALL)
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,14 +37,19 @@ class LocalMember:
     def why_foreign(self, store: OpenedStore) -> str:
         """Why `store` belongs to another cluster; "" if nothing shows that."""
         published = StoredSource(store).get(PUBLISHED) if self.authorities else None
-        theirs = list(_certificates(published.value)) if published is not None else []
+        authority = published.value if published is not None else b""
+        return self.why_foreign_by(authority, members_of(store), is_directory=store.path.is_dir())
+
+    def why_foreign_by(self, authority: bytes, members: Sequence[Member], *, is_directory: bool = False) -> str:
+        """Like `why_foreign`, for a store with these `members`, and with `authority` in the key `PUBLISHED`."""
+        theirs = list(certificates_in(authority)) if self.authorities else []
         # Compare the keys, because a renewed certificate of an authority has the same key.
         if theirs and not any(own.public_key() == other.public_key() for own in self.authorities for other in theirs):
             return "it belongs to a cluster with another certificate authority"
-        listed = [url for member in members_of(store) for url in member.peer_urls]
+        listed = [url for member in members for url in member.peer_urls]
         ours = {url for member in self.members for url in member.peer_urls}
         # A restore without --initial-cluster has etcd's default address, which says nothing about its origin.
-        is_anonymous = listed == [DEFAULT_PEER_URLS] and store.path.is_dir()
+        is_anonymous = listed == [DEFAULT_PEER_URLS] and is_directory
         if theirs or not ours or not listed or is_anonymous or ours.intersection(listed):
             return ""
         return f"it belongs to a cluster with other members: {', '.join(listed)}"
@@ -72,11 +72,5 @@ def _authorities(found: EtcdHost, files: HostFiles) -> tuple[x509.Certificate, .
     with contextlib.suppress(OSError, ValueError):  # without an authority, the members decide
         for pod in found.pods_running(API_SERVER)[:1]:
             path: Path | None = read_api_server(files, files.host_path(pod.path)).paths.get(AUTHORITY_FLAG)
-            return tuple(_certificates(files.read_bytes(files.host_path(path)))) if path is not None else ()
+            return tuple(certificates_in(files.read_bytes(files.host_path(path)))) if path is not None else ()
     return ()
-
-
-def _certificates(data: bytes) -> Iterator[x509.Certificate]:
-    for pem in _CERTIFICATE.findall(data):
-        with contextlib.suppress(ValueError):
-            yield x509.load_pem_x509_certificate(pem)

@@ -32,9 +32,11 @@ from backstay.formats.mvcc import Record
 from backstay.formats.wal import parse_segment_name
 from backstay.history.fingerprint import Fingerprint, before_unused_bump, fingerprint_of
 from backstay.history.heads import KnownState
+from backstay.history.relation import may_continue
 from backstay.host.control_plane import is_locked
 from backstay.recover.log_end import last_write, why_incomplete
 from backstay.recover.sources.candidate import Candidate, Kind, LocalSource, MemberFiles, NewDirectory, changed
+from backstay.recover.sources.unread_backup import UnreadBackup
 from backstay.runtime.clock import Clock
 from backstay.runtime.closeable import Closing
 from backstay.snapshot import restore as snapshot_restore
@@ -54,6 +56,8 @@ MOST_FAILED_PROOFS = 8
 ONLY_A_BACKUP = "a backup lacks what was written after it"
 _OF_THIS_HOST = (errors.TargetFull, errors.TargetUnwritable, errors.IdentityInvalid, errors.Interrupted)
 """These errors say nothing about a source, so they must not make a recovery choose an older one."""
+_NEW_DATABASE_BYTES = 64 << 20
+"""etcd grows its database in steps of 16 MiB. A larger one is not worth reading only to find that it is empty."""
 _ATTEMPTS = 5
 _PAUSE_SECONDS = 0.2
 _NEVER = datetime.min.replace(tzinfo=UTC)
@@ -70,7 +74,7 @@ class Reading:
     candidate: Candidate
     name: str
     local: LocalSource
-    store: OpenedStore
+    data: OpenedStore | UnreadBackup
     time: datetime | None
     base: Reading | None = None
     why_incomplete: str = ONLY_A_BACKUP
@@ -78,6 +82,17 @@ class Reading:
     damage: str = ""
     is_partial: bool = False
     facts: SourceFacts | None = None
+
+    @property
+    def store(self) -> OpenedStore:
+        """The records. Only `Reader.describe` returns a reading without them."""
+        assert isinstance(self.data, OpenedStore)
+        return self.data
+
+    @property
+    def unread(self) -> UnreadBackup | None:
+        """The backup, if `local` is only the place to which it will be restored."""
+        return self.data if isinstance(self.data, UnreadBackup) else None
 
     @cached_property
     def state(self) -> KnownState:
@@ -108,6 +123,8 @@ class Reader(Closing):
         """For each salvaged directory, a backup with the readable part of its log. Each may have keys that the other lacks."""
         self._beside, self._unpacking, self._clock, self._progress = beside, unpacking, clock, progress
         self._read: dict[Candidate, Reading | BackstayError] = {}
+        self._unread: dict[Candidate, Reading] = {}
+        self._remembered: dict[Candidate, Fingerprint | None] = {}
         self._rebuilt: set[Candidate] = set()
         self._stores: list[OpenedStore] = []
         self._numbers = itertools.count()
@@ -140,13 +157,31 @@ class Reader(Closing):
 
     def state_of(self, candidate: Candidate) -> KnownState:
         """The state of `candidate`, from this host's memory if possible. Raises as `read` does."""
-        remembered = candidate.remembered.fingerprint() if candidate.remembered else None
-        if remembered is not None and remembered.keys is not None:
+        if (remembered := self._recall(candidate)) is not None:
             return _state_of(candidate, remembered)
         state = self.read(candidate).state
         if candidate.kind is Kind.ARCHIVE and candidate.backup is not None:
             state.base = self.state_of(candidate.backup).fingerprint
         return state
+
+    def describe(self, backup: Candidate, own: MemberFiles) -> Reading:
+        """Like `read`, but leaves the records unread if a plan for the member with the files `own` does not need them."""
+        remembered = self._recall(backup)
+        if backup in self._read or backup.open_unread is None or remembered is None or remembered.is_empty:
+            return self.read(backup)
+        if backup not in self._unread:
+            state = _state_of(backup, remembered)
+            unread = caught(backup.open_unread)
+            if not isinstance(unread, UnreadBackup) or self._may_continue(own, state):
+                return self.read(backup)
+            directory = self.new_directory()
+            local = LocalSource(directory / "data", fetched=directory)
+            reading = Reading(
+                candidate=backup, name=backup.name, local=local, data=unread, time=backup.time, facts=unread.facts
+            )
+            reading.state = state
+            self._unread[backup] = reading
+        return self._unread[backup]
 
     def read_whole(self, directory: Candidate) -> Reading:
         """A data directory as etcd would read it. Raises the errors of opening and verifying it."""
@@ -238,9 +273,26 @@ class Reader(Closing):
     def _scratch(self) -> Path:
         return self._cleanup.enter_context(scratch_directory(self._beside, in_clear=True))
 
+    def _recall(self, candidate: Candidate) -> Fingerprint | None:
+        if candidate not in self._remembered:
+            remembered = candidate.remembered.fingerprint() if candidate.remembered else None
+            self._remembered[candidate] = remembered if remembered and remembered.keys is not None else None
+        return self._remembered[candidate]
+
+    def _may_continue(self, own: MemberFiles, backup: KnownState) -> bool:
+        """Whether the member may have writes that follow `backup`. The plan and the report then compare the two."""
+        if last_write(own) is None:
+            return False
+        if not own.database.is_file() or own.database.stat().st_size > _NEW_DATABASE_BYTES:
+            return True
+        present = next((self.attempt(directory) for directory in self.candidates if directory.files == own), None)
+        if not isinstance(present, Reading) or present.is_partial or not present.state.fingerprint.is_empty:
+            return True
+        return may_continue(present.state.fingerprint, backup.fingerprint)
+
     def _open(self, candidate: Candidate, name: str, local: LocalSource) -> Reading:
         self._stores.append(local.open(self._unpacking))
-        return Reading(candidate=candidate, name=name, local=local, store=self._stores[-1], time=candidate.time)
+        return Reading(candidate=candidate, name=name, local=local, data=self._stores[-1], time=candidate.time)
 
     def _open_file(self, candidate: Candidate) -> Reading:
         return self._open(candidate, candidate.name, candidate.fetch(self.new_directory))
@@ -248,7 +300,8 @@ class Reader(Closing):
     def _open_directory(self, directory: Candidate) -> Reading:
         files = directory.files
         assert files is not None
-        is_running = lasts(lambda: is_locked(files.database), self._clock)
+        is_open = partial(is_locked, files.database)
+        is_running = is_open() if directory.is_served else lasts(is_open, self._clock)
         whole = None if is_running else caught(partial(self.read_whole, directory))
         if isinstance(whole, Reading):
             return whole
@@ -361,7 +414,7 @@ class Reader(Closing):
             candidate=directory,
             name=directory.name if is_own else f"{base.name} + the log of {directory.name}",
             local=replace(base.local, rolled_with=files),
-            store=store,
+            data=store,
             time=directory.time if rolled.is_complete else base.time,
             base=None if is_own else base,
             why_incomplete=rolled.why or why_incomplete(store, files),

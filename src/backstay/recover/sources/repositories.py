@@ -18,6 +18,7 @@ from backstay.crypto.object_encryption import ObjectClass
 from backstay.durable import LocalDisk
 from backstay.errors.suggest import fragment
 from backstay.recover.sources.candidate import Candidate, Kind, LocalSource, NewDirectory, unreachable
+from backstay.recover.sources.unread_backup import open_unread
 from backstay.repository.archive.moments import open_chosen
 from backstay.repository.archive.timeline import State, Timeline
 from backstay.repository.lineage.catalogue import DAMAGE, facts_of, readable_facts
@@ -101,6 +102,7 @@ class Backups:
             is_last_resort=self.is_last_resort,
             history=partial(open_state, self.repository, state) if state.window is not None else None,
             at_revision=at_revision,
+            open_unread=partial(open_unread, self.repository, point) if is_backup and state.window is None else None,
             companions=partial(self._companions, point),
         )
 

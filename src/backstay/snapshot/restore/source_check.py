@@ -173,28 +173,50 @@ def examine(
             digest.require()  # a wrong SHA-256 explains all other damage
         raise
     contents = _contents(store)
-    return SourceFacts(
+    facts = facts_of_contents(
+        contents,
         description=store.describe(),
-        is_directory=is_directory,
-        trailer=inspection.trailer,
         file_size=store.file_size,
-        needed_bytes=inspection.element_bytes,
         revision=store.revision,
         compact_revision=store.compact_revision,
-        storage_version=contents.storage_version,
-        cluster_version=contents.cluster_version,
+    )
+    return replace(
+        facts,
+        is_directory=is_directory,
+        trailer=inspection.trailer,
+        needed_bytes=inspection.element_bytes,
         kubernetes_prefix=find_kubernetes_prefix(store.pages()),
-        lease_count=len(contents.leases),
         attached_lease_count=len(inspection.attached_leases),
         missing_leases=tuple(sorted(inspection.attached_leases - contents.leases.keys())),
+        findings=found,
+        state=store.state,
+    )
+
+
+def facts_of_contents(
+    contents: Contents, *, description: str, file_size: int, revision: Revision, compact_revision: Revision
+) -> SourceFacts:
+    """The facts that need no record. They assume a sound snapshot; only `examine` proves that."""
+    return SourceFacts(
+        description=description,
+        is_directory=False,
+        trailer=Trailer.RIGHT,
+        file_size=file_size,
+        revision=revision,
+        compact_revision=compact_revision,
+        storage_version=contents.storage_version,
+        cluster_version=contents.cluster_version,
+        kubernetes_prefix="",
+        lease_count=len(contents.leases),
+        attached_lease_count=0,
+        missing_leases=(),
         alarms=tuple(_alarm_name(alarm.kind) for alarm in contents.alarms),
         auth_enabled=contents.auth_enabled,
         user_count=contents.user_count,
         member_names=tuple(member.name or f"{member.id:x}" for member in contents.members),
         has_downgrade=bool(contents.downgrade_target),
-        findings=found,
+        findings=(),
         members=tuple(contents.members),
-        state=store.state,
         encrypted_with=contents.sealed_with,
     )
 

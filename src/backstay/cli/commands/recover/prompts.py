@@ -43,7 +43,11 @@ from backstay.recover import (
     refuse_unasked,
     wants_name,
 )  # fmt: skip
+from backstay.recover.bootstrap import new_data
+from backstay.recover.bootstrap.facts import RecoverFacts
+from backstay.recover.bootstrap.plan import RecoverPlan
 from backstay.recover.bootstrap.report import SAVE_NOW
+from backstay.recover.sources.reader import caught
 from backstay.recover.standby import later_than, refuse_unknown_founder
 from backstay.recover.states import Task
 from backstay.recover.votes import NO_ANSWERS, Answers
@@ -54,6 +58,10 @@ from backstay.resolve.recovery_choice import SourceChooser, SourceRequest
 from backstay.resolve.sources import Sources
 from backstay.telemetry import Progress
 from backstay.text.typed_json import from_json
+
+
+class _BackupUnreadable(Exception):
+    """The records of a planned backup could not be read. The host is unchanged."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,6 +82,14 @@ class Conversation:
 
     def bootstrap(self, options: RecoverOptions, request: SourceRequest) -> None:
         """Start a new cluster on this host from the source that `request` names, or from the best one."""
+        try:
+            self._bootstrap(options, replace(request, defers=True))
+        except _BackupUnreadable as unreadable:
+            self.progress.finish()
+            self.call.reporting.warn(f"{unreadable}; nothing was changed, and backstay plans again")
+            self._bootstrap(options, request)
+
+    def _bootstrap(self, options: RecoverOptions, request: SourceRequest) -> None:
         # The time is taken first, so that any later recovery makes this plan invalid.
         began = later_than(options.seen, self.recovery.moment())
         with ExitStack() as sources:
@@ -87,9 +103,17 @@ class Conversation:
                 refuse_unasked(facts, typed, options.gone)
                 if not self.call.yes:
                     self.call.confirm("Do this now?")
-                    refuse_unasked(look_again(facts, self.call.clock), typed, options.gone)
-                recovery = self.recovery.with_unpacking(options.unpacking)
-                self.carry_out(lambda: recovery.begin(plan, facts.source, facts.choice.local.fetched))
+                self.carry_out(partial(self._begin, plan, facts, options, typed))
+
+    def _begin(self, plan: RecoverPlan, facts: RecoverFacts, options: RecoverOptions, typed: str) -> RecoverReport:
+        choice, clock = facts.choice, self.call.clock
+        if plan.is_built:
+            build = partial(new_data.build, plan, choice, disk=LocalDisk(), clock=clock, progress=self.progress)
+            if (problem := caught(build)) is not None:
+                raise _BackupUnreadable(f"{choice.name} cannot be restored: {problem}")
+        if plan.is_built or not self.call.yes:
+            refuse_unasked(look_again(facts, clock), typed, options.gone)
+        return self.recovery.with_unpacking(options.unpacking).begin(plan, facts.source, choice.local.fetched)
 
     def chosen(
         self, request: SourceRequest, sources: ExitStack, choose: Callable[[SourceChooser], RecoverOptions]

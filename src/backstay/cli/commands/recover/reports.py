@@ -57,9 +57,10 @@ def plan_text(plan: RecoverPlan, *, in_full: bool) -> str:
 
 def _effects(plan: RecoverPlan | JoinPlan, *, in_full: bool) -> list[tuple[str, object]]:
     more = "" if in_full else "; -v lists the steps"
+    basis = ", by the last drill" if isinstance(plan, RecoverPlan) and plan.is_timed_by_drill else ""
     return [
         ("Restarts", ", ".join(component.name for component in plan.components)),
-        ("Takes", f"about {plan.seconds:.0f} seconds{more}"),
+        ("Takes", f"about {plan.seconds:.0f} seconds{basis}{more}"),
         ("Old data", f"kept as {', '.join(str(exchange.kept) for exchange in plan.exchanges)}"),
     ]
 

@@ -419,4 +419,5 @@ def _drill_with(etcd: Path | None, cluster: Cluster, access: Access, tools: Tool
         clock=SystemClock(),
         entropy=os.urandom,
         progress=tools.progress,
+        state_directory=access.state_directory,
     )

@@ -1,0 +1,166 @@
+"""Writes the data directory of the new cluster beside the old one, and predicts the answers of an etcd on it.
+
+A file or a directory is restored by the step `restore`. An unread backup is restored by `build` before the journal begins, and the
+step only moves the result. So --resume never needs a repository or a key, and a damaged backup leaves nothing to roll back.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Sequence
+from dataclasses import asdict, replace
+from pathlib import Path
+
+from backstay import errors
+from backstay.durable import Disk, durable_directory, make_parents, translated, write_durable
+from backstay.durable.rename import move
+from backstay.formats.recovery_record import RecoveryRecord, encode_recoveries
+from backstay.history.fingerprint import recoveries_of
+from backstay.host.member.data_dir_swap import remove_tree
+from backstay.recover.bootstrap.plan import CHANGES, RecoverPlan, cluster_of, needed_bytes
+from backstay.recover.host import control_plane
+from backstay.recover.sources.choice import Choice, why_not_all
+from backstay.recover.sources.reader import ONLY_A_BACKUP, reopened
+from backstay.recover.step_context import Result, Work
+from backstay.restore.restore import DataDirOptions
+from backstay.restore.server_check import count_restored
+from backstay.runtime.clock import Clock
+from backstay.snapshot import restore as snapshot_restore
+from backstay.snapshot.opened.folder import glance
+from backstay.snapshot.restore import Changes, NewCluster, RestoreResult, Target
+from backstay.snapshot.restore.directories import DIRECTORY_MODE
+from backstay.snapshot.restore.wal import write_log
+from backstay.telemetry import Progress
+
+_RESULT = "restored.json"
+
+
+def build(plan: RecoverPlan, choice: Choice, *, disk: Disk, clock: Clock, progress: Progress) -> None:
+    """Restore the unread backup of `choice` into its temporary directory. Raises the errors of reading and of writing."""
+    assert choice.unread is not None
+    began = clock.monotonic()
+    directory = choice.local.path
+    record = _record(plan, plan.revision_before)
+    options = DataDirOptions(
+        cluster=_cluster(plan, [*choice.recoveries, record]),
+        targets=(Target(plan.cluster_name, directory),),
+        changes=_changes(plan),
+    )
+    restored = choice.unread.restore(options, disk=disk, clock=clock, progress=progress)
+    assert restored.directory is not None
+    result = _result(restored.directory, record, directory, ONLY_A_BACKUP)
+    timed = {**result, "built_seconds": round(clock.monotonic() - began, 3)}
+    write_durable(disk, directory.with_name(_RESULT), json.dumps(timed).encode())
+
+
+def check(work: Work[RecoverPlan]) -> Result:
+    """Raise an error if the snapshot has changed since it was examined, or if there is no room."""
+    plan = work.plan
+    if not plan.snapshot.exists():
+        raise _missing(plan)
+    if plan.is_built:
+        return {}
+    size = plan.snapshot.stat().st_size
+    if _is_fixed(plan) and size != plan.snapshot_size and not glance(plan.snapshot).packed:
+        raise _changed(plan, f"{size} bytes instead of {plan.snapshot_size}")
+    disk = work.host.disk(plan.data_target)
+    if disk is not None and disk.available < needed_bytes(plan.snapshot_size, plan.local):
+        raise errors.TARGET_FULL.error(
+            f"the disk has too little free space for the restored data in `{plan.data_target}`",
+            where=disk.mount_point,
+            next_step="make room on this disk, but do not delete or move etcd's files",
+        )
+    return {}
+
+
+def restore(work: Work[RecoverPlan]) -> Result:
+    """Put the new directory beside the old one, with the same owner and mode."""
+    plan = work.plan
+    result = _move_built(plan, work.disk) if plan.is_built else _restore_source(work)
+    control_plane.give_to_owner(plan, plan.data_target, plan.log_target)
+    return result
+
+
+def _move_built(plan: RecoverPlan, disk: Disk) -> Result:
+    saved = plan.snapshot.with_name(_RESULT)
+    if plan.snapshot.exists():
+        move(plan.snapshot, plan.data_target, disk)
+    if not plan.data_target.exists() or not saved.exists():
+        raise _missing(plan)
+    if plan.log_target is not None:
+        remove_tree(plan.data_target / "member" / "wal", disk)
+        remove_tree(plan.log_target, disk)
+        make_parents(disk, plan.log_target)
+        cluster = cluster_of(plan)
+        with durable_directory(disk, plan.log_target, mode=DIRECTORY_MODE) as log:
+            write_log(disk, log, cluster.members[0], cluster)
+    with translated(saved):
+        result: Result = json.loads(saved.read_bytes())
+    return result
+
+
+def _restore_source(work: Work[RecoverPlan]) -> Result:
+    plan = work.plan
+    # A killed run may have left a whole directory, but writing it again costs less than checking it.
+    for leftover in (plan.data_target, plan.log_target):
+        if leftover is not None:
+            remove_tree(leftover, work.disk)
+    with reopened(plan.local, work.unpacking, plan.data_target.parent, work.progress) as (store, why_incomplete):
+        source = work.source
+        if source is None or source.state != store.state:
+            source = snapshot_restore.examine(store, skip_hash_check=plan.skip_hash_check, progress=work.progress)
+            if source.revision < plan.revision_before or (_is_fixed(plan) and source.revision != plan.revision_before):
+                raise _changed(plan, f"revision {source.revision} instead of {plan.revision_before}")
+        record = _record(plan, source.revision)
+        cluster = _cluster(plan, [*recoveries_of(store), record])
+        restore_plan = snapshot_restore.make_plan(source, _changes(plan), cluster, plan.targets)
+        restored = snapshot_restore.restore(
+            store, restore_plan, cluster, plan.targets, disk=work.disk, progress=work.progress
+        )
+    return _result(restored, record, plan.data_target, why_not_all(plan.local, why_incomplete, plan.own))
+
+
+def _changes(plan: RecoverPlan) -> Changes:
+    return replace(CHANGES, bump=plan.revision_after - plan.revision_before)
+
+
+def _cluster(plan: RecoverPlan, recoveries: Sequence[RecoveryRecord]) -> NewCluster:
+    return replace(cluster_of(plan), recoveries=encode_recoveries(recoveries))
+
+
+def _record(plan: RecoverPlan, revision: int) -> RecoveryRecord:
+    return RecoveryRecord.of(
+        plan.compared,
+        member=plan.founder,
+        source_revision=revision,
+        raised_to=revision + plan.revision_after - plan.revision_before,
+        keys=plan.lasting_keys,
+    )
+
+
+def _result(restored: RestoreResult, record: RecoveryRecord, directory: Path, why_incomplete: str) -> Result:
+    return {
+        "restored": asdict(restored),
+        "record": asdict(record),
+        "resources": dict(count_restored(directory)),
+        "revisions": [record.source_revision, record.raised_to],
+        "why_incomplete": why_incomplete,
+    }
+
+
+def _is_fixed(plan: RecoverPlan) -> bool:
+    """Whether the source is one file that nothing should change. A log grows, and a database is flushed, until etcd is stopped."""
+    return plan.snapshot.is_file() and plan.rolled_with is None and plan.snapshot != plan.own.database
+
+
+def _missing(plan: RecoverPlan) -> errors.BackstayError:
+    return errors.SOURCE_NOT_FOUND.error(
+        f"somebody has deleted or moved `{plan.snapshot}`, the data to recover from",
+        where=str(plan.snapshot),
+        next_step="copy the data back to this path",
+    )
+
+
+def _changed(plan: RecoverPlan, why: str) -> errors.BackstayError:
+    what = "the snapshot has changed since it was examined"
+    return errors.SOURCE_CHANGED.error(what, where=str(plan.snapshot), why=why)

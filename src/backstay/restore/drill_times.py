@@ -1,0 +1,65 @@
+"""How long the drills of this host have taken, for the forecast of a recovery (docs/formats/history.md).
+
+A host may drill several clusters, and a small store says little about a large one. So it keeps one drill for each power of two of
+the size.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import math
+from dataclasses import asdict, dataclass
+from pathlib import Path
+
+from backstay.durable import Disk, make_directories
+from backstay.durable.atomic_write import rewrite
+from backstay.errors import BackstayError
+
+_DIRECTORY = "drills"
+_SMALL_BYTES = 16 << 20
+"""Below this size, a drill mostly waits for etcd to start."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class DrillTimes:
+    """The seconds to restore a database of `size` bytes, to start etcd on it, and to compare etcd's answers."""
+
+    size: int
+    restore: float
+    start: float
+    compare: float
+
+    def scaled_to(self, size: int) -> DrillTimes:
+        """The expected times for a database of another size."""
+        factor = max(size, _SMALL_BYTES) / max(self.size, _SMALL_BYTES)
+        return DrillTimes(
+            size=size, restore=self.restore * factor, start=self.start * factor, compare=self.compare * factor
+        )
+
+
+WITHOUT_A_DRILL = DrillTimes(size=1 << 30, restore=10.0, start=3.0, compare=1.0)
+"""Two cores and a virtual disk."""
+
+
+def remember_times(state_directory: Path, times: DrillTimes, disk: Disk) -> None:
+    """Store `times`, if this host has a state directory. A failure only makes a forecast less exact."""
+    with contextlib.suppress(BackstayError, OSError):
+        if state_directory.is_dir():
+            path = _path(state_directory, times.size)
+            make_directories(disk, path.parent, 0o700)
+            rewrite(disk, path, json.dumps(asdict(times)).encode(), mode=0o600)
+
+
+def recall_times(state_directory: Path, size: int) -> DrillTimes | None:
+    """The last drill of a database of about `size` bytes; None if there was none."""
+    for similar in (size, size // 2, size * 2):
+        with contextlib.suppress(OSError, ValueError, TypeError):
+            times = DrillTimes(**json.loads(_path(state_directory, similar).read_bytes()))
+            if times.size > 0 and all(0 <= number < math.inf for number in asdict(times).values()):
+                return times
+    return None
+
+
+def _path(state_directory: Path, size: int) -> Path:
+    return state_directory / _DIRECTORY / f"{max(size, _SMALL_BYTES).bit_length()}.json"
