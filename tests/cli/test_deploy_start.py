@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import subprocess
 from pathlib import Path
 from typing import Any
 
@@ -174,3 +175,24 @@ def test_a_removal_stops_the_timers_and_keeps_edited_units_and_those_of_others(
     assert (host.root / "state/removed-units/backstay-etcd.timer").read_text() == "mine"
     assert not host.run("deploy", "systemd", "--remove")["changed"]
     host.run("deploy", "systemd", "--start")
+
+
+@pytest.mark.parametrize(
+    ("result", "status", "is_told"), [("exit-code", 226, True), ("exit-code", 8, False), ("success", 0, False)]
+)
+def test_the_alert_unit_reports_only_what_the_run_could_not(
+    host: Host, monkeypatch: pytest.MonkeyPatch, result: str, status: int, is_told: bool
+) -> None:
+    monkeypatch.setattr(host.systemd, "start", lambda unit: None)
+    host.run("deploy", "systemd", "--start")
+    scripts = {
+        "systemctl": f'case "$4 $5" in "Result backstay-etcd.service") echo {result};; ExecMainStatus*) echo {status};; esac',
+        "alert": f"cat >{host.root}/told",
+    }
+    for name, line in scripts.items():
+        (host.root / name).write_text(f"#!/bin/sh\n{line}\n")
+        (host.root / name).chmod(0o755)
+    command = [word.replace("$$", "$") for word in host.systemd.command("backstay-etcd-failed.service")]
+    variables = {"PATH": f"{host.root}:{os.defpath}", "BACKSTAY_ALERT": str(host.root / "alert")}
+    assert subprocess.run(command, env=host.environment | variables, check=False).returncode in (0, 3)
+    assert (host.root / "told").exists() is is_told

@@ -328,7 +328,8 @@ def test_a_drill_without_an_identity_says_nothing_about_the_backup(cli: Reposito
 def test_a_file_for_a_repository_and_a_repository_for_a_file_lead_to_the_right_command(cli: RepositoryCli) -> None:
     cli.found()
     snapshot = small_history().file(cli.directory / "backup.db")
-    assert cli.run("restore", snapshot, "--to", cli.directory / "restored/") == 8
+    assert cli.run("restore", snapshot, "--to", cli.directory / "restored/") == 4, "it is read as a snapshot"
+    assert cli.run("list", snapshot) == 8
     assert "backstay snapshot restore" in cli.err
     assert cli.run("snapshot", "verify", cli.place) == 2
     assert f"backstay restore {cli.place} --to FILE" in cli.err
