@@ -55,6 +55,7 @@ from backstay.repository.points.writer import back_up
 from backstay.repository.records import record_of
 from backstay.repository.repository import Entropy, Repository
 from backstay.repository.retention.break_holds import HISTORY_BREAK
+from backstay.runtime import native
 from backstay.runtime.clock import Clock
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.snapshot.inspect import Inspection, Trailer, inspect
@@ -190,6 +191,8 @@ def run(
                 where=str(store.path),
             )
         progress.begin("computing the file", None)
+        if native.absent is None:
+            computing.fingerprint(store)  # while a thread still builds the file
         classification, built = computing.of(store)
         fingerprint = computing.fingerprint(store)
     hash_kv = HashFacts(proven.hash, proven.revision, proven.compact_revision)

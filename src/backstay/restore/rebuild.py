@@ -15,7 +15,7 @@ expired since that revision, it is created again: keys that are attached to a mi
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Set
-from contextlib import ExitStack
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Protocol
 
@@ -96,7 +96,8 @@ def rebuild(
         return Rebuilt(built, records.hash_kv, records.count, records.keys, max(0, at - floor) - records.recent)
 
 
-def rebuild_into(
+@contextmanager
+def rebuilt_into(
     file: DurableFile,
     point: PointReader,
     *,
@@ -105,20 +106,22 @@ def rebuild_into(
     progress: Progress,
     revision: int | None,
     is_scratch: bool = False,
-) -> tuple[Rebuilt, SnapshotFile]:
+) -> Iterator[tuple[Rebuilt, SnapshotFile]]:
     """Like `rebuild`, and write the pages to `file`. Nothing is proven until the caller has read the `SnapshotFile` back."""
     snapshot = SnapshotFile(file, point.facts.file.page_size)
-    with Flushing(file, is_scratch=is_scratch) as flushing:
-        rebuilt = rebuild(
-            point,
-            spill=spill,
-            entropy=entropy,
-            progress=progress,
-            sink=flushing.write,
-            revision=revision,
-            is_read_back=True,
-        )
-    return rebuilt, snapshot
+    has_recorded_size = revision in (None, point.facts.revision) and not point.manifest.is_state_only
+    with snapshot.follow(point.facts.file.size) as read_back:
+        with Flushing(file, is_scratch=is_scratch) as flushing:
+
+            def write(pages: list[bytes]) -> None:
+                flushing.write(pages)
+                if has_recorded_size:
+                    read_back.advance(file.size)
+
+            rebuilt = rebuild(
+                point, spill=spill, entropy=entropy, progress=progress, sink=write, revision=revision, is_read_back=True
+            )
+        yield rebuilt, snapshot
 
 
 class _Records(Protocol):

@@ -8,7 +8,7 @@ snapshot; the rebuilt file becomes their database.
 from __future__ import annotations
 
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from dataclasses import field, replace
 from pathlib import Path
 from typing import NamedTuple
@@ -20,7 +20,7 @@ from backstay.repository.lineage.manifest import Manifest, PointFacts
 from backstay.repository.points.native_records import spilled_bytes
 from backstay.repository.points.reader import PointReader
 from backstay.repository.repository import Entropy
-from backstay.restore.rebuild import Rebuilt, rebuild_into
+from backstay.restore.rebuild import Rebuilt, rebuilt_into
 from backstay.runtime import native
 from backstay.runtime.clock import Clock
 from backstay.runtime.quick_dataclass import dataclass
@@ -154,10 +154,10 @@ def _opened_unproven(
 ) -> Iterator[_Unproven]:
     """Rebuild the point into a temporary file on the file system of the target."""
     place = _place(plan)
-    with temporary_file(disk, place, FILE_MODE) as file:
+    with temporary_file(disk, place, FILE_MODE) as file, ExitStack() as stack:
         with translated(place):
-            rebuilt, snapshot = rebuild_into(
-                file, point, spill=place, entropy=entropy, progress=progress, revision=plan.revision
+            rebuilt, snapshot = stack.enter_context(
+                rebuilt_into(file, point, spill=place, entropy=entropy, progress=progress, revision=plan.revision)
             )
             read_back = snapshot.complete(rebuilt.file, place, is_scratch=True)
         with read_back:
@@ -199,8 +199,10 @@ def _write(
 ) -> tuple[Rebuilt, bytes]:
     """Write the file, read every byte back, and then give it its name."""
     target = plan.target
-    with durable_file(disk, target, mode=FILE_MODE) as durable:
-        rebuilt, file = rebuild_into(
+    with (
+        durable_file(disk, target, mode=FILE_MODE) as durable,
+        rebuilt_into(
             durable, point, spill=target.parent, entropy=entropy, progress=progress, revision=plan.revision
-        )
+        ) as (rebuilt, file),
+    ):
         return rebuilt, file.finish(rebuilt.file, target)

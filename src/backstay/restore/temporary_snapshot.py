@@ -13,7 +13,7 @@ from pathlib import Path
 from backstay.durable import DurableFile, Held, LocalDisk, translated
 from backstay.repository.points.reader import PointReader
 from backstay.repository.repository import Entropy
-from backstay.restore.rebuild import Rebuilt, rebuild_into
+from backstay.restore.rebuild import Rebuilt, rebuilt_into
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.snapshot.opened import OpenedStore
 from backstay.snapshot.opened.open import open_nameless
@@ -38,8 +38,8 @@ def open_private(
     """
     with translated(directory), tempfile.TemporaryFile(prefix="backstay-", dir=directory, buffering=0) as nameless:
         file = DurableFile(LocalDisk(), Held(directory, nameless.fileno()))
-        rebuilt, snapshot = rebuild_into(
+        with rebuilt_into(
             file, point, spill=directory, entropy=entropy, progress=progress, revision=revision, is_scratch=True
-        )
-        sha256 = snapshot.finish(rebuilt.file, directory, is_scratch=True)
+        ) as (rebuilt, snapshot):
+            sha256 = snapshot.finish(rebuilt.file, directory, is_scratch=True)
         return PrivateStore(open_nameless(nameless.fileno()), rebuilt, sha256)

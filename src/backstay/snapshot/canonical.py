@@ -24,6 +24,7 @@ from backstay.durable import DurableFile
 from backstay.errors import FormatError
 from backstay.formats import schema
 from backstay.formats.bbolt import build
+from backstay.formats.bbolt.builder import usual_meta_pages
 from backstay.runtime import native
 from backstay.runtime.closeable import Closing
 from backstay.runtime.quick_dataclass import dataclass
@@ -36,7 +37,7 @@ BucketElement = tuple[bytes, bytes, bytes]
 _DIGEST_BYTES = 8 << 20
 _FEW_PIECES = 16
 """Up to this many pieces are hashed one by one. If there are more pieces, each is only a page, so they are joined first."""
-_READ_BYTES = 32 << 20
+_READ_BYTES = 16 << 20
 
 
 @dataclass(frozen=True, slots=True)
@@ -107,7 +108,17 @@ class SnapshotFile:
     def __init__(self, file: DurableFile, page_size: int) -> None:
         self._file = file
         self.add = file.write
+        self._page_size = page_size
+        self._following: ReadBack | None = None
         file.write([bytes(2 * page_size)])
+
+    def follow(self, size: int) -> ReadBack:
+        """Read the pages back while they are written, for a file that is expected to have `size` bytes. The caller advances it.
+
+        The SHA-256 of a file begins with its meta pages. If they turn out to be others, `complete` reads the file again.
+        """
+        self._following = ReadBack(self._file.descriptor, usual_meta_pages(size, self._page_size))
+        return self._following
 
     def finish(self, built: CanonicalFile, where: Path, *, is_scratch: bool = False) -> bytes:
         """Write the meta pages, read the file back to check it, and append its SHA-256. Returns the SHA-256.
@@ -124,24 +135,52 @@ class SnapshotFile:
         self._file.write_at(built.meta_pages, 0)
         if not is_scratch:
             self._file.sync()
-        return ReadBack(self._file.descriptor, built, str(where))
+        first = os.pread(self._file.descriptor, 2 * built.page_size, 0)
+        read_back = self._following
+        if read_back is None or read_back.first != first:
+            read_back = ReadBack(self._file.descriptor, first)
+        read_back.expect(built, str(where))
+        return read_back
 
 
 class ReadBack(Closing):
-    """Reads a file back in a thread, and compares its pages with `built`. The file must stay open until `close`.
+    """Reads a file back in a thread, and compares its pages with those that were built. The file must stay open until `close`.
 
-    The meta pages are read at once, so the caller may replace them, and append pages, while the thread runs.
+    `first` are its meta pages. So the caller may replace them in the file, and append pages, while the thread runs.
     """
 
-    def __init__(self, descriptor: int, built: CanonicalFile, where: str) -> None:
-        self._built, self._where, self._is_closed = built, where, False
+    def __init__(self, descriptor: int, first: bytes) -> None:
+        self.first = first
+        self._descriptor = descriptor
+        self._position = len(first)
+        self._digests = _PagesDigests(first) if native.absent else native.extension.PagesDigests(first)
         self._thread = ThreadPoolExecutor(1, thread_name_prefix="backstay-read-back")
-        self._digests = self._thread.submit(self._read, descriptor, os.pread(descriptor, 2 * built.page_size, 0))
+        self._reads: list[Future[None]] = []
+        self._result: Future[tuple[bytes, bytes]] | None = None
+        self._expected = ""
+        self._where = ""
+
+    def advance(self, size: int) -> None:
+        """Report that the file is written up to the offset `size`."""
+        while size - self._position >= _READ_BYTES:
+            self._read_up_to(self._position + _READ_BYTES)
+
+    def expect(self, built: CanonicalFile, where: str) -> None:
+        """Report that the file is complete."""
+        self._expected = built.pages_sha256
+        self._where = where
+        self.advance(built.size)
+        if self._position < built.size:
+            self._read_up_to(built.size)
+        self._result = self._thread.submit(self._digests.finish)
 
     def sha256(self) -> bytes:
         """Wait for the SHA-256 of the file. Raises `POINT_UNPROVEN` if the file differs from what was built."""
-        whole, promised = self._digests.result()
-        if promised.hex() != self._built.pages_sha256:
+        assert self._result is not None
+        for read in self._reads:
+            read.result()
+        whole, promised = self._result.result()
+        if promised.hex() != self._expected:
             raise errors.POINT_UNPROVEN.error(
                 f"the data in `{self._where}` differs from what backstay wrote there",
                 where=self._where,
@@ -155,22 +194,20 @@ class ReadBack(Closing):
 
     def close(self) -> None:
         """End the thread. Idempotent."""
-        self._is_closed = True
-        self._thread.shutdown()
+        self._thread.shutdown(cancel_futures=True)
 
-    def _read(self, descriptor: int, first: bytes) -> tuple[bytes, bytes]:
+    def _read_up_to(self, end: int) -> None:
+        self._reads.append(self._thread.submit(self._read, self._position, end))
+        self._position = end
+
+    def _read(self, start: int, end: int) -> None:
+        offset = start - start % mmap.ALLOCATIONGRANULARITY
         with (
-            mmap.mmap(descriptor, self._built.size, access=mmap.ACCESS_READ) as mapping,
+            mmap.mmap(self._descriptor, end - offset, access=mmap.ACCESS_READ, offset=offset) as mapping,
             memoryview(mapping) as view,
-            view[len(first) :] as pages,
+            view[start - offset :] as pages,
         ):
-            digests = _PagesDigests(first) if native.absent else native.extension.PagesDigests(first)
-            for start in range(0, len(pages), _READ_BYTES):
-                if self._is_closed:
-                    break
-                with pages[start : start + _READ_BYTES] as part:
-                    digests.update(part)
-        return digests.finish()
+            self._digests.update(pages)
 
 
 class _PagesDigests:

@@ -29,6 +29,8 @@ from backstay.runtime.quick_dataclass import dataclass
 if TYPE_CHECKING:
     from backstay.formats.bbolt.appended_bucket import OldLeaves
 
+_FIRST_TRANSACTION = 2
+
 
 @dataclass(frozen=True, slots=True)
 class BuiltFile:
@@ -64,8 +66,14 @@ def build(
         if hashed:
             writer.hash = extend_checksum(writer.hash, name)
         headers.append((name, write_bucket(writer, items, hashed=hashed)))
-    metas = layout.encode_meta_pages(write_root(writer, sorted(headers), 2))
+    metas = layout.encode_meta_pages(write_root(writer, sorted(headers), _FIRST_TRANSACTION))
     return BuiltFile(metas, writer.next_page * page_size, writer.item_count, writer.hash if hashed else 0)
+
+
+def usual_meta_pages(size: int, page_size: int) -> bytes:
+    """The meta pages that `build` gives a file of `size` bytes, unless the top of its root bucket takes several pages."""
+    pages = size // page_size
+    return layout.encode_meta_pages(Meta(page_size, pages - 1, 0, layout.NO_FREELIST, pages, _FIRST_TRANSACTION))
 
 
 def write_root(writer: PageWriter | NativeWriter, headers: list[Item], transaction: int) -> Meta:
