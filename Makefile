@@ -70,6 +70,8 @@ fuzz: ## clients and files that say anything at all, against the Rust extension:
 	@cd native && FUZZ_SECONDS=$${FUZZ_SECONDS:-600} cargo test --release --locked --no-default-features fuzz -- --nocapture
 
 bench: peers ## measure, side by side with etcd's own tools
+	@$(RUN) -m bench.outage
+	@$(RUN) -m bench.backups
 	@$(RUN) -m bench.files
 	@$(RUN) -m bench.server
 	@$(RUN) -m bench.pages
@@ -77,6 +79,7 @@ bench: peers ## measure, side by side with etcd's own tools
 
 bench-large: peers ## the same of a store of 8 GiB, beside etcd's own tools: 60 GiB of disk, an hour
 	@$(RUN) -m bench.files --sizes 8GiB --runs 1
+	@$(RUN) -m bench.backups --sizes 8GiB --runs 1
 
 image: environment ## an OCI image layout in build/image, without a container engine (IMAGE_ARGS='--root DIR': only the files)
 	@$(RUN) -m tools.image $(IMAGE_ARGS)

@@ -1,4 +1,4 @@
-"""More rows of `bench.files`: backups of a running etcd, a point given back, and Kubernetes objects looked at in a file."""
+"""More rows: backups of a running etcd, a point given back, and Kubernetes objects looked at in a file."""
 
 from __future__ import annotations
 

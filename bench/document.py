@@ -19,10 +19,3 @@ def put_section(name: str, text: str, document: Path = DOCUMENT) -> None:
     after = rest.partition(end)[2].strip()
     parts = [before.rstrip(), f"{begin}\n{text.strip()}\n{end}", *([after] if after else [])]
     document.write_text("\n\n".join(parts) + "\n", encoding="utf-8")
-
-
-def put_head(text: str, document: Path = DOCUMENT) -> None:
-    """Put `text` in the place of everything before the first section."""
-    _, mark, sections = document.read_text(encoding="utf-8").partition("<!-- ")
-    parts = [text.strip(), *([f"{mark}{sections.strip()}"] if mark else [])]
-    document.write_text("\n\n".join(parts) + "\n", encoding="utf-8")

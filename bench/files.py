@@ -9,23 +9,31 @@ from __future__ import annotations
 
 import argparse
 import sys
+from collections.abc import Callable, Iterator, Mapping
+from pathlib import Path
 
 from bench import cells, cells_objects, stores, table
 from bench.document import DOCUMENT, put_section
-from bench.surroundings import newest_peer
+from bench.surroundings import file_system, newest_peer
 
 SIZES = {"10MiB": 10 * stores.MIB, "100MiB": 100 * stores.MIB, "1GiB": stores.GIB, "8GiB": 8 * stores.GIB}
 USUAL_SIZES = "10MiB,100MiB,1GiB"
-CELLS = {**cells.CELLS, "points": cells_objects.points, "objects": cells_objects.objects}
+CELLS = {**cells.CELLS, "objects": cells_objects.objects}
 
 
-def main(arguments: list[str]) -> int:
-    """Measure what was asked for; returns the exit status."""
-    parser = argparse.ArgumentParser(prog="python -m bench.files", description=__doc__)
+Cell = Callable[[cells.Bench, stores.Store], Iterator[cells.Row]]
+
+
+def main(
+    arguments: list[str], name: str = "files", known: Mapping[str, Cell] = CELLS, introduction: str = table.INTRODUCTION
+) -> int:
+    """Measure what was asked for, for the section `name` of the page; returns the exit status."""
+    parser = argparse.ArgumentParser(prog=f"python -m bench.{name}", description=__doc__)
     parser.add_argument("--sizes", default=USUAL_SIZES, help=f"of {','.join(SIZES)}")
-    parser.add_argument("--cells", default=",".join(CELLS), help=f"of {','.join(CELLS)}")
+    parser.add_argument("--cells", default=",".join(known), help=f"of {','.join(known)}")
     parser.add_argument("--runs", type=int, default=3, help="of each command, except for 8GiB; the table gives medians")
     parser.add_argument("--beside", metavar="SRC", help="also measure the backstay in this `src` directory")
+    parser.add_argument("--directory", type=Path, default=stores.cache_directory(), help="for what the commands write")
     parser.add_argument("--write", action="store_true", help=f"write {DOCUMENT.name}")
     chosen = parser.parse_args(arguments)
     peer = newest_peer()
@@ -39,18 +47,20 @@ def main(arguments: list[str]) -> int:
         print(f"preparing the store of {size}", file=sys.stderr)
         store = stores.prepare(SIZES[size], directory)
         measured_stores.append(store)
-        bench = cells.Bench(peer, directory, 1 if store.size > table.LARGEST_REPEATED else chosen.runs, earlier)
+        bench = cells.Bench(peer, chosen.directory, 1 if store.size > table.LARGEST_REPEATED else chosen.runs, earlier)
         for cell in chosen.cells.split(","):
             print(f"measuring {cell} on {size}", file=sys.stderr)
-            for row in CELLS[cell](bench, store):
+            for row in known[cell](bench, store):
                 rows.append(row)
                 print(
                     table.line(row) + table.beside_earlier(row), file=sys.stderr
                 )  # a later cell may fail, after an hour
-    document = table.render(rows, measured_stores, str(peer), chosen.runs)
+    document = table.render(
+        introduction, rows, measured_stores, f"{peer}, {file_system(chosen.directory)}", chosen.runs
+    )
     print(document)
     if chosen.write:
-        put_section("files", document)
+        put_section(name, document)
     return 0
 
 

@@ -27,9 +27,9 @@ The two commands run in turns, and their input is in the page cache. `bench/stor
 """
 
 
-def render(rows: Iterable[Row], stores: Sequence[Store], peer: str, runs: int) -> str:
+def render(introduction: str, rows: Iterable[Row], stores: Sequence[Store], peer: str, runs: int) -> str:
     """The whole section."""
-    return "\n".join([INTRODUCTION, *_circumstances(stores, peer, runs), "", *_table(list(rows)), ""])
+    return "\n".join([introduction, *_circumstances(stores, peer, runs), "", *_table(list(rows)), ""])
 
 
 def _circumstances(stores: Sequence[Store], peer: str, runs: int) -> list[str]:

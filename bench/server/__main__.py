@@ -16,7 +16,7 @@ from contextlib import ExitStack, closing
 from pathlib import Path
 
 from bench import stores, surroundings
-from bench.document import put_head, put_section
+from bench.document import put_section
 from bench.server import chart, goals, load, page
 from bench.server.record import Record, Wish
 from bench.server.sessions import JOBS, SESSIONS, Place
@@ -68,8 +68,7 @@ def main(arguments: list[str]) -> int:
         print(f"\nnot everything was measured {record.wish.rounds} times; --continue goes on", file=sys.stderr)
     if chosen.write:
         chart.write(found, record.wish.peer)
-        put_head(page.first_screen(record, found))
-        put_section("server", page.details(record))
+        put_section("server", page.section(record, found))
     return 0
 
 

@@ -1,4 +1,4 @@
-"""The tables: with the goals for who works on the speed, the first screen of docs/performance.md for who reads."""
+"""The tables: with the goals for who works on the speed, a section of docs/performance.md for who reads."""
 
 from __future__ import annotations
 
@@ -11,9 +11,9 @@ from bench.server.record import Record
 
 _SCALE = {"/s": 1.0, "µs": 1e6, "ms": 1e3, "s": 1.0, "MiB": 1 / (1 << 20)}
 
-_HEAD = """# Performance
+_SECTION = """## The server
 
-This page begins with `backstay serve` and its Rust extension, compared with {peer} on the same machine. Both wait until each write
+`backstay serve` and its Rust extension are compared with {peer} on the same machine. Both wait until each write
 is on the disk. *Ratio* is our figure divided by etcd's. For rates (/s), more than 1 is better; for times and memory, less than 1.
 
 {table}
@@ -30,7 +30,7 @@ ratio. All features were on: log synced to disk, quota, leases, metrics, checkpo
 A *checkpoint* saves the state of the store, so that the server can shorten its log. For the row about checkpoints and the row about
 memory, both servers had `--snapshot-count=1000`, so that checkpoints ran all the time.
 
-`python -m bench.server --write` measures again and updates this page."""
+`python -m bench.server` also prints the median and the 99th percentile of each kind of call."""
 
 _ABOUT_DETAILS = """Each column *etcd* has etcd's figure for the column to its left. *p50* is the median time of a call,
 and *p99* is the 99th percentile. The jobs are:
@@ -56,9 +56,9 @@ def ratios(found: Sequence[Reached], other: str) -> str:
     return _table(("job", "ours", other, "ratio"), [(*_amounts(each), f"{each.ratio:.2f}") for each in found])
 
 
-def first_screen(record: Record, found: Sequence[Reached]) -> str:
-    """The head of the page."""
-    return _HEAD.format(
+def section(record: Record, found: Sequence[Reached]) -> str:
+    """The section of docs/performance.md."""
+    return _SECTION.format(
         peer=record.wish.peer,
         table=ratios(found, "etcd"),
         chart=CHART.name,

@@ -49,10 +49,10 @@ def test_a_goal_over_several_cells_is_judged_by_the_worst(tmp_path: Path) -> Non
     assert "| puts, 64 at a time | 500/s | 1,000/s | 2x | 0.50x | **missed** |" in page.goals(list(found.values()))
 
 
-def test_the_first_screen_and_the_chart_say_the_same(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_table_and_the_chart_say_the_same(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     record = measured(tmp_path / "run.jsonl")
     found = list(goals.reached(record))
-    assert "| start with 1 GiB of data | 0.5 s | 1.0 s | 0.50 |" in page.first_screen(record, found)
+    assert "| start with 1 GiB of data | 0.5 s | 1.0 s | 0.50 |" in page.section(record, found)
     picture = ElementTree.fromstring(chart.draw(found, WISH.peer))
     texts = [each.text for each in picture.iter("{http://www.w3.org/2000/svg}text")]
     assert texts[texts.index("start with 1 GiB of data") + 1] == "2.0"

@@ -1,0 +1,19 @@
+"""Backups of a running etcd and their restores, beside etcd's own tools: `python -m bench.backups [--write]`.
+
+Needs the same as `bench.files`.
+"""
+
+from __future__ import annotations
+
+import sys
+
+from bench import cells_objects, files
+
+INTRODUCTION = """## Backups and restores
+
+backstay also verifies, sorts, compresses and encrypts the records; etcd's tools copy a file. The values are random, so they do not
+compress. The columns are those of [the table of snapshots](#snapshots-and-data-directories).
+"""
+
+if __name__ == "__main__":
+    sys.exit(files.main(sys.argv[1:], "backups", {"points": cells_objects.points}, INTRODUCTION))
