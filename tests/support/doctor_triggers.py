@@ -249,6 +249,7 @@ TRIGGERS: dict[str, Callable[[], Facts]] = {
     "backup-ahead": lambda: facts(
         backups=(BackupFacts(Path("/backup"), (replace(healthy.BACKUP, revision=10**9),), DISK),)
     ),
+    "backup-failing": lambda: facts(failed_backups=(("far", "target-full"),)),
     "backup-old": lambda: backups((2 * DAY, 200 << 20, "")),
     "backup-invalid": lambda: backups((HOUR, 10, "it has no SHA-256 at its end")),
     "key-large": lambda: facts(large_keys=(LargeKey("/registry/configmaps/default/big", 900 << 10, Path("/backup/x.db")),)),

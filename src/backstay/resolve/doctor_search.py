@@ -7,9 +7,11 @@ from functools import partial
 from pathlib import Path
 
 from backstay import errors
+from backstay.agent.journal import RunJournal
 from backstay.backup.host_state import furthest_point
 from backstay.config.model import Cluster
 from backstay.doctor.probes.gather import Search
+from backstay.durable import LocalDisk
 from backstay.errors.findings import Finding
 from backstay.etcd.connection_options import ConnectionOptions, Endpoint
 from backstay.history.fingerprint import Fingerprint
@@ -96,6 +98,7 @@ def search_for(
         backup_directories=tuple(places.folders),
         named_backups=backups,
         repositories=places.repositories,
+        failed_backups=_failed_backups(cluster, access) if cluster else (),
         last_backups=last_backups,
         remembered_members=remembered_members(remembered),
         max_key_loss=cluster.max_key_loss if cluster else MAX_KEY_LOSS,
@@ -105,6 +108,16 @@ def search_for(
 
 def _reaches(options: ConnectionOptions | None, etcd: Installation | None) -> bool:
     return options is not None and etcd is not None and options.endpoints[0] in map(Endpoint.parse, etcd.client_urls)
+
+
+def _failed_backups(cluster: Cluster, access: Access) -> tuple[tuple[str, str], ...]:
+    """A failure to read etcd is left out, because doctor examines etcd as it is now."""
+    try:
+        memory = RunJournal(access.state_directory, cluster.name, LocalDisk()).load()
+    except PermissionError:  # doctor says that it has left the repositories to `status`
+        return ()
+    problems = ((entry.name, memory.of(entry.name).problem) for entry in cluster.repositories)
+    return tuple((name, code) for name, code in problems if code not in ("", memory.source_problem))
 
 
 def _before_upgrade(cluster: Cluster | None, access: Access) -> tuple[LastBackup, ...]:

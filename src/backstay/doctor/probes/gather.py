@@ -55,6 +55,7 @@ class Search:
     backup_directories: tuple[Path, ...] = ()
     named_backups: tuple[Path, ...] = ()
     repositories: tuple[str, ...] = ()
+    failed_backups: tuple[tuple[str, str], ...] = ()
     last_backups: tuple[LastBackup, ...] = ()
     remembered_members: tuple[Member, ...] = ()
     max_key_loss: float = MAX_KEY_LOSS
@@ -78,6 +79,7 @@ def gather(find: Callable[[], Search], host: Host, clock: Clock, progress: Progr
         upgrade_to=search.upgrade_to,
         named_backups=search.named_backups,
         repositories=search.repositories,
+        failed_backups=search.failed_backups,
         last_backups=search.last_backups,
         remembered_members=search.remembered_members,
     )

@@ -27,6 +27,12 @@ BACKUP_OLD = declare(
     "save a backup now with `sudo backstay snapshot save FILE`; if a scheduled job makes the backups, check that the job "
     "still works",
 )
+BACKUP_FAILING = declare(
+    "backup-failing",
+    Severity.WARNING,
+    "The last scheduled backup of this host could not be saved to one repository.",
+    "run `sudo backstay run --now`, which tries again, and prints the reason if it fails",
+)
 BACKUP_INVALID = declare(
     "backup-invalid",
     Severity.ERROR,
@@ -63,6 +69,8 @@ PLAIN = declare(
 @check("backups", "age and state of the newest backup")
 def backups(facts: Facts) -> Iterator[Finding]:
     """`backstay status` opens the repositories, so this check does not judge their age."""
+    for repository, code in facts.failed_backups:
+        yield BACKUP_FAILING.at(repository, f"the last backup failed with the error {code}")
     if facts.installation is None or isinstance(facts.backups, Unknown):
         return
     for found in (found for found in facts.backups if found.files):

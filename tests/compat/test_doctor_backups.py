@@ -1,0 +1,28 @@
+"""`doctor` knows how the last scheduled backup has ended."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from tests.support.kubelet import ControlPlane
+from tests.support.peers import Peer
+from tests.support.protected_host import ProtectedHost
+
+
+def test_a_failed_backup_is_reported_until_one_succeeds(
+    newest_peer: Peer, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    with ControlPlane(tmp_path / "host", newest_peer) as plane:
+        host = ProtectedHost(plane, tmp_path / "keys", capsys)
+        host.configure(archives=False)
+        plane.wait_ready()
+        unmounted = host.near.rename(tmp_path / "away")
+        assert host.run("run", "--now") != 0
+        assert host.run("doctor", "--only", "backups") == 3
+        assert "backup-failing" in host.out
+
+        unmounted.rename(host.near)
+        assert host.run("run", "--now") == 0, host.err
+        assert host.run("doctor", "--only", "backups") == 0, host.out
