@@ -12,7 +12,7 @@ from backstay.formats.mvcc import KeyValue, Record, RevisionKey, encode_rows
 from backstay.runtime import native
 from backstay.store.base import Base
 from backstay.store.key_index import KeyIndex, pack, unpack
-from backstay.store.record_leaves import Row, write_records
+from backstay.store.record_leaves import ROWS_AT_HAND, Row, write_records
 from tests.unit.formats.databases import build_records
 
 pytestmark = pytest.mark.skipif(native.absent is not None, reason=f"there is nothing to compare: {native.absent}")
@@ -49,6 +49,13 @@ def test_both_make_the_same_pages(seed: int, monkeypatch: pytest.MonkeyPatch) ->
     found = written(made, page_size)
     monkeypatch.setattr(native, "absent", "a test turned it off")
     assert written(made, page_size) == found
+
+
+def test_both_make_the_same_pages_of_many_small_rows(monkeypatch: pytest.MonkeyPatch) -> None:
+    made = [(pack(RevisionKey(2, sub, True)), KeyValue(b"k")) for sub in range(3 * ROWS_AT_HAND + 1)]
+    found = written(made, 4096)
+    monkeypatch.setattr(native, "absent", "a test turned it off")
+    assert written(made, 4096) == found
 
 
 @pytest.mark.parametrize("seed", range(10))

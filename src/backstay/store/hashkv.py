@@ -8,14 +8,15 @@ unusual records.
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable
 from functools import partial
+from itertools import islice
 
 from backstay.formats import hashkv
 from backstay.formats.bbolt import Buffer, Database
 from backstay.formats.hashkv import CURRENT_RULE, HashKV
 from backstay.runtime import native
-from backstay.store.record_leaves import Row
+from backstay.store.record_leaves import ROWS_AT_HAND, Row
 from backstay.store.state import StoreState, record_pages
 from backstay.text.values import Revision
 
@@ -39,7 +40,7 @@ def plan_hash_kv(state: StoreState, at: Revision, compacted: Revision) -> Callab
     return compute
 
 
-def _native_hash(database: Database, rows: Sequence[Row], at: Revision, compacted: Revision) -> HashKV | None:
+def _native_hash(database: Database, rows: Iterable[Row], at: Revision, compacted: Revision) -> HashKV | None:
     """The hash, computed by the extension; None if the Python version must do it."""
     buffer, meta = database.buffer, database.meta
     kernel = native.extension.StorePass.begin(
@@ -47,14 +48,16 @@ def _native_hash(database: Database, rows: Sequence[Row], at: Revision, compacte
     )
     if kernel is None or not _read_all(kernel.read, buffer):
         return None
-    done = 0
-    while done < len(rows):
-        begun = time.perf_counter()
-        added = kernel.add_rows(buffer, rows, done, _MEMORY_BYTES)
-        if added is None:
-            return None
-        done = added
-        time.sleep(time.perf_counter() - begun)
+    rest = iter(rows)
+    while some := list(islice(rest, ROWS_AT_HAND)):
+        done = 0
+        while done < len(some):
+            begun = time.perf_counter()
+            added = kernel.add_rows(buffer, some, done, _MEMORY_BYTES)
+            if added is None:
+                return None
+            done = added
+            time.sleep(time.perf_counter() - begun)
     if not kernel.begin_hash(buffer, at, compacted, CURRENT_RULE.skips_tombstone_at_compaction, False):
         return None
     if not _read_all(kernel.read_hash, buffer) or kernel.hash_kv is None:

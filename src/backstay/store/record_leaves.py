@@ -9,7 +9,8 @@ a time, and then sleeps for as long as that took.
 from __future__ import annotations
 
 import time
-from collections.abc import Sequence
+from collections.abc import Iterable
+from itertools import islice
 from typing import TypeAlias
 
 from backstay.formats import mvcc
@@ -23,20 +24,25 @@ Row: TypeAlias = tuple[int, KeyValue]
 
 _PIECE_BYTES = 64 << 10
 """The number of bytes that one call of the extension encodes. Each call takes about 50 microseconds."""
+ROWS_AT_HAND = 5_000
+"""More rows than one call of the extension takes."""
 
 
-def write_records(writer: PageWriter, rows: Sequence[Row]) -> list[PagePlace]:
+def write_records(writer: PageWriter, rows: Iterable[Row]) -> list[PagePlace]:
     """Write leaf pages with `rows`, which must be in the order of revisions."""
     if native.absent is not None:
         return writer.write_leaves((mvcc.encode_record(Record(unpack(packed), item)) for packed, item in rows), 0)
     positions: list[PagePlace] = []
-    done = 0
-    while done < len(rows):
+    rest = iter(rows)
+    some, done = list(islice(rest, ROWS_AT_HAND)), 0
+    while done < len(some):
         begun = time.perf_counter()
         pages, found, done = native.extension.encode_record_leaves(
-            rows, done, writer.next_page, writer.page_size, _PIECE_BYTES
+            some, done, writer.next_page, writer.page_size, _PIECE_BYTES
         )
         writer.write_pages(pages)
         positions += found
+        if len(some) - done < ROWS_AT_HAND and (more := list(islice(rest, ROWS_AT_HAND))):
+            some, done = some[done:] + more, 0
         time.sleep(time.perf_counter() - begun)
     return positions

@@ -108,13 +108,18 @@ class RecordLookup:
 
     def _span(self, main: int, sub: int) -> tuple[int, int] | None:
         wanted = REVISION_STRUCT.pack(main, SEPARATOR, sub)
-        position = bisect_right(self._starts, main) - 1
-        while position >= 0:
-            span = self._in_leaf(self.pages[position], wanted)
-            if span is not None or self._starts[position] < main:
-                return span
-            position -= 1  # a transaction whose records fill more than one page
-        return None
+        # The records of one transaction may fill many pages, which all start with the same main revision.
+        low, high = self.first_page(main) + 1, bisect_right(self._starts, main)
+        position = bisect_right(self.pages, wanted, low, high, key=self._first_key) - 1
+        return self._in_leaf(self.pages[position], wanted)
+
+    def _first_key(self, number: int) -> bytes:
+        element = number * self._page_size + layout.HEADER_SIZE
+        try:
+            start = element + _ELEMENT(self._buffer, element)[1]
+        except struct.error:
+            raise FormatError(f"page {number} is cut off by the end of the file", offset=element) from None
+        return self._buffer[start : start + KEY_SIZE]
 
     def _in_leaf(self, number: int, wanted: bytes) -> tuple[int, int] | None:
         buffer, offset = self._buffer, number * self._page_size

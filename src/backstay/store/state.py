@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from itertools import groupby, takewhile
@@ -180,9 +180,9 @@ class StoreState:
                 changes[item[0]] = None if packed & 1 else self.opened(item)
         return changes
 
-    def frozen_rows(self) -> list[Row]:
+    def frozen_rows(self) -> Collection[Row]:
         """A copy of `records`, which another thread can read while the state changes."""
-        return list(self._recent.items())
+        return self._recent.copy().items()  # a list would need a new tuple for each record
 
     def read(self, key: bytes, at: Revision | None = None) -> KeyValue | None:
         """The value and metadata of `key`, now or at revision `at`; None if the key does not exist at that revision."""

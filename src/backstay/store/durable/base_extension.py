@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
 from functools import partial
 
@@ -21,7 +21,7 @@ class Addition:
     `plan_addition` must run on the store's thread, between two batches of requests. `write` may run on any thread.
     """
 
-    rows: Sequence[Row]
+    rows: Collection[Row]
     other_buckets: Callable[[], Mapping[bytes, list[tuple[bytes, bytes]]]]
     """All buckets except `key`."""
     compacted_bytes: Counter[Revision]
