@@ -1,6 +1,6 @@
 """Small calls during large requests, beside real etcd: `python -m bench.stalls [--jobs sorted,delete] [--continue] [--write]`.
 
-A round takes about five minutes and 8 GiB of memory. The exit status is 1 if a goal is missed. Needs `make peers`, and Linux.
+A round takes about eight minutes and 8 GiB of memory. The exit status is 1 if a goal is missed. Needs `make peers`, and Linux.
 """
 
 from __future__ import annotations

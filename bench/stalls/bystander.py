@@ -12,6 +12,7 @@ import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
+import grpc
 from google.protobuf.message import Message
 
 from backstay.etcd.pb import rpc_pb2 as rpc
@@ -37,7 +38,13 @@ def main(endpoint: str, pid: int) -> None:
         seconds = 0.0
         while not is_over.wait(PAUSE_SECONDS):
             begun = time.monotonic()
-            client.call(method, request)
+            try:
+                client.call(method, request)
+            except grpc.RpcError as problem:
+                if "etcdserver: request timed out" not in str(
+                    problem
+                ):  # etcd gives up after 7 s, which count as its wait
+                    raise
             seconds = max(seconds, time.monotonic() - begun)
         return seconds
 

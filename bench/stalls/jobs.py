@@ -98,14 +98,16 @@ SESSIONS = (
         "writing-txn": Job("the same, after a put in the transaction", _range_after(rpc.PutRequest(key=_key(7)))),
         "history": Job("watch from revision 1", lambda client: _watch(client, KEYS, start_revision=1)),
         "delete": Job(f"delete {DELETED:,} keys", _delete),
-        "compact": Job("compact them", _compact),
-        "defragment": Job("defragment", lambda client: client.call("Maintenance/Defragment", rpc.DefragmentRequest())),
     },
     {
         "watched": Job(
             f"delete {DELETED:,} keys, watched with `prev_kv`",
             lambda client: _watch(client, DELETED, _delete, prev_kv=True),
         ),
+        "compact": Job("compact them", _compact),
+        "defragment": Job("defragment", lambda client: client.call("Maintenance/Defragment", rpc.DefragmentRequest())),
+    },
+    {
         "leases": Job(f"{LEASES:,} leases expire", _await_expiry, prepare=_grant_leases),
     },
 )
