@@ -57,7 +57,10 @@ def test_the_plan_says_what_it_would_say_after_reading_the_backup(
     before = served(host.plane)
     assert host.run("drill", "near") == 0, host.err
     empty_the_disk(host.plane)
+    (host.plane.manifests / "kube-apiserver.yaml").unlink()  # now only the keys show that this is Kubernetes
+    host.plane.wait_for(lambda: host.plane.kubelet.process("kube-apiserver") is None, "the API server does not end")
     unread = host.plan()
+    assert unread["is_of_kubernetes"]
     assert "reading runs" not in host.err
     with monkeypatch.context() as patch:
         patch.setattr(unread_backup, "READ_AT_ONCE_BYTES", 1 << 30)
@@ -77,7 +80,10 @@ def test_the_plan_says_what_it_would_say_after_reading_the_backup(
     assert [notice for notice in unread["notices"] if "not verified yet" not in notice] == read["notices"]
     assert unread["is_timed_by_drill"]
 
+    left = host.plane.data.with_name("etcd.source-20200101T000000Z")
+    left.mkdir()
     report = host.json(*CONFIRMED)
+    assert [line.split()[-1] for line in report["reminders"] if "unencrypted copy" in line] == [str(left)]
     assert (report["proof"], report["keys"], report["lost_nothing"]) == ("quarantine", 20, False)
     assert served(host.plane) == before
     assert host.json("hold", "list", "near") == []
@@ -127,3 +133,11 @@ def test_a_backup_is_read_if_the_member_has_later_writes(host: ProtectedHost) ->
     plan = host.plan("--from", "near")
     assert not plan["is_built"]
     assert plan["sources"][0]["lost_revisions"] == 1
+
+
+def test_a_database_without_a_log_is_not_taken_for_empty(host: ProtectedHost) -> None:
+    fill(host.plane, 30)
+    host.plane.kubelet.pause()
+    host.plane.kubelet.stop_all()
+    shutil.rmtree(host.plane.data / "member/wal")
+    assert not host.plan("--from", "near")["is_built"]

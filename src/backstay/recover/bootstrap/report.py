@@ -12,7 +12,7 @@ from pathlib import Path
 from backstay.host.control_plane import API_SERVER, ETCD
 from backstay.recover.bootstrap import steps
 from backstay.recover.bootstrap.lost_changes import Loss, find_loss, nothing, unknown
-from backstay.recover.bootstrap.plan import RecoverPlan
+from backstay.recover.bootstrap.plan import RecoverPlan, staging_beside
 from backstay.recover.sources.candidate import Kind, unpacking_for
 from backstay.recover.step_context import Work
 from backstay.restore.server_check import ServerAnswer
@@ -140,11 +140,21 @@ def report(work: Work[RecoverPlan]) -> RecoverReport:
         lost_revisions=0 if not why_incomplete else row.lost_revisions if row is not None else None,
         lost_seconds=0 if not why_incomplete else row.lost_seconds if row is not None else None,
         kept=kept,
-        reminders=(*plan.reminders, *reminders),
+        reminders=(*plan.reminders, *reminders, *_left_by_killed_commands(plan)),
         journal=str(journal.path),
         next_hosts=tuple(host.name for host in plan.others),
         next_command=plan.join_command if plan.others else "",
     )
+
+
+def _left_by_killed_commands(plan: RecoverPlan) -> list[str]:
+    """A command that is killed just before its journal begins leaves what it has fetched."""
+    own = staging_beside(plan.data_target, plan.id)
+    left = sorted(set(own.parent.glob(own.name.replace(plan.id, "*T*Z"))) - {own})
+    return [
+        f"an earlier recovery has left an unencrypted copy of its source; when all is well, remove it: {path}"
+        for path in left
+    ]
 
 
 def _loss(plan: RecoverPlan, why_incomplete: str, unpacking: Unpacking | None) -> Loss:

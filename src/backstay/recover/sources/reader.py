@@ -281,7 +281,7 @@ class Reader(Closing):
 
     def _may_continue(self, own: MemberFiles, backup: KnownState) -> bool:
         """Whether the member may have writes that follow `backup`. The plan and the report then compare the two."""
-        if last_write(own) is None:
+        if last_write(own) is None and not own.database.exists():
             return False
         if not own.database.is_file() or own.database.stat().st_size > _NEW_DATABASE_BYTES:
             return True

@@ -6,12 +6,15 @@ Its manifest, its small buckets and the fingerprint on this host have everything
 from __future__ import annotations
 
 import os
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from backstay.durable import Disk
+from backstay.etcd.messages.transactions import prefix_end
 from backstay.formats import mvcc, schema
+from backstay.formats.kubernetes_storage import KUBERNETES_PREFIXES
 from backstay.recover.sources.authority import PUBLISHED
 from backstay.repository.lineage.manifest import Manifest
+from backstay.repository.points.key_reader import PointView
 from backstay.repository.points.native_records import spilled_bytes
 from backstay.repository.points.reader import PointReader
 from backstay.repository.repository import Repository
@@ -52,7 +55,6 @@ def open_unread(repository: Repository, manifest: Manifest) -> UnreadBackup | No
     recorded = point.facts
     if recorded.file.size <= READ_AT_ONCE_BYTES or point.manifest.is_state_only:
         return None
-    point.histories()  # `newest` opens the other runs
     published = point.newest(PUBLISHED)
     contents = Contents()
     for bucket, key, value in point.entries():
@@ -67,7 +69,14 @@ def open_unread(repository: Repository, manifest: Manifest) -> UnreadBackup | No
         revision=Revision(recorded.revision),
         compact_revision=Revision(recorded.compact_revision),
     )
+    facts = replace(facts, kubernetes_prefix=_kubernetes_prefix(PointView(point)))
     authority = mvcc.decode_key_value(published.value).value if published is not None else b""
     return UnreadBackup(
         repository=repository, manifest=manifest, facts=facts, authority=authority, spilled_bytes=spilled_bytes(point)
     )
+
+
+def _kubernetes_prefix(view: PointView) -> str:
+    """This opens every run, so it also notices a missing file."""
+    used = (prefix for prefix in KUBERNETES_PREFIXES if any(view.records(prefix, prefix_end(prefix))))
+    return next(used, b"").decode()
