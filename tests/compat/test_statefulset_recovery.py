@@ -12,8 +12,11 @@ import pytest
 
 from backstay.cli.app import run
 from backstay.errors.findings import Severity
+from backstay.kube.api_server.client import ApiServer
+from backstay.kube.api_server.kubeconfig import read_access
 from backstay.remote.diagnosis import DOWN, SERVES, HostDiagnosis
 from backstay.remote.statefulset.diagnosis import with_removal
+from backstay.remote.statefulset.workload import StatefulSet
 from tests.support import peers
 from tests.support.simulated_statefulset import SimulatedStatefulSet
 
@@ -66,11 +69,14 @@ def test_a_single_pod_is_recovered_once_nothing_interferes(pods: SimulatedStatef
     }
     pods.spec["persistentVolumeClaimRetentionPolicy"] = {"whenScaled": "Delete"}
     pods.container["env"].append({"name": "ETCD_DISASTER_RECOVERY", "value": "yes"})
+    pods.container["lifecycle"] = {"preStop": {"exec": {"command": ["sh", "-c", "rm -rf /volume/data/*"]}}}
     _, error = pods.run("recover", "--yes")
-    assert all(word in error["why"] for word in ("Milvus", "Argo CD", "ETCD_DISASTER_RECOVERY", "delete the claims"))
+    assert all(
+        word in error["why"] for word in ("Milvus", "Argo CD", "ETCD_DISASTER_RECOVERY", "delete the claims", "preStop")
+    )
     assert (pods.changes, pods.jobs) == ([], set())
 
-    del pods.spec["persistentVolumeClaimRetentionPolicy"], pods.container["env"][-1]
+    del pods.spec["persistentVolumeClaimRetentionPolicy"], pods.container["env"][-1], pods.container["lifecycle"]
     status, report = pods.run("recover", "--yes", "--skip-preflight")
     assert status == 0
     assert report["recovered"]["lost_nothing"]
@@ -135,3 +141,52 @@ def test_the_pods_that_serve_show_that_a_silent_one_was_removed() -> None:
     for listed, cause in ((("a",), "member-removed"), (("a", "b"), "member-unreachable")):
         serving = replace(silent, host="a", member="a", state=SERVES, members=listed)
         assert with_removal(silent, [serving, silent]).cause == cause
+
+
+def test_checks_that_do_not_apply_to_pods_are_refused() -> None:
+    assert run(["doctor", "--statefulset", "shop/etcd", "--only", "kubelet"], {}) == 2
+
+
+@pytest.mark.parametrize("pods", [{"replicas": 1}], indirect=True)
+def test_replicas_that_somebody_has_added_meanwhile_stay(pods: SimulatedStatefulSet) -> None:
+    with ApiServer(read_access({}, file=pods.place / "kubeconfig"), {}) as api:
+        statefulset = StatefulSet(api, "shop", "etcd")
+        statefulset.scale(0)
+        pods.spec["replicas"] = 5
+        statefulset.restore_replicas()
+    assert (pods.spec["replicas"], pods.metadata["annotations"]) == (5, {})
+
+
+@pytest.mark.soak
+def test_the_volumes_of_pods_that_were_scaled_away_are_not_given_up(pods: SimulatedStatefulSet) -> None:
+    with pods.crashed():
+        pods.spec["replicas"] = 1
+    assert "scale the StatefulSet up" in str(pods.run("recover", "--yes")[1])
+    assert "data-etcd-1" in pods.run("recover", "--yes", "--gone", "etcd-1", "--gone", "etcd-2")[1]["what"]
+    assert pods.changes == []
+
+
+@pytest.mark.soak
+def test_pods_that_each_serve_their_own_cluster_are_an_error(tmp_path: Path) -> None:
+    pods = SimulatedStatefulSet(tmp_path, peers.newest(), replicas=2)
+    pods.container["env"].append({"name": "ETCD_INITIAL_CLUSTER", "value": "$(ETCD_NAME)=$(ETCD_LISTEN_PEER_URLS)"})
+    with pods:
+        assert pods.keys(0) == pods.keys(1) == set()
+        status, diagnosis = pods.run("doctor")
+    assert (status, diagnosis["cause"]) == (4, "two-clusters")
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("pods", [{"replicas": 1}], indirect=True)
+def test_the_plan_names_a_claim_with_backups_that_no_job_can_mount(pods: SimulatedStatefulSet) -> None:
+    container = {"image": "backstay", "command": ["--cluster", "shop"], "env": [], "volumeMounts": []}
+    volume = {"name": "backups", "persistentVolumeClaim": {"claimName": "backups-0"}}
+    labels = {"app.kubernetes.io/name": "backstay", "app.kubernetes.io/component": "agent"}
+    job = {"spec": {"template": {"spec": {"containers": [container], "volumes": [volume]}}}}
+    pods.others = {
+        "cronjobs": {"items": [{"metadata": {"name": "backstay", "labels": labels}, "spec": {"jobTemplate": job}}]},
+        "configmaps": {"data": {"backstay.toml": 'clusters.shop.endpoints = ["http://etcd-0.etcd.shop.svc:2379"]'}},
+    }
+    with pods.crashed():
+        damage(pods, 0)
+    assert "backups-0 were not read" in str(pods.run("recover", "--dry-run")[1])

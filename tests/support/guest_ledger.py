@@ -28,6 +28,7 @@ class Ledger:
     def fill_quota(self) -> None:
         put = f"head -c 900000 /dev/zero | {self.etcdctl} put /large"
         self._host.until(f"for _ in 1 2 3; do {put}; done 2>&1 | grep 'database space exceeded'", 300)
+        self._host.check(f"{self.etcdctl} del /large")  # its history still fills the database
 
     def lost(self) -> set[str]:
         return self.keys - set(self._host.until(f"{self.etcdctl} get /app/ --prefix --keys-only", 300).split())

@@ -63,6 +63,7 @@ class SimulatedStatefulSet:
             "volumeClaimTemplates": [{"metadata": {"name": "data"}}],
         }
         self.metadata: Any = {"annotations": {}}
+        self.others: dict[str, Any] = {}  # the answer for each further resource
         self.changes: list[str] = []
         self.moved: set[str] = set()
         self.jobs: set[str] = set()
@@ -184,7 +185,7 @@ class SimulatedStatefulSet:
                 annotations = self.metadata["annotations"] | body["metadata"]["annotations"]
                 self.metadata["annotations"] = {key: value for key, value in annotations.items() if value}
             case "GET", "persistentvolumeclaims":
-                return {"spec": {"accessModes": ["ReadWriteOnce"]}}
+                return {"spec": {"accessModes": ["ReadWriteOnce"]}} if int(name[-1]) < self.size else None
             case "POST", "jobs":
                 return {"metadata": {"name": self._create_job(body)}}
             case "DELETE", "jobs":
@@ -201,7 +202,7 @@ class SimulatedStatefulSet:
                 self.pods[name]["spec"] = body["spec"]
             case "DELETE", "pods":
                 self._delete(name)
-        return {}
+        return self.others.get(resource, {})
 
     def _create_job(self, job: Any) -> str:
         name = f"{job['metadata']['generateName']}{next(self._numbers)}"

@@ -121,9 +121,7 @@ def conclude(rows: Sequence[HostDiagnosis], hosts_option: Command) -> ClusterDia
     recover = suggest(OWN, "backstay recover {}", hosts_option)
     first = min(rows, key=_urgency)
     answer = partial(ClusterDiagnosis, severity=first.severity, hosts=tuple(rows))
-    serving = {(row.cluster, row.members): row.host for row in rows if row.state == SERVES and row.members}
-    if len(serving) > 1:
-        sentence = f"{' and '.join(serving.values())} serve different clusters"
+    if sentence := describe_split(rows):
         return answer(cause="two-clusters", sentence=sentence, next_command=recover, severity=Severity.ERROR)
     if first.severity is Severity.NOTE and first.cause == NONE:
         return answer(cause=NONE, sentence=first.sentence)
@@ -144,6 +142,12 @@ def conclude(rows: Sequence[HostDiagnosis], hosts_option: Command) -> ClusterDia
     if split_note(command)[0] and not command.startswith("ssh "):
         command = on_host(first.host, Command(command))
     return answer(decision=first.decision, next_command=command)
+
+
+def describe_split(rows: Sequence[HostDiagnosis]) -> str:
+    """A sentence if the hosts serve more than one cluster; otherwise empty."""
+    serving = {(row.cluster, row.members): row.host for row in rows if row.state == SERVES and row.members}
+    return f"{' and '.join(serving.values())} serve different clusters" if len(serving) > 1 else ""
 
 
 def rank_of(cause: str) -> int:

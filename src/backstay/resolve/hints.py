@@ -77,7 +77,7 @@ def explain_missing_key(problem: errors.BackstayError, tried: TriedKeys) -> None
         problem.next_step = "give a secret key of age with --identity FILE, such as the recovery kit"
     elif not tried.is_given and "SUDO_USER" in tried.environment:
         problem.next_step += "; sudo passes on variables such as BACKSTAY_IDENTITY only with --preserve-env=NAME"
-    if configured is not None and not configured.exists():
+    if configured is not None and not os.path.exists(configured):
         where = "where backstay.toml expects it, or name it with --identity FILE"
         problem.next_step = f"copy `{configured}` to this host, {where}"
     elif configured is not None and tried.is_given:

@@ -116,7 +116,7 @@ class Access:
         }
         configured = self.named.entry.identity if self.named is not None else None
         # The configured file exists only on a few hosts. On the other hosts, commands show only what is not encrypted.
-        if not any(found.values()) and configured is not None and configured.exists():
+        if not any(found.values()) and configured is not None and os.path.exists(configured):
             found[str(configured)] = read_identities(read_identity(configured), str(configured))
         return found
 

@@ -7,6 +7,7 @@ from dataclasses import asdict
 
 import click
 
+from backstay import errors
 from backstay.cli.commands.doctor_hosts import show_diagnosis
 from backstay.cli.context import Call
 from backstay.cli.options.hosts import caller_of, refuse_other_options
@@ -18,7 +19,7 @@ from backstay.doctor.subjects import quota
 from backstay.errors import ExitStatus
 from backstay.remote.login import Login
 from backstay.remote.statefulset.connection import Target, connect
-from backstay.remote.statefulset.diagnosis import diagnose_statefulset, free_space
+from backstay.remote.statefulset.diagnosis import CHECKS, diagnose_statefulset, free_space
 from backstay.resolve.connection_options import ConnectionSettings
 
 
@@ -27,6 +28,11 @@ def examine_statefulset(
 ) -> int:
     """Show the diagnosis, and return the exit status."""
     refuse_other_options((*OPTIONS, "--only", "--skip", "--verbose", "--user", "--password", "--fix"), "--statefulset")
+    if set(checks).isdisjoint(CHECKS):
+        known = ", ".join(check.name for check in CHECKS)
+        raise errors.USAGE.error(
+            "none of these checks applies to pods", next_step=f"with --statefulset, the checks are {known}"
+        )
     connection = ask_password(connection)
     login, names = Login(connection.user, connection.password), [check.name for check in checks]
     with call.progress() as progress, connect(target, caller_of(call, progress), lends_etcd=False) as volumes:

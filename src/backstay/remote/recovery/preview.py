@@ -11,7 +11,7 @@ from backstay.backup.companions.collect import collect
 from backstay.backup.companions.places import layout_of
 from backstay.cluster.etcd_search import find_etcd_on
 from backstay.errors.suggest import options
-from backstay.host.discovery import HostFiles
+from backstay.host.discovery import HostFiles, InstallationKind
 from backstay.recover import JoinOptions, RecoverOptions, RecoverPlan, gather_facts, gather_join, make_plan, plan_join
 from backstay.recover.bootstrap.facts import RecoverFacts
 from backstay.recover.bootstrap.old_cluster import name_of
@@ -115,10 +115,12 @@ def planned_bootstrap(
 
 def refuse_missing_members(facts: RecoverFacts, accounted_for: Collection[str]) -> None:
     """Raise an error if members on other hosts run, or could continue the old cluster. Each host in `seen` counts as a vote."""
+    is_pod = facts.etcd.kind is InstallationKind.STATEFULSET
+    include = "scale the StatefulSet up to all its members" if is_pod else "add their hosts to --hosts"
     if facts.running:
         raise errors.MEMBERS_RUNNING.error(
             f"members of the old cluster still run: {', '.join(name_of(running.member) for running in facts.running)}",
-            next_step="add their hosts to --hosts",
+            next_step=include,
         )
     voter = facts.voter
     now = max(facts.now, voter.voted_at + 1)
@@ -130,5 +132,5 @@ def refuse_missing_members(facts: RecoverFacts, accounted_for: Collection[str]) 
     if missing:
         raise errors.MEMBERS_UNACCOUNTED.error(
             f"cannot create a new cluster, because etcd on {', '.join(missing)} could start again and continue the old cluster",
-            next_step=f"add their hosts to --hosts; or, if they are lost for good, add{options('--gone', missing)}",
+            next_step=f"{include}; or, if they are lost for good, add{options('--gone', missing)}",
         )

@@ -37,6 +37,7 @@ from backstay.runtime.workers import ThreadedWorkers
 _SIDECARS_SINCE = (1, 29)
 _SELECTED_NODE = "volume.kubernetes.io/selected-node"
 _HOPELESS = ("ImagePullBackOff", "InvalidImageName", "CrashLoopBackOff")
+_USE_A_FILE = "To use one, restore it to a file on this machine, and name that file with --from"
 _COMMAND_ON_HOST = re.compile(r"(?:sudo )?(backstay (?:doctor|recover))\b(?! --statefulset)")
 
 
@@ -76,6 +77,7 @@ class Volumes:
     control: PodControl
     hosts: Hosts
     states: Mapping[str, VolumeState]
+    unread_claims: tuple[str, ...]  # with backups, and no Job mounts them
 
 
 class _JobSession(RemoteHost):
@@ -118,7 +120,7 @@ def connect(target: Target, caller: Caller, *, lends_etcd: bool) -> Iterator[Vol
         image = target.image or (cronjob.container["image"] if cronjob else "")
         if not image:
             raise errors.USAGE.error(
-                f"no CronJob of backstay in {namespace} backs up {name}, so the image of backstay is unknown",
+                f"no CronJob in {namespace} backs up {name}, so the image of backstay is unknown",
                 next_step="name it with --image: a Job with that image reads each volume",
             )
         has_sidecars = version_numbers(text(api.get("/version"), "gitVersion")) >= _SIDECARS_SINCE
@@ -138,6 +140,11 @@ class _Connector:
     def connect(self) -> Volumes:
         self._caller.show_phase("starting a Job for each volume")
         names = self._set.pod_names
+        unread = () if any(map(self._can_mount_backups, names)) else tuple(self._backups_claims)
+        for claim in unread:  # now, because without these backups there may be no plan
+            self._caller.warn(
+                f"the backups in the claim {claim} cannot be read: it is not ReadWriteMany. {_USE_A_FILE}"
+            )
         answers = ThreadedWorkers().work({name: partial(self._open, name) for name in names}, 3 * POD_SECONDS)
         unreachable = {name: answer for name in names if isinstance(answer := answers[name], BackstayError)}
         connected = {name: answer for name in names if isinstance(answer := answers[name], RemoteHost)}
@@ -157,6 +164,7 @@ class _Connector:
             control=self._control,
             hosts=Hosts(names, connected, unreachable, statefulset=self._target.option),
             states=self._states,
+            unread_claims=unread,
         )
 
     def _open(self, name: str) -> RemoteHost:
@@ -209,11 +217,16 @@ class _Connector:
         with contextlib.suppress(BackstayError):  # it also ends by itself
             self._set.send("DELETE", self._set.path("jobs", job, group="batch"), {"propagationPolicy": "Background"})
 
+    @property
+    def _backups_claims(self) -> list[str]:
+        volumes = mappings(self._job.cronjob.template, "spec", "volumes") if self._job.cronjob else []
+        return [text(volume, "persistentVolumeClaim", "claimName") for volume in volumes if volume["name"] == BACKUPS]
+
     def _can_mount_backups(self, name: str) -> bool:
         """A claim that attaches to only one node may be out of reach, and must not keep the Job from starting."""
-        volumes = mappings(self._job.cronjob.template, "spec", "volumes") if self._job.cronjob else []
-        claims = (text(volume, "persistentVolumeClaim", "claimName") for volume in volumes if volume["name"] == BACKUPS)
-        for claim in (self._set.api.get(self._set.path("persistentvolumeclaims", claim)) for claim in claims):
+        for claim in (
+            self._set.api.get(self._set.path("persistentvolumeclaims", claim)) for claim in self._backups_claims
+        ):
             is_shared = "ReadWriteMany" in mapping(claim, "spec").get("accessModes", ())
             node = text(self._pods[name], "spec", "nodeName") or self._node_of_claim(name)
             if is_shared or (node and node == text(claim, "metadata", "annotations", _SELECTED_NODE)):
@@ -226,7 +239,7 @@ class _Connector:
 
     def _wait_for_pod(self, name: str, job: str) -> JsonObject:
         path, why = f"{self._set.path('pods')}?labelSelector=job-name%3D{job}", "it has no pod"
-        for _ in poll(self._caller.clock, timeout=POD_SECONDS, interval=2 * POLL_SECONDS):
+        for _ in poll(self._caller.clock, timeout=POD_SECONDS, interval=POLL_SECONDS):
             pod = next(iter(mappings(self._set.send("GET", path), "items")), {})
             statuses = [
                 *mappings(pod, "status", "initContainerStatuses"),

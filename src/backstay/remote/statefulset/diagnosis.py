@@ -17,7 +17,15 @@ from backstay.errors.suggest import OWN, READ_ONLY, Command, suggest
 from backstay.kube.safe_access import mapping, text
 from backstay.recover.bootstrap.old_cluster import FIRST_REVISION
 from backstay.recover.states import State
-from backstay.remote.diagnosis import SERVES, UNKNOWN, ClusterDiagnosis, HostDiagnosis, examine_all, rank_of
+from backstay.remote.diagnosis import (
+    SERVES,
+    UNKNOWN,
+    ClusterDiagnosis,
+    HostDiagnosis,
+    describe_split,
+    examine_all,
+    rank_of,
+)
 from backstay.remote.hosts import Hosts
 from backstay.remote.login import Login
 from backstay.remote.recovery.journal import read_progress, state_of_all
@@ -78,6 +86,8 @@ def diagnose_statefulset(volumes: Volumes, checks: Sequence[str], login: Login) 
         return answer(
             cause=cause, sentence="A recovery is not finished", next_command=recover + option, severity=Severity.ERROR
         )
+    if split := describe_split(rows):
+        return answer(cause=members.two_clusters.cause, sentence=split, next_command=recover, severity=Severity.ERROR)
     if first.cause == NONE and volumes.cronjob and all(row.revision == FIRST_REVISION for row in rows):
         return answer(
             cause=members.emptied.cause,

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
 
-from backstay.kube.safe_access import mapping
+from backstay import errors
 from backstay.recover import JoinReport
 from backstay.recover.states import State
 from backstay.remote.recovery.driver import Driver
@@ -28,6 +28,11 @@ class StatefulSetDriver(Driver):
     def __init__(self, volumes: Volumes, request: Request, gone: tuple[str, ...], administrator: str) -> None:
         for problem in volumes.hosts.unreachable.values():
             raise problem
+        if left := [claim for name in gone for claim in volumes.statefulset.left_claims(name)]:
+            raise errors.MEMBERS_UNACCOUNTED.error(
+                f"a member of --gone still has its claim, which may have newer data: {', '.join(left)}",
+                next_step="scale the StatefulSet up to all its members, and leave out --gone",
+            )
         super().__init__(volumes.hosts, request, gone, administrator)
         self._volumes, self._set = volumes, volumes.statefulset
 
@@ -41,20 +46,19 @@ class StatefulSetDriver(Driver):
         return replace(source, text=path if source.rolls_forward else f"{names[0]}:{path}")
 
     def checked(self, plan: ClusterPlan) -> ClusterPlan:
-        refuse_interference(self._volumes, scales=plan.source is not None, is_paused=self._request.skip_preflight)
+        refuse_interference(self._volumes, plan, is_paused=self._request.skip_preflight)
         self._volumes.control.require_permissions()
         if plan.source is None:
             return plan
         notices = [f"{self._set} is scaled to 0, and grows back to {len(self._set.pod_names)} as the members join"]
-        if plan.replaces_serving and mapping(self._set.container, "lifecycle", "preStop"):
-            notices.append(
-                "if the preStop hook of the pods removes their members, the old cluster will not serve after a rollback"
-            )
+        notices += [
+            f"the backups in the claim {claim} were not read, and may be newer" for claim in self._volumes.unread_claims
+        ]
         return replace(plan, notices=(*plan.notices, *notices))
 
     def plan_to_resume(self) -> ClusterPlan:
         plan = super().plan_to_resume()
-        refuse_interference(self._volumes, scales=plan.source is not None, is_paused=True)
+        refuse_interference(self._volumes, plan, is_paused=True)
         _, was_uploaded, file = (plan.source.options.text if plan.source else "").partition(UPLOADS)
         if was_uploaded and Path(file).is_file():  # the copy has ended with the earlier Job
             self._upload(Path(file), self._doing(Action.BOOTSTRAP))
@@ -62,7 +66,7 @@ class StatefulSetDriver(Driver):
 
     def plan_to_roll_back(self) -> ClusterPlan:
         plan = super().plan_to_roll_back()
-        refuse_interference(self._volumes, scales=plan.source is not None, is_paused=True)
+        refuse_interference(self._volumes, plan, is_paused=True)
         return plan
 
     def _join(self, name: str, first: str, url: str, member: str) -> JoinReport:
@@ -85,7 +89,7 @@ class StatefulSetDriver(Driver):
         self._volumes.control.stop_all()
 
     def _end_outage(self) -> None:
-        self._set.scale(len(self._set.pod_names))
+        self._set.restore_replicas()
 
     def _end_rollback(self) -> None:
         self._end_outage()

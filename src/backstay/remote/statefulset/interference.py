@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 
 from backstay import errors
 from backstay.host.member.interface import Obstacle
 from backstay.kube.gitops import gitops_tool
-from backstay.kube.safe_access import mappings, text
+from backstay.kube.safe_access import mapping, mappings, text
+from backstay.remote.recovery.plan import ClusterPlan
 from backstay.remote.statefulset.connection import Volumes
 from backstay.remote.statefulset.workload import StatefulSet
 
@@ -17,16 +19,44 @@ _HOW_TO_PAUSE = {
 }
 
 
-def refuse_interference(volumes: Volumes, *, scales: bool, is_paused: bool) -> None:
+def refuse_interference(volumes: Volumes, plan: ClusterPlan, *, is_paused: bool) -> None:
     """Raise `START_PREVENTED`. The StatefulSet does not show whether a controller `is_paused`, so the user has to say that."""
-    dangers = list(_dangers(volumes)) if scales else []
+    scales = plan.source is not None
+    dangers = [*_deleting_hook(volumes.statefulset), *(_dangers(volumes) if scales else ())]
     controllers = [] if is_paused else list(_controllers(volumes.statefulset, scales=scales))
+    controllers += _doubts(volumes.statefulset, plan) if scales and not is_paused else ()
     if obstacles := [*dangers, *controllers]:
         again = "run the same command with --skip-preflight" if controllers else "run the same command again"
         raise errors.START_PREVENTED.error(
             f"something would interfere with the recovery of {volumes.statefulset}, so nothing was changed",
             why="; ".join(obstacle.why for obstacle in obstacles),
             next_step=f"{'; '.join(obstacle.remedy for obstacle in obstacles)}; then {again}",
+        )
+
+
+def _pre_stop(statefulset: StatefulSet) -> str:
+    return " ".join(mapping(statefulset.container, "lifecycle", "preStop", "exec").get("command", ()))
+
+
+def _deleting_hook(statefulset: StatefulSet) -> Iterator[Obstacle]:
+    if re.search(r"\brm\s", _pre_stop(statefulset)):
+        yield Obstacle(
+            why="the preStop hook of the pods deletes files, so the old data could not be kept",
+            remedy="copy the data of the volumes, and remove that hook from the StatefulSet and its pods",
+        )
+
+
+def _doubts(statefulset: StatefulSet, plan: ClusterPlan) -> Iterator[Obstacle]:
+    if plan.replaces_serving and _pre_stop(statefulset):
+        yield Obstacle(
+            why="the preStop hook of the pods may remove their members or their data, so that no rollback works",
+            remedy="save a snapshot of the running cluster",
+        )
+    following = int(statefulset.pod_names[-1].rpartition("-")[2]) + 1
+    for claim in statefulset.left_claims(f"{statefulset.name}-{following}"):
+        yield Obstacle(
+            why=f"the claim {claim} is left from more replicas, and was not compared",
+            remedy="scale the StatefulSet up again, unless that data is obsolete",
         )
 
 

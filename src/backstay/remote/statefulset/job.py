@@ -134,7 +134,7 @@ def _affinity(pod: JsonObject, own: JsonObject) -> JsonObject:
 def _add_backups(spec: JsonObject, cronjob: BackupCronJob, *, mounts_backups: bool) -> None:
     """What it takes to read the backups. The signing key and the state stay with the CronJob."""
     (container,), theirs = spec["containers"], cronjob.template["spec"]
-    spec["serviceAccountName"] = theirs["serviceAccountName"]
+    spec["serviceAccountName"] = text(theirs, "serviceAccountName")
     spec["imagePullSecrets"] += mappings(theirs, "imagePullSecrets")
     container["envFrom"] += mappings(cronjob.container, "envFrom")
     container["env"] += [variable for variable in cronjob.container["env"] if "valueFrom" in variable]

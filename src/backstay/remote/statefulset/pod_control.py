@@ -19,7 +19,7 @@ from backstay.runtime.wait import poll
 
 PARKED = "backstay/parked"
 POD_SECONDS = 300.0
-POLL_SECONDS = 0.5
+POLL_SECONDS = 1.0
 
 _STRATEGIC_PATCH = "application/strategic-merge-patch+json"
 _OVERTAKEN = (404, 409)

@@ -6,6 +6,7 @@ import copy
 import posixpath
 import re
 from functools import cached_property
+from urllib.parse import quote
 
 from backstay import errors
 from backstay.errors.suggest import READ_ONLY, suggest
@@ -138,6 +139,17 @@ class StatefulSet:
         annotations = {REPLICAS: str(original) if replicas < original else None}
         path = self.path("statefulsets", self.name, group="apps") + (DRY_RUN if is_dry_run else "")
         self.send("PATCH", path, {"metadata": {"annotations": annotations}, "spec": {"replicas": replicas}})
+
+    def restore_replicas(self) -> None:
+        """Bring all replicas back. Somebody may have added more meanwhile, which stay."""
+        now, original = self.read(), len(self.pod_names)
+        if REPLICAS in mapping(now, "metadata", "annotations") or now["spec"]["replicas"] < original:
+            self.scale(max(original, now["spec"]["replicas"]))
+
+    def left_claims(self, pod: str) -> list[str]:
+        """The claims that a pod has left behind when somebody scaled down."""
+        claims = (claim for claim in self.claims_of(pod).values() if claim.endswith(f"-{pod}"))
+        return [claim for claim in claims if pod not in self.pod_names and self.access_modes(quote(claim, safe=""))]
 
 
 def words_of(container: JsonObject) -> tuple[str, ...]:
