@@ -24,7 +24,7 @@ KILLS = (
     'etcd-1:steps.stand_by"',
     'etcd-2:"request": "stop"',
     'etcd-0:steps.bootstrap"',
-    "etcd-0:in quarantine",
+    "etcd-0:drill with",
     "etcd-0:asking the other hosts",
     'etcd-0:"request": "start"',
     'etcd-1:steps.join"',
