@@ -5,12 +5,14 @@ from __future__ import annotations
 import shutil
 import signal
 from collections.abc import Iterator
+from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
 from backstay.cli.app import run
+from backstay.errors import BackstayError
 from backstay.errors.findings import Severity
 from backstay.kube.api_server.client import ApiServer
 from backstay.kube.api_server.kubeconfig import read_access
@@ -190,3 +192,23 @@ def test_the_plan_names_a_claim_with_backups_that_no_job_can_mount(pods: Simulat
     with pods.crashed():
         damage(pods, 0)
     assert "backups-0 were not read" in str(pods.run("recover", "--dry-run")[1])
+
+
+@pytest.mark.soak
+def test_a_join_that_fills_the_quota_again_says_so(tmp_path: Path) -> None:
+    pods = SimulatedStatefulSet(tmp_path, peers.newest())
+    pods.container["env"].append({"name": "ETCD_QUOTA_BACKEND_BYTES", "value": str(4 << 20)})
+    with pods, pods.client(0) as client:
+        pods.write("saved")
+        with suppress(BackstayError):
+            while True:
+                client.kv.put(b"large", bytes(900_000))
+        client.kv.delete_range(b"large")
+        pods.run("doctor", "--fix", "--yes")
+        pods.write("later")
+        with pods.crashed():
+            damage(pods, 1)
+        pods.write("meanwhile")
+        assert "NOSPACE" in str(pods.run("recover", "--yes")[1]["joined"][0]["notes"])
+        pods.run("doctor", "--fix", "--yes")
+        client.kv.put(b"last", b"")

@@ -43,7 +43,7 @@ def report(work: Work[JoinPlan]) -> JoinReport:
     journal = work.journal
     compared = journal.result("compare") or {}
     last = API_SERVER if plan.component(API_SERVER) is not None else ETCD
-    notes = [note for step in ("seal", API_SERVER) for note in (journal.result(step) or {}).get("notes", ())]
+    notes = [note for step in ("seal", "compare", API_SERVER) for note in (journal.result(step) or {}).get("notes", ())]
     present = {member["name"] for member in compared["members"]}
     return JoinReport(
         id=plan.id,

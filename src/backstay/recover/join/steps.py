@@ -23,7 +23,7 @@ from backstay.errors.suggest import OWN, suggest
 from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions
 from backstay.etcd.member_addresses import locate_members
-from backstay.etcd.messages.results import Member
+from backstay.etcd.messages.results import AlarmType, Member
 from backstay.host.control_plane import API_SERVER, ETCD
 from backstay.host.member.data_dir_swap import remove_tree
 from backstay.recover.bootstrap import verify
@@ -132,11 +132,24 @@ def compare(work: Work[JoinPlan]) -> Result:
             if member.member_id in located
         }
         same = agreed(clients, work.clock, work.plan.url)
+        notes = _quota_notes(clients)
     return {
+        "notes": notes,
         "members": [_describe(member) for member in members],
         "revision": same.revision if same is not None else None,
         "hash": same.hash if same is not None else None,
     }
+
+
+def _quota_notes(clients: Mapping[str, Client]) -> list[str]:
+    """A new member replays the leader's log, and with it the writes that filled the quota before a repair."""
+    for client in clients.values():
+        with contextlib.suppress(errors.BackstayError):
+            is_full = client.maintenance.alarms(AlarmType.NOSPACE)
+            return (
+                ["etcd refuses writes because of a NOSPACE alarm: repair that with `doctor --fix`"] if is_full else []
+            )
+    return []
 
 
 ACTS: Mapping[str, Act] = {
