@@ -63,11 +63,14 @@ class Outage:
         self._lose_data()
         by_hand = self._recover_by_hand()
         self._host.configure(archives=False)
+        with self._host.config.open("a", encoding="utf-8") as config:
+            config.write("maintain = true\n")  # as `config init` does, for the daily drill
         first_run = run([*OURS, "run", "--once"], self._host.environment)
         self._lose_data()
         began = time.monotonic()
         printed = subprocess.check_output([*OURS, "recover", "--plan", "-o", "json"], env=self._host.environment)
         plan = time.monotonic() - began
+        assert json.loads(printed)["is_timed_by_drill"]
         forecast = sum(step["seconds"] for step in json.loads(printed)["steps"])
         return Round(
             ours=self._recover(), by_hand=by_hand, plan=plan, forecast=forecast, backup_and_drill=first_run.seconds

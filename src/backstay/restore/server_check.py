@@ -45,7 +45,7 @@ def ask(client: Client, result: RestoreResult, resources: Mapping[str, int]) -> 
     """Compare HashKV, the number of keys, and the number of keys of every resource."""
     with ThreadPoolExecutor(1, thread_name_prefix="backstay-hash-kv") as pool:
         hashing = pool.submit(_hash_kv, client, result)
-        counted = _count_served(client, Revision(result.hash_revision), resources)
+        counts = ask_counts(client, result, resources)
         answer = hashing.result()
     return (
         ServerAnswer(
@@ -53,6 +53,14 @@ def ask(client: Client, result: RestoreResult, resources: Mapping[str, int]) -> 
             _hash_text(result.hash, result.compact_revision),
             _hash_text(answer.hash, answer.compact_revision),
         ),
+        *counts,
+    )
+
+
+def ask_counts(client: Client, result: RestoreResult, resources: Mapping[str, int]) -> tuple[ServerAnswer, ...]:
+    """Like `ask`, without HashKV, for which etcd reads every value."""
+    counted = _count_served(client, Revision(result.hash_revision), resources)
+    return (
         ServerAnswer("keys", str(sum(resources.values())), str(sum(counted.values()))),
         *_by_resource(resources, counted),
     )

@@ -368,7 +368,9 @@ def _steps(
     if facts.old.others and can_be_guarded(facts):
         steps.append(guard_step(facts))
     steps.append(
-        PlannedStep(ETCD, f"start etcd and wait until {facts.etcd.endpoint} serves this data", _START_SECONDS + serving)
+        PlannedStep(
+            ETCD, f"start etcd and wait until {facts.etcd.endpoint} serves this data", _START_SECONDS + times.start
+        )
     )
     if API_SERVER in names:
         where = f"https://{facts.api_server_address}:{facts.api_server_port}/readyz"

@@ -74,13 +74,19 @@ def guard_manifest(work: Work[RecoverPlan]) -> Result:
 
 
 def start_etcd(work: Work[RecoverPlan]) -> Result:
-    """Start the real etcd on the restored directory, and compare its answers too."""
+    """Start the real etcd on the restored directory, and compare its answers too.
+
+    If an etcd in quarantine has just confirmed HashKV, the keys at the raised revision show that this etcd has the same directory.
+    Before a resume, anything may have happened to that directory.
+    """
     component = work.plan.component(ETCD)
     if component is not None:
         control_plane.start(work, component)
     work.progress.begin("waiting for etcd", None)
     verify.wait_until_serving(work)
-    return asdict(verify.compare(verify.client_options(work), prediction(work.journal), work.clock))
+    is_hashed = work.source is not None and (work.journal.result("prove") or {}).get("proof") == "quarantine"
+    options = verify.client_options(work)
+    return asdict(verify.compare(options, prediction(work.journal), work.clock, with_hash=not is_hashed))
 
 
 ACTS: Mapping[str, Act] = {

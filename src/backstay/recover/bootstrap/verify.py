@@ -23,7 +23,7 @@ from backstay.host.member.data_dir_swap import remove_tree
 from backstay.recover.bootstrap.plan import RecoverPlan
 from backstay.recover.host.plan import HostPlan
 from backstay.recover.step_context import Work
-from backstay.restore.server_check import ServerAnswer, ask
+from backstay.restore.server_check import ServerAnswer, ask, ask_counts
 from backstay.runtime.clock import Clock
 from backstay.runtime.wait import poll
 from backstay.snapshot.restore import RestoreResult
@@ -78,11 +78,13 @@ def quarantine_directory(plan: RecoverPlan) -> Path:
     return plan.data_target.with_name(f"{plan.data_target.name}.quarantine")
 
 
-def compare(options: ConnectionOptions, prediction: Prediction, clock: Clock) -> RecoveryProof:
+def compare(
+    options: ConnectionOptions, prediction: Prediction, clock: Clock, *, with_hash: bool = True
+) -> RecoveryProof:
     """Compare the answers of the server at `options` with `prediction`. Raises `RECOVERY_UNPROVEN` if they differ."""
     try:
         with Client(options, clock=clock) as client:
-            compared = ask(client, prediction.result, prediction.resources)
+            compared = (ask if with_hash else ask_counts)(client, prediction.result, prediction.resources)
     except _WANTS_USER as problem:
         return RecoveryProof((), (f"the server needs a user, so its content was not compared: {problem}",))
     differing = [answer for answer in compared if not answer.agrees]

@@ -402,7 +402,7 @@ def _worse(status: ExitStatus, other: ExitStatus) -> ExitStatus:
 
 
 def _drill_with(etcd: Path | None, cluster: Cluster, access: Access, tools: Tools) -> Drill | None:
-    """The function that runs a drilld backup with a real etcd; None if no etcd program was found.
+    """The function that drills a backup with a real etcd; None if no etcd program was found.
 
     If the program `etcd` does not work, the drill fails.
     """
