@@ -207,7 +207,6 @@ def test_a_statefulset_is_backed_up_and_one_command_ends_each_accident(host: Hos
     host.import_backstay()
     host.check("mkdir -p .kube; cp $KUBECONFIG .kube/config")
     ledger = ledger_of(host)
-    # A member that joined after `full_quota` would replay its writes, and fill the quota again.
-    for chapter in (install, scheduled_backup, removed_member, full_quota, damaged_databases, all_data_lost):
+    for chapter in (install, scheduled_backup, full_quota, removed_member, damaged_databases, all_data_lost):
         chapter(host, ledger)
         assert_three_equal_voters(host, ledger)

@@ -195,7 +195,7 @@ def test_the_plan_names_a_claim_with_backups_that_no_job_can_mount(pods: Simulat
 
 
 @pytest.mark.soak
-def test_a_join_that_fills_the_quota_again_says_so(tmp_path: Path) -> None:
+def test_a_join_that_fills_the_quota_again_clears_its_alarm(tmp_path: Path) -> None:
     pods = SimulatedStatefulSet(tmp_path, peers.newest())
     pods.container["env"].append({"name": "ETCD_QUOTA_BACKEND_BYTES", "value": str(4 << 20)})
     with pods, pods.client(0) as client:
@@ -209,6 +209,6 @@ def test_a_join_that_fills_the_quota_again_says_so(tmp_path: Path) -> None:
         with pods.crashed():
             damage(pods, 1)
         pods.write("meanwhile")
-        assert "NOSPACE" in str(pods.run("recover", "--yes")[1]["joined"][0]["notes"])
-        pods.run("doctor", "--fix", "--yes")
-        client.kv.put(b"last", b"")
+        assert "NOSPACE" not in str(pods.run("recover", "--yes")[1]["joined"][0]["notes"])
+        pods.write("last")
+        assert not client.maintenance.alarms()

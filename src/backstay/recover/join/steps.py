@@ -18,12 +18,12 @@ from backstay import errors
 from backstay.cluster.hash_check import REFUSED_AND_ALIVE, agreed
 from backstay.cluster.learner_directory import write_joining_directory
 from backstay.cluster.membership import Membership
-from backstay.cluster.start_timeouts import newest_write
+from backstay.cluster.start_timeouts import newest_write, seconds_to_start
 from backstay.errors.suggest import OWN, suggest
 from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions
 from backstay.etcd.member_addresses import locate_members
-from backstay.etcd.messages.results import AlarmType, Member
+from backstay.etcd.messages.results import Alarm, AlarmType, Member
 from backstay.host.control_plane import API_SERVER, ETCD
 from backstay.host.member.data_dir_swap import remove_tree
 from backstay.recover.bootstrap import verify
@@ -33,6 +33,7 @@ from backstay.recover.host.bootstrap_guard import install_guard, update_guard
 from backstay.recover.host.new_host_steps import install_files, restart_kubelet, uninstall_files
 from backstay.recover.join.plan import JoinPlan
 from backstay.recover.step_context import Act, Result, Work
+from backstay.sources.live import LiveSource
 from backstay.text.values import ClusterId, MemberId, hex_id
 
 
@@ -132,7 +133,7 @@ def compare(work: Work[JoinPlan]) -> Result:
             if member.member_id in located
         }
         same = agreed(clients, work.clock, work.plan.url)
-        notes = _quota_notes(clients)
+        notes = _settle_quota(work, opened.enter_context(Client(_options(work, str(own)), clock=work.clock)))
     return {
         "notes": notes,
         "members": [_describe(member) for member in members],
@@ -141,15 +142,23 @@ def compare(work: Work[JoinPlan]) -> Result:
     }
 
 
-def _quota_notes(clients: Mapping[str, Client]) -> list[str]:
-    """A new member replays the leader's log, and with it the writes that filled the quota before a repair."""
-    for client in clients.values():
-        with contextlib.suppress(errors.BackstayError):
-            is_full = client.maintenance.alarms(AlarmType.NOSPACE)
-            return (
-                ["etcd refuses writes because of a NOSPACE alarm: repair that with `doctor --fix`"] if is_full else []
-            )
-    return []
+def _settle_quota(work: Work[JoinPlan], own: Client) -> list[str]:
+    """Clear a NOSPACE alarm that the join has caused. Returns a note if an alarm remains.
+
+    A new member replays the leader's log, with the writes that filled the quota before a repair. But no log has a defragmentation.
+    """
+    maintenance = own.maintenance
+    alarms: tuple[Alarm, ...] = ()
+    with contextlib.suppress(errors.BackstayError):
+        alarms = maintenance.alarms(AlarmType.NOSPACE)
+        member = maintenance.status().header.member_id
+        if any(alarm.member_id == member for alarm in alarms):
+            work.progress.begin("defragmenting this member", None)
+            maintenance.defragment(timeout_seconds=seconds_to_start(work.plan.data_directory, work.deadlines.etcd))
+            if maintenance.status().database_size_bytes < (LiveSource(own).quota() or 0):
+                maintenance.deactivate_alarm(member, AlarmType.NOSPACE)
+                alarms = maintenance.alarms(AlarmType.NOSPACE)
+    return ["etcd refuses writes because of a NOSPACE alarm: repair that with `doctor --fix`"] if alarms else []
 
 
 ACTS: Mapping[str, Act] = {
