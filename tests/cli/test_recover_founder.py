@@ -21,7 +21,7 @@ from tests.support.three_hosts import Hosts, recover, refused
 def hosts(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Hosts:
     """Three hosts with the same data. Nothing runs there; an etcd that is started answers at once."""
     monkeypatch.setattr(verify, "wait_until_serving", lambda work: None)
-    monkeypatch.setattr(verify, "compare", lambda options, prediction, clock: RecoveryProof((), ()))
+    monkeypatch.setattr(verify, "compare", lambda options, prediction, clock, with_hash: RecoveryProof((), ()))
     monkeypatch.setattr(control_plane, "readiness", lambda port, address, seconds=0.0: 200)
     monkeypatch.setattr(control_plane, "SETTLED_SECONDS", 0.0)
     return hosts_with_equal_data(tmp_path)

@@ -74,7 +74,7 @@ def node(newest_peer: Peer, tmp_path: Path) -> ControlPlane:
 def answering(monkeypatch: pytest.MonkeyPatch) -> None:
     """As if etcd and the API server answered when they are asked."""
     monkeypatch.setattr(verify, "wait_until_serving", lambda work: None)
-    monkeypatch.setattr(verify, "compare", lambda options, prediction, clock: RecoveryProof((), ()))
+    monkeypatch.setattr(verify, "compare", lambda options, prediction, clock, with_hash: RecoveryProof((), ()))
     monkeypatch.setattr(control_plane, "readiness", lambda port, address, seconds=0.0: 200)
 
 
