@@ -68,11 +68,13 @@ class Killed:
         return lambda: state() != before
 
     def _defragment(self) -> None:
+        """Until the server is killed: the new file of a small store can come and go between two looks."""
         with (
             grpc.insecure_channel(self._server.address) as channel,
             suppress(grpc.RpcError),
         ):  # killed, it does not answer
-            wire.ask_raw(channel, "Maintenance/Defragment", rpc.DefragmentRequest(), rpc.DefragmentResponse)
+            while True:
+                wire.ask_raw(channel, "Maintenance/Defragment", rpc.DefragmentRequest(), rpc.DefragmentResponse)
 
     def _kill_after(self, happens: Callable[[], bool], at_most: float) -> None:
         """Start, see that nothing is lost, write until something happens and up to `at_most` longer; a real etcd looks."""
