@@ -23,7 +23,7 @@ from backstay.errors.suggest import OWN, suggest
 from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions
 from backstay.etcd.member_addresses import locate_members
-from backstay.etcd.messages.results import Alarm, AlarmType, Member
+from backstay.etcd.messages.results import AlarmType, Member
 from backstay.host.control_plane import API_SERVER, ETCD
 from backstay.host.member.data_dir_swap import remove_tree
 from backstay.recover.bootstrap import verify
@@ -148,9 +148,11 @@ def _settle_quota(work: Work[JoinPlan], own: Client) -> list[str]:
     A new member replays the leader's log, with the writes that filled the quota before a repair. But no log has a defragmentation.
     """
     maintenance = own.maintenance
-    alarms: tuple[Alarm, ...] = ()
-    with contextlib.suppress(errors.BackstayError):
+    try:
         alarms = maintenance.alarms(AlarmType.NOSPACE)
+    except errors.BackstayError as problem:
+        return [f"it is unknown whether etcd accepts writes, because its alarms cannot be listed: {problem}"]
+    with contextlib.suppress(errors.BackstayError):
         member = maintenance.status().header.member_id
         if any(alarm.member_id == member for alarm in alarms):
             work.progress.begin("defragmenting this member", None)
