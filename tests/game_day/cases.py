@@ -55,6 +55,8 @@ class Case:
     """The default tier, instead of README's nightly schedule."""
     has_archive: bool = False
     has_keys: bool = False
+    is_large: bool = False
+    """Whether `recover` treats the backups as too large to read before the confirmation."""
     near: str = "current"
     """The other repository: `absent`, `current`, `behind` (unmounted during runs), or `silent` (unmounted after the set-up)."""
     clock_error_days: int = 0
@@ -83,6 +85,7 @@ def draw(number: int) -> Case:
         clock_error_days=chance.choices((0, 3, -3), (6, 1, 1))[0] if count else 0,
         accidents=tuple(_accident(chance, members) for _ in range(count)),
         is_hourly=count > 0 and chance.random() < 0.2,
+        is_large=chance.random() < 0.5,
     )
 
 

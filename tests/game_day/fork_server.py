@@ -69,6 +69,8 @@ def _run(request: dict[str, Any]) -> NoReturn:
     socket.gethostname = lambda: root.name
     SystemClock.now = lambda _: datetime.now(UTC) + timedelta(seconds=request["clock_offset"])
     LocalHost.__init__ = partialmethod(LocalHost.__init__, units=Systemd(root / "usr/bin/systemctl"))
+    if "GAME_DAY_IS_LARGE" in os.environ and (unread := sys.modules.get("backstay.recover.sources.unread_backup")):
+        unread.READ_AT_ONCE_BYTES = 0
     syncs = itertools.count(1)
 
     def sync(descriptor: int) -> None:

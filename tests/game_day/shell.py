@@ -49,6 +49,8 @@ class Shell:
         environment = _environment(host.root) | host.environment
         if self._cluster.case.has_passwords:
             environment |= {"BACKSTAY_USER": "root", "BACKSTAY_PASSWORD": PASSWORD}
+        if self._cluster.case.is_large:
+            environment["GAME_DAY_IS_LARGE"] = "1"
         return self._program.start(typed, environment, self._offset, killed_at_sync)
 
     def finish(self, process: Process) -> Result:
