@@ -215,7 +215,7 @@ class SealReader:
         self._opener = _Sealer(header.suite, key, prefix, header.image)
         self._where = where
 
-    def open(self, number: int, sealed: bytes, *, is_last: bool = False) -> bytes:
+    def open(self, number: int, sealed: bytes | memoryview, *, is_last: bool = False) -> bytes:
         """The content of frame `number`; `sealed` are its bytes without the length. Raises `OBJECT_DAMAGED`."""
         content = self._opener.open(number, sealed, is_last) if len(sealed) >= TAG_SIZE else None
         if content is None:
@@ -251,10 +251,10 @@ class _Sealer:
             return content + hashlib.sha256(bound + flag + content).digest()[:TAG_SIZE]
         return self._cipher.encrypt(self._prefix + number.to_bytes(4, "big") + flag, content, bound)
 
-    def open(self, number: int, sealed: bytes, is_last: bool) -> bytes | None:
+    def open(self, number: int, sealed: bytes | memoryview, is_last: bool) -> bytes | None:
         bound, flag = self._header + number.to_bytes(4, "big"), bytes((is_last,))
         if self._cipher is None:
-            content, tag = sealed[:-TAG_SIZE], sealed[-TAG_SIZE:]
+            content, tag = bytes(sealed[:-TAG_SIZE]), sealed[-TAG_SIZE:]
             return content if hashlib.sha256(bound + flag + content).digest()[:TAG_SIZE] == tag else None
         try:
             return self._cipher.decrypt(self._prefix + number.to_bytes(4, "big") + flag, sealed, bound)

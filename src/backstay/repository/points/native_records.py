@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import tempfile
 from array import array
+from collections import deque
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
@@ -28,15 +29,17 @@ from backstay.repository.points.source import (
     without_doomed,
 )
 from backstay.repository.repository import Entropy
+from backstay.repository.run.reader import RunReader
+from backstay.repository.run.writer import FRAME_BYTES
 from backstay.runtime import native
 from backstay.telemetry import Progress
 
 _EVERYTHING = (1 << 64) - 1
 _KEY_SIZE = 32
 _PART_BYTES = 48 << 20
-_LARGE_BYTES = 8 << 20
-"""Runs of this size are read ahead. There are only a few of them, so only a few frames of 1 MiB are in memory."""
 """The most bytes of records in memory; all other records are in a temporary file."""
+_AHEAD_BYTES = 24 << 20
+"""The most bytes that are read ahead, of all runs together. Reading continues while a part is sorted and written."""
 _PLACES_BYTES = 16 << 20
 """The limit if memory holds only the keys, and the places of the values in the source file."""
 _LEFT_OUT, _STATE, _OTHERS = range(3)
@@ -130,10 +133,11 @@ def _merged(
         until=until,
         digests_tombstones=not is_state if is_digested else None,
     )
-    with ThreadPoolExecutor(1, thread_name_prefix="backstay-frames") as pool:
-        frames = [
-            _ahead(reader.frames(), pool) if reader.size >= _LARGE_BYTES else reader.frames() for reader in readers
-        ]
+    total = sum(reader.size for reader in readers)
+    with ExitStack() as stack:
+        pool = ThreadPoolExecutor(1, thread_name_prefix="backstay-frames")
+        stack.callback(pool.shutdown, cancel_futures=True)
+        frames = [_read_ahead(reader, pool, _AHEAD_BYTES * reader.size // total) for reader in readers]
         while (wanted := merger.merge()) is not None:
             content, items = next(frames[wanted], (None, 0))
             merger.give(content, items)
@@ -141,11 +145,17 @@ def _merged(
     return None if merger.is_unusual else merger
 
 
-def _ahead(frames: Iterator[tuple[bytes, int]], pool: ThreadPoolExecutor) -> Iterator[tuple[bytes, int]]:
-    """Reads, decrypts and unpacks the next frame of a run in `pool` while the caller merges this one."""
-    following = pool.submit(next, frames, None)
-    while (frame := following.result()) is not None:
-        following = pool.submit(next, frames, None)
+def _read_ahead(reader: RunReader, pool: ThreadPoolExecutor, size: int) -> Iterator[tuple[bytes, int]]:
+    """The frames of a run. The one thread of `pool` reads, decrypts and unpacks up to `size` bytes before they are needed."""
+    frames, index = reader.frames(), reader.footer.frames
+    largest = max([FRAME_BYTES, *(frame.unpacked for frame in index)])
+    count = min(len(index) - 1, size // largest)
+    if count <= 0:
+        yield from frames
+        return
+    following = deque(pool.submit(next, frames, None) for _ in range(count))
+    while (frame := following.popleft().result()) is not None:
+        following.append(pool.submit(next, frames, None))
         yield frame
 
 

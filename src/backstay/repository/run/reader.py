@@ -248,7 +248,7 @@ class RunReader:
         frame = self.footer.frames[number]
         at = frame.offset - self.footer.frames[window.start].offset
         self._check_length(bytes(window.sealed[at : at + LENGTH_SIZE]), frame.length)
-        sealed = bytes(window.sealed[at + LENGTH_SIZE : at + LENGTH_SIZE + frame.length])
+        sealed = window.sealed[at + LENGTH_SIZE : at + LENGTH_SIZE + frame.length]
         content = unpack(self._seal.open(number, sealed), self.name)
         if len(content) != frame.unpacked:
             raise damaged(self.name, f"frame {number} has a different size than its index says")
