@@ -210,9 +210,13 @@ class _RunWriter:
         try:
             with translated(self._spill):
                 self._put(file, self._seal.header)
-                with ThreadPoolExecutor(_PACKERS, thread_name_prefix="backstay-pack") as packers, _Behind() as behind:
+                with (
+                    ThreadPoolExecutor(_PACKERS, thread_name_prefix="backstay-pack") as packers,
+                    _Behind() as hasher,
+                    _Behind() as sealer,
+                ):
                     for frame in frames:
-                        behind.do(self._frame, file, _Frame(*frame), packers.submit(pack, frame[0], level))
+                        sealer.do(self._frame, file, hasher, _Frame(*frame), packers.submit(pack, frame[0], level))
                 footer = self._footer()
                 self._put(file, self._seal.finish(encode_footer(footer)))
         except BaseException:
@@ -224,13 +228,14 @@ class _RunWriter:
         self._sha256.update(data)
         file.write(data)
 
-    def _frame(self, file: _File | StagedBlob, frame: _Frame, packed: Future[bytes]) -> None:
+    def _frame(self, file: _File | StagedBlob, hasher: _Behind, frame: _Frame, packed: Future[bytes]) -> None:
         if self._facts.kind is ObjectClass.ENTRIES:
             self._plain.update(frame.content)
         offset = self._seal.size
         sealed = self._seal.frame(packed.result())
         self._frames.append(FrameIndex(offset, len(sealed) - LENGTH_SIZE, len(frame.content), *frame[1:]))
-        self._put(file, sealed)
+        hasher.do(self._sha256.update, sealed)
+        file.write(sealed)
 
     def _footer(self) -> Footer:
         facts = self._facts
