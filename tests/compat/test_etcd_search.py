@@ -24,6 +24,7 @@ from tests.support import golden, image_stores
 from tests.support.etcd_process import StartEtcd
 from tests.support.image_stores import STORES, Layer
 from tests.support.peers import Peer
+from tools.tar_files import extract_all
 
 OWN = "mirror.example/k8s/etcd:3.5.15-0"
 ETCD = "usr/local/bin/etcd"
@@ -117,7 +118,7 @@ def test_without_its_manifest_etcd_is_found_beside_the_other_images(path: str, t
 def test_the_files_of_a_real_containerd_are_understood(tmp_path: Path) -> None:
     """The archive has the databases, manifests and configurations of a node of `make test-cluster`, without the layers."""
     with tarfile.open(Path(__file__).parents[1] / "data/containerd-1.6.20.tar.xz") as archive:
-        archive.extractall(tmp_path, filter="data")
+        extract_all(archive, tmp_path)
     with_manifest(tmp_path, "images.invalid/etcd:3.5.35-0")
     for number in range(1, 6):
         layer = tmp_path / f"var/lib/containerd/io.containerd.snapshotter.v1.overlayfs/snapshots/{number}/fs"

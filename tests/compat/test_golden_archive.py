@@ -15,6 +15,7 @@ from backstay.sources.open import open_direct
 from backstay.testing import Etcd
 from tests.support.repository_cli import RepositoryCli
 from tests.support.sampling import few
+from tools.tar_files import extract_all
 
 GOLDEN = Path(__file__).resolve().parents[1] / "data" / "repository"
 SPAN_FIELDS = {"cluster", "first_revision", "from", "hole_until", "last_revision", "lineage", "to"}
@@ -26,7 +27,7 @@ class GoldenDesk(RepositoryCli):
     def __init__(self, directory: Path, capsys: pytest.CaptureFixture[str], name: str) -> None:
         super().__init__(directory, capsys)
         with tarfile.open(GOLDEN / f"{name}.tar.xz") as packed:
-            packed.extractall(directory, filter="data")
+            extract_all(packed, directory)
         self.expected: dict[str, Any] = json.loads((directory / "expected.json").read_text())
 
     def assert_restores(self, at: str, revision: int | str) -> None:

@@ -12,6 +12,7 @@ import pytest
 from tests.support.golden_host import ROUNDS, go_on
 from tests.support.repository_cli import RepositoryCli
 from tests.support.sample_repository import small_history
+from tools.tar_files import extract_all
 
 GOLDEN = Path(__file__).resolve().parents[1] / "data" / "repository" / "host-6084967.tar.xz"
 
@@ -21,7 +22,7 @@ class GoldenHostCli(RepositoryCli):
 
     def __init__(self, directory: Path, capsys: pytest.CaptureFixture[str]) -> None:
         with tarfile.open(GOLDEN) as archive:
-            archive.extractall(directory, filter="data")
+            extract_all(archive, directory)
         (directory / "new").mkdir()
         super().__init__(directory / "new", capsys)
         self.place, self.copy = directory / "place", directory / "copy"

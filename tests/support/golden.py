@@ -17,6 +17,8 @@ import tarfile
 from pathlib import Path
 from typing import Any
 
+from tools.tar_files import extract_all
+
 ROOT = Path(__file__).resolve().parents[1] / "data" / "etcd"
 
 
@@ -72,5 +74,5 @@ def unpack(archive_name: str, target: Path) -> Path:
     """Unpack the data directory `archive_name` as `target`, with its modes; returns `target`."""
     target.mkdir(mode=0o700, parents=True)
     with tarfile.open(ROOT / f"{archive_name}.tar.xz") as archive:
-        archive.extractall(target, filter="tar")
+        extract_all(archive, target, "tar")
     return target

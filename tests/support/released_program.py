@@ -24,6 +24,7 @@ from typing import Any, Self
 import pytest
 
 from tests.support.peers import NOT_FOUND
+from tools.tar_files import extract_all
 
 ROOT = Path(__file__).parents[2]
 # This runs in the released source tree, so it imports the names of that time.
@@ -59,7 +60,7 @@ def source_of(release: str, directory: Path) -> Path:
     if packed.returncode:
         pytest.skip(f"{NOT_FOUND}the history of the source code, which has release {release}")
     with tarfile.open(fileobj=io.BytesIO(packed.stdout)) as archive:
-        archive.extractall(directory, filter="data")
+        extract_all(archive, directory)
     return directory / "src"
 
 
