@@ -101,6 +101,9 @@ def copied(path: Path) -> Buffer:
             block = os.pread(file.fileno(), min(_BLOCK_BYTES, size - start), start)
             if block != zeros[: len(block)]:
                 copy[start : start + len(block)] = block
+        if hasattr(mmap, "MADV_HUGEPAGE"):  # reading the zeros then takes 30 page faults instead of 15,000
+            with contextlib.suppress(OSError):
+                copy.madvise(mmap.MADV_HUGEPAGE)
         return copy
 
 
