@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import json
+import shutil
 from pathlib import Path
 from typing import Any
 
 import pytest
 
+from backstay import errors
 from backstay.cli.app import run
 from tests.support.repository_cli import forget_daily_keys
 from tests.support.sample_repository import Cluster, small_history
@@ -66,6 +68,21 @@ def test_a_name_selects_location_state_identity_and_cluster(root: Path, capsys: 
     _, said = say(capsys, "restore", "near", "--to", root / "restored.db", status=7)
     assert f"copy `{root}/operator.key` to this host" in said
     assert answer(capsys, "verify", "near", "--identity", root / "elsewhere")["points"]
+
+
+@pytest.mark.parametrize("words", [("keys", "near"), ("keys", "near@latest"), ("drill", "near")], ids=" ".join)
+def test_a_named_source_is_compared_with_the_configured_state(
+    root: Path, capsys: pytest.CaptureFixture[str], words: tuple[str, ...]
+) -> None:
+    say(capsys, "init", "near", "--new-identity", root / "operator.key", "--recovery-kit", root / "kit")
+    snapshot = small_history().file(root / "1.db")
+    say(capsys, "backup", "near", "--from", snapshot)
+    shutil.copytree(root / "place", root / "older")
+    say(capsys, "backup", "near", "--from", snapshot)
+    shutil.rmtree(root / "place")
+    (root / "older").rename(root / "place")
+    _, said = say(capsys, *words, "-o", "json", status=errors.REPOSITORY_ROLLED_BACK.exit_status)
+    assert errors.REPOSITORY_ROLLED_BACK.code in said
 
 
 def test_a_misspelt_name_is_answered_with_the_nearest(root: Path, capsys: pytest.CaptureFixture[str]) -> None:

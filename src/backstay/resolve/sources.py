@@ -201,7 +201,7 @@ def _location(text: str, access: Access) -> tuple[str, Access] | None:
     if Path(text).exists() and not is_repository:
         return None
     if (named := _named(text, access)) is not None:
-        return named.entry.location, replace(access, named=named)
+        return named.entry.location, replace(access.of(named.configuration), named=named)
     return (text, access) if is_repository else None
 
 

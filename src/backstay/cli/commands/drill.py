@@ -105,14 +105,12 @@ def command(
     repository = find_repository(file, access)
     try:
         if repository is not None:
-            named = repository[2].named
-            state = (access if named is None else access.of(named.configuration)).state_directory
             report = _drill_repository(
                 *repository, call.reporting,
                 functools.partial(
                     drill_point, program=program, scratch=scratch or scratch_place(), user=name,
                     password=password, members=members, disk=LocalDisk(), clock=call.clock, entropy=os.urandom,
-                    progress=progress, state_directory=state,
+                    progress=progress, state_directory=repository[2].state_directory,
                 ),
                 progress,
             )  # fmt: skip
