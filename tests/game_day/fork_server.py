@@ -8,6 +8,7 @@ It may run with the source of an earlier release, so it imports nothing from `te
 from __future__ import annotations
 
 import contextlib
+import dataclasses
 import gc
 import importlib
 import itertools
@@ -36,7 +37,9 @@ def serve(address: str) -> NoReturn:
     for module in pkgutil.walk_packages(backstay.__path__, "backstay."):
         if not module.name.startswith(_UNUSED):
             with contextlib.suppress(ImportError):  # of an optional library
-                importlib.import_module(module.name)
+                for value in vars(importlib.import_module(module.name)).values():
+                    if isinstance(value, type):
+                        dataclasses.is_dataclass(value)  # each command would otherwise complete its `quick_dataclass`es
     gc.freeze()
     signal.signal(signal.SIGCHLD, signal.SIG_IGN)
     with socket.create_server(address, family=socket.AF_UNIX) as server:

@@ -126,6 +126,10 @@ class Referee:
 
     def check_runs(self) -> None:
         is_alerted = any("lost" in alert["text"] for alert in self._backups.alerts)
+        if not is_alerted and self.before_breaks() and self._cluster.main is None:
+            # The archive has made the backup after the break, and then etcd has died: the next run can only tell that it fails.
+            self._shell.type(self._cluster.hosts[0], "run", "--once")
+            is_alerted = any("fail" in alert["text"] for alert in self._backups.alerts)
         self.require(is_alerted or not self.before_breaks(), "break: there was no alert")
         main = self._cluster.main
         if main is not None and self._backups.mounted:
