@@ -2,7 +2,9 @@
 # PYTHON=... chooses the interpreter (3.11 or newer), PYTEST_ARGS=... goes to pytest as it is.
 
 NEW_ENOUGH := import sys; raise SystemExit(sys.version_info < (3, 11))
-PYTHON ?= $(shell for python in python3 python3.11 python3.12 python3.13 python3.14; do \
+# The system's Python comes first if it can make environments: it is optimised, and a build by pyenv takes a quarter longer.
+PYTHON ?= $(shell /usr/bin/python3 -c 'import ensurepip; $(NEW_ENOUGH)' 2>/dev/null && echo /usr/bin/python3 && exit; \
+	for python in python3 python3.11 python3.12 python3.13 python3.14; do \
 	"$$python" -c '$(NEW_ENOUGH)' 2>/dev/null && echo "$$python" && exit; done; echo python3.11)
 RUN := .venv/bin/python
 PYTEST_ARGS ?=
