@@ -8,6 +8,10 @@ from pathlib import Path
 import pytest
 
 from backstay.recover import parse_survivor
+from backstay.recover.sources.candidate import MemberFiles
+from backstay.snapshot import roll_forward
+from backstay.snapshot.opened import open_file
+from backstay.telemetry import SilentProgress
 from tests.support import peers
 from tests.support.peers import Peer
 from tests.support.recoveries import fill, save
@@ -27,6 +31,21 @@ def test_a_cluster_of_three_comes_back_host_by_host(version: str, tmp_path: Path
         everything_lost(hosts, snapshot)
         assert "the recovered cluster runs on another host" in refused(hosts["cp1"], "--rollback")
         hosts.same_everywhere()
+        each_log_continues_the_first_backup(hosts, tmp_path)
+
+
+def each_log_continues_the_first_backup(hosts: Hosts, directory: Path) -> None:
+    """Nobody has written since the recovery, so only the ids of the members tie their logs to the backup."""
+    backup = save(hosts["cp1"], directory / "recovered.db")
+    with hosts["cp1"].client() as client:
+        client.kv.put(b"/later", b"1")
+    revision = hosts.same_everywhere().revision
+    hosts.power_cut()
+    for name in ("cp1", "cp2", "cp3"):
+        with open_file(backup) as store, MemberFiles.of(hosts[name].data, None).open_log(SilentProgress()) as log:
+            rolled, _ = roll_forward.open_rolled(store, log, directory, adopt_log=True, progress=SilentProgress())
+        with rolled:
+            assert rolled.revision == revision
 
 
 def everything_lost(hosts: Hosts, snapshot: Path) -> None:

@@ -20,6 +20,7 @@ from backstay.formats import mvcc, requests, schema, wal
 from backstay.formats.recovery_record import decode_recoveries
 from backstay.formats.requests import Message, decode_request
 from backstay.formats.wal.stretches import Stretch
+from backstay.snapshot.members import members_of
 from backstay.snapshot.opened import OpenedStore
 from backstay.snapshot.opened.data_directory import empty_database
 from backstay.snapshot.roll_forward.member_log import MemberLog
@@ -157,7 +158,7 @@ def _prove_at(
                 state.alarms, state.leases.granted = replayed.alarms, replayed.leases.granted
             return Proof(state, stretch, EMPTY_STORE)
     overlap = compare(state, _backwards(stretch, index, progress), _later(stretch, index))
-    is_identified = stretch.first_index == 1 and _begins_with_recovery(log, backup, overlap)
+    is_identified = _begins_with_recovery(log, stretch, backup, overlap)
     if why := _why_not_enough(overlap, stretch, index, is_restored=is_restored, is_identified=is_identified):
         return _Doubt(why, is_contradiction=bool(overlap.contradiction))
     if not index_lags(state):
@@ -169,13 +170,20 @@ def _prove_at(
     return Proof(state, stretch, overlap.confirmed_after, frozenset(doubtful))
 
 
-def _begins_with_recovery(log: MemberLog, backup: OpenedStore, overlap: Overlap) -> bool:
-    """Whether the log is that of the random member which the backup's last recovery has created, and has each write since."""
+def _begins_with_recovery(log: MemberLog, stretch: Stretch, backup: OpenedStore, overlap: Overlap) -> bool:
+    """Whether the log is that of a member of the backup's last recovery, from its first entry on, and has each write since.
+
+    The id of the founder is random. That of a member which has joined it depends on the time, and only this cluster lists both.
+    """
     recoveries = decode_recoveries(backup.item(schema.META, schema.RECOVERIES))
     owner = log.stretches.metadata
-    if not recoveries or owner is None:
+    if not recoveries or owner is None or overlap.confirmed_after > recoveries[-1].raised_to:
         return False
-    return hex_id(owner.node_id) == recoveries[-1].member and overlap.confirmed_after <= recoveries[-1].raised_to
+    founder, member = recoveries[-1].member, hex_id(owner.node_id)
+    if member == founder:
+        return stretch.first_index == 1
+    begins_with_join = [snapshot.index for snapshot in log.stretches.snapshots[:2]] == [0, stretch.first_index - 1]
+    return begins_with_join and {founder, member} <= {hex_id(listed.id) for listed in members_of(backup)}
 
 
 def _why_not_enough(overlap: Overlap, stretch: Stretch, index: int, *, is_restored: bool, is_identified: bool) -> str:
