@@ -190,7 +190,12 @@ class Comparison:
         return max(saw, key=lambda recovery: recovery.record.raised_to, default=None)
 
     def _has_result_of(self, recovery: EarlierRecovery) -> bool:
-        usable = (known.fingerprint for one, known in self.states.items() if one not in self.unreadable)
+        """A salvage with gaps does not count: the earlier data may have what it lacks."""
+        usable = (
+            known.fingerprint
+            for one, known in self.states.items()
+            if one not in self.unreadable and not known.is_partial
+        )
         return any(
             recovery.has_made(state) and has_data_of(state, recovery.record, self.max_key_loss) for state in usable
         )
