@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from backstay import errors
 from backstay.durable import target_error
 from backstay.host.member.data_dir_swap import RestoredDataLost
-from backstay.recover.join.steps import LearnerRemoved
+from backstay.recover.join.steps import IncompleteCopy, LearnerRemoved
 from backstay.recover.journal import RecoveryJournal
 from backstay.recover.states import IN_ROLLBACK
 
@@ -19,7 +19,7 @@ _RESUME_OR_ROLL_BACK = (
 
 _NEED_ROLLBACK = (errors.RecoveryUnproven, RestoredDataLost)
 """The remedy of these errors is a rollback."""
-_NEED_DECISION = (errors.FounderUnknown, errors.MembersRunning, LearnerRemoved)
+_NEED_DECISION = (errors.FounderUnknown, errors.MembersRunning, LearnerRemoved, IncompleteCopy)
 """After these errors, resuming may be wrong. Their remedies say how to go on."""
 
 

@@ -41,6 +41,10 @@ class LearnerRemoved(errors.MembershipStuck):
     """Somebody has removed the joining member, so the join cannot be resumed."""
 
 
+class IncompleteCopy(errors.MembersDisagree):
+    """The joining member did not get all data, and was removed again."""
+
+
 def check(work: Work[JoinPlan]) -> Result:
     """Raise an error unless a majority answers and the planned founder is a member."""
     with _membership(work) as membership:
@@ -106,9 +110,41 @@ def start_etcd(work: Work[JoinPlan]) -> Result:
             look=lambda: _refuse_removed(membership, plan),
             has_copied=lambda: newest_write(plan.data_directory),
         )
-    work.progress.begin("waiting for etcd", None)
-    verify.wait_until_serving(work)
+        wanted = _revision_of(membership.client)
+        work.progress.begin("waiting for etcd", None)
+        verify.wait_until_serving(work)
+        _remove_if_behind(work, membership, wanted)
     return {}
+
+
+def _revision_of(client: Client) -> int | None:
+    """None if it is unknown. Then only the step `compare` checks the new member."""
+    with contextlib.suppress(errors.BackstayError):
+        return client.kv.range(b"health", keys_only=True).header.revision
+    return None
+
+
+def _remove_if_behind(work: Work[JoinPlan], membership: Membership, wanted: int | None) -> None:
+    """Raise `MEMBERS_DISAGREE` if the new member has applied the cluster's log without reaching the revision `wanted`.
+
+    A leader whose log begins with entry 1 sends only that log, even if its database is older. No client must read the result.
+    """
+    with Client(verify.client_options(work), clock=work.clock) as own:
+        reached = _revision_of(own)
+    if wanted is None or reached is None or reached >= wanted:
+        return
+    added = work.journal.result("add")
+    assert added is not None
+    name = work.plan.cluster_name
+    membership.remove(MemberId(int(added["member"], 16)), name)
+    raise IncompleteCopy(
+        f"{name} did not get all data of the cluster, so backstay has removed it from the cluster again",
+        where=work.plan.url,
+        why=f"it has applied the whole log, but is at revision {reached} instead of {wanted}. This happens if etcd was once "
+        "started on its database without the log",
+        next_step="the other members still have their data, but nobody can join them. Stop their clients, save a snapshot of "
+        "one of them, and recover all hosts from that snapshot",
+    )
 
 
 def start_api_server(work: Work[JoinPlan]) -> Result:
