@@ -17,7 +17,7 @@ from backstay.errors.suggest import OWN, fragment, suggest
 from backstay.host import Host
 from backstay.host.control_plane import ETCD
 from backstay.recover import journal_lines
-from backstay.recover.bootstrap.old_cluster import known_ids
+from backstay.recover.bootstrap.old_cluster import PresentStore, stored
 from backstay.recover.bootstrap.survivors import Survivor
 from backstay.recover.first_member import NEVER, RELEASED, Vote, Voter, bound_to
 from backstay.recover.host.plan import ID_FORMAT
@@ -29,7 +29,6 @@ from backstay.recover.states import (
     task_of,
 )
 from backstay.runtime.clock import Clock
-from backstay.text.values import MemberId
 
 
 def voter_of(host: Host, name: str) -> Voter:
@@ -59,8 +58,8 @@ def refuse_waiting(host: Host, name: str, data_directory: Path, answers: Answers
 
     The lines of other hosts count only if this host has data: their member ids are compared with the ids in this data.
     """
-    known = known_ids(data_directory)
-    votes = votes_of(answers.seen, known) if known else ()
+    known = stored(data_directory)
+    votes = votes_of(answers.seen, known) if known.ids else ()
     refuse_bound(voter_of(host, name), votes, answers.gone, int(clock.now().timestamp()))
 
 
@@ -74,8 +73,8 @@ def line_with_answer(survivor: Survivor, voter: Voter) -> Survivor:
     return replace(survivor, founder=voter.name, at=datetime.fromtimestamp(voter.voted_at, UTC).strftime(ID_FORMAT))
 
 
-def votes_of(survivors: Iterable[Survivor], known: Mapping[str, MemberId]) -> tuple[Vote, ...]:
-    """The votes in these lines. `known` are the ids of members by name: a host with another id belongs to a newer cluster.
+def votes_of(survivors: Iterable[Survivor], known: PresentStore) -> tuple[Vote, ...]:
+    """The votes in these lines. A host with an id that the data `known` has never had belongs to a newer cluster.
 
     A host that votes for no other host may print its own name as the founder. Such a line is an answer to the hosts that voted for
     this host.
@@ -148,6 +147,6 @@ def _after(voter: Voter, lines: Sequence[Mapping[str, Any]]) -> Voter:
     return Voter(voter.name, at, is_open=voter.is_open and state is State.ROLLED_BACK)
 
 
-def _has_founded(survivor: Survivor, known: Mapping[str, MemberId]) -> bool:
+def _has_founded(survivor: Survivor, known: PresentStore) -> bool:
     member = survivor.log.owner.node_id
-    return bool(member) and known.get(survivor.name, member) != member
+    return bool(member) and known.ids.get(survivor.name, member) != member and member not in known.removed

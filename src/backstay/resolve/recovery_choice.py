@@ -173,6 +173,8 @@ class SourceChooser(Closing):
         search = self._search
         urls = etcd.client_urls if etcd is not None else ()
         search.recall(etcd)
+        if member.members:  # after an emptied disk, only the backups may name the other hosts
+            member = replace(member, members=(*member.members, *remembered_members(search.own_backups)))
         named = self._found(urls, skip_hash_check=skip_hash_check)
         directories = find_directories(member.files, search.silent) if member.files is not None else ()
         wanted = (*named.candidates, *named.others) if named is not None else ()

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from backstay.formats import schema
-from backstay.formats.membership import Member
+from backstay.formats.membership import Member, decode_member_key
 from backstay.snapshot.contents import Contents
 from backstay.snapshot.opened import OpenedStore
+from backstay.text.values import MemberId
 
 
 def members_of(store: OpenedStore) -> tuple[Member, ...]:
@@ -14,3 +15,8 @@ def members_of(store: OpenedStore) -> tuple[Member, ...]:
     for key, value in store.bucket_items(schema.MEMBERS):
         contents.take(schema.MEMBERS, key, value)
     return tuple(contents.members)
+
+
+def removed_members_of(store: OpenedStore) -> frozenset[MemberId]:
+    """The ids of the members that the cluster of `store` had earlier. Raises `FormatError`."""
+    return frozenset(decode_member_key(key) for key, _ in store.bucket_items(schema.MEMBERS_REMOVED))

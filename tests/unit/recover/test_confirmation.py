@@ -14,9 +14,10 @@ from backstay.errors import BackstayError
 from backstay.formats.membership import Member
 from backstay.formats.wal import Metadata
 from backstay.recover import parse_survivor, refuse_unasked, wants_name
-from backstay.recover.bootstrap.old_cluster import RunningMember
+from backstay.recover.bootstrap.old_cluster import PresentStore, RunningMember
 from backstay.recover.bootstrap.survivors import Survivor
 from backstay.recover.first_member import NEVER, RELEASED, VALID_SECONDS, Vote, Voter
+from backstay.recover.votes import votes_of
 from backstay.text.values import MemberId, Revision
 from tests.unit.doctor.healthy import INSTALLATION
 
@@ -101,6 +102,17 @@ def test_a_snapshot_is_refused_while_a_host_has_newer_data() -> None:
 def test_a_founder_does_not_answer_for_the_old_cluster() -> None:
     votes = (Vote("cp2", "cp1", NOW - 60, has_founded=True),)
     assert "cp2 already belongs to a newer cluster" in refused(facts(votes=votes)).why
+
+
+@pytest.mark.parametrize(
+    ("member", "has_founded"), [("a", False), ("b", False), ("c", True)], ids=["present", "earlier", "new"]
+)
+def test_only_an_id_that_the_cluster_has_never_had_is_that_of_a_founder(member: str, has_founded: bool) -> None:
+    """Somebody may have put back a disk from before the last recovery."""
+    known = PresentStore(members=(Member(MemberId(0xA), (), "cp2"),), removed=frozenset({MemberId(0xB)}))
+    line = f"cp2 member={member} cluster=1 last=2,9 revision=5 hash=1 compacted=-1 data=whole state=bound for=cp1"
+    (vote,) = votes_of([parse_survivor(line)], known)
+    assert vote.has_founded is has_founded
 
 
 def test_two_fresh_lines_without_a_target_host_are_not_called_old() -> None:

@@ -31,7 +31,14 @@ from backstay.host import Host
 from backstay.host.discovery import Installation
 from backstay.https.loopback import is_loopback
 from backstay.recover import JoinPlan, RecoverPlan
-from backstay.recover.bootstrap.old_cluster import accepts, client_url_of, known_members, name_of, present_store
+from backstay.recover.bootstrap.old_cluster import (
+    accepts,
+    client_url_of,
+    known_members,
+    name_of,
+    present_store,
+    still_belongs,
+)
 from backstay.recover.states import (
     State,
 )
@@ -107,9 +114,14 @@ def ask_peers(facts: Facts, probes: Probes, host: Host, clock: Clock) -> tuple[P
         peers = unlisted
     else:
         peers += [peer for peer in unlisted if any(_are_twins(peer.answer, other.answer) for other in peers)]
-    # After an emptied disk, only the backups may name the others. A host that no longer lists this one has left the cluster.
+    # After an emptied disk, only the backups may name the others.
     remembered = _elsewhere(facts.remembered_members, etcd, [*listed, *configured])
-    waiting = [peer for peer in asked(remembered) if isinstance(peer.answer, Answer) and etcd.name in peer.answer.names]
+    waiting = [
+        peer
+        for peer in asked(remembered)
+        if isinstance(peer.answer, Answer)
+        and still_belongs(peer.name, peer.answer.names, etcd.name, is_alone=len(in_data) <= 1)
+    ]
     peers += waiting
     configured += [member for member in remembered if any(peer.name == name_of(member) for peer in waiting)]
     # A host that is new, or whose disk was emptied, knows only some members. Those that serve know the rest.

@@ -343,6 +343,9 @@ def two_clusters(facts: Facts, proof: Finding) -> Advice:
     strangers = [answer for answer in facts.serving_peers if own is not None and answer.is_in_other_cluster_than(own)]
     if own is None or not strangers or facts.installation is None:
         return Decision(proof.remedy, suggest(OWN, "sudo backstay ctl endpoint status -w table"))
+    are_all_new = all(len(answer.members) == 1 and not answer.is_restored for answer in (own, *strangers))
+    if are_all_new and (isinstance(facts.earlier, EarlierHistory) or known(facts.breaks)):
+        return recovery.restore_alone(facts)  # every disk was emptied, so a backup may have what all of them lack
     other = max(strangers, key=lambda answer: (len(answer.members), answer.revision))
     join = suggest(OWN, "sudo backstay recover --join {} --cluster-name {}", other.url, facts.installation.name)
     if own.revision <= FIRST_REVISION < other.revision:

@@ -29,7 +29,6 @@ from backstay.recover.bootstrap.old_cluster import (
     RunningMember,
     accepts,
     find_old_cluster,
-    known_ids,
     stored,
     who_runs,
     with_remembered,
@@ -184,7 +183,7 @@ def gather_facts(
         old = find_old_cluster(
             found, source.members, options.seen, clock, source.revision, is_new=choice.replaces_new_cluster
         )
-        old = with_remembered(old, options.remembered_members, found.etcd, clock)
+        old = with_remembered(old, options.remembered_members, options.seen, found.etcd, clock)
         why_healthy = asked.result() if asked is not None else ""
     if why_healthy and old.was_emptied:
         why_healthy += (
@@ -205,7 +204,7 @@ def gather_facts(
         other_directories=_other_directories(found.data_directory, host),
         is_source_in_use=local.is_within(own),
         voter=voter_of(host, found.cluster_name),
-        votes=votes_of(options.seen, known_ids(found.data_directory)),
+        votes=votes_of(options.seen, stored(found.data_directory)),
         now=int(clock.now().timestamp()),
         disagreeing=disagreeing,
         own_data=look(found, stands_by=False, progress=progress) if options.seen and local.files is None else None,

@@ -7,15 +7,16 @@ This reads the manifest, the database and the log of this host, the source, and 
 from __future__ import annotations
 
 import socket
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 from urllib.parse import urlsplit
 
 from backstay.cluster.hash_check import REFUSED_AND_ALIVE
 from backstay.cluster.start_timeouts import lasts
-from backstay.errors import BackstayError
+from backstay.errors import BackstayError, FormatError
 from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions, Credentials, Endpoint
 from backstay.etcd.health import check_health, serves_reads
@@ -28,7 +29,7 @@ from backstay.host.discovery import Installation
 from backstay.recover.bootstrap.survivors import NO_LOG, Survivor, end_of_log, wal_directory_of
 from backstay.recover.host.facts import HostFacts
 from backstay.runtime.clock import Clock
-from backstay.snapshot.members import members_of
+from backstay.snapshot.members import members_of, removed_members_of
 from backstay.snapshot.opened import open_file
 from backstay.snapshot.restore import Fence
 from backstay.snapshot.restore.members import DEFAULT_NAME, DEFAULT_PEER_URLS, DEFAULT_TOKEN
@@ -65,6 +66,13 @@ class PresentStore:
 
     members: tuple[Member, ...] = ()
     revision: int = 0
+    removed: frozenset[MemberId] = frozenset()
+    """The ids of earlier members. Only a database has them."""
+
+    @property
+    def ids(self) -> dict[str, MemberId]:
+        """The ids of the members by name."""
+        return {member.name: member.id for member in self.members if member.name}
 
 
 @dataclass(frozen=True, slots=True)
@@ -120,14 +128,35 @@ def find_old_cluster(
     return OldCluster(own=own, others=others, fence=fence, was_emptied=was_emptied, log_owner=log)
 
 
-def with_remembered(old: OldCluster, remembered: Sequence[Member], etcd: Installation, clock: Clock) -> OldCluster:
-    """`old` with the remembered members that run and still list this host. After an emptied disk, nothing else names them."""
+def with_remembered(
+    old: OldCluster, remembered: Sequence[Member], seen: Sequence[Survivor], etcd: Installation, clock: Clock
+) -> OldCluster:
+    """`old` with the remembered members that are `seen`, or run and still belong to it.
+
+    After an emptied disk, nothing else names them.
+    """
     listed = (old.own, *old.others)
     forgotten = [member for member in _once_each([*listed, *remembered]) if member not in listed]
-    waiting = [running.member for running in who_runs(forgotten, etcd, clock) if old.own.name in running.names]
-    if not waiting:
-        return old
-    return replace(old, others=tuple(sorted([*old.others, *waiting], key=name_of)), was_emptied=True)
+    running = who_runs(forgotten, etcd, clock)
+    names = {
+        one.member.name
+        for one in running
+        if still_belongs(one.member.name, one.names, old.own.name, is_alone=not old.others)
+    }
+    if not old.others:
+        names |= {line.name for line in seen}
+    others = [*old.others, *(member for member in forgotten if member.name in names)]
+    is_missed = any(old.own.name in one.names for one in running)
+    return replace(old, others=tuple(sorted(others, key=name_of)), was_emptied=old.was_emptied or is_missed)
+
+
+def still_belongs(name: str, lists: Collection[str], own: str, *, is_alone: bool) -> bool:
+    """Whether the member `name`, which only a backup names and which `lists` these members, belongs with the member `own`.
+
+    It does if it lists `own`. It also does if both are alone: if all disks are emptied, each host may found a cluster of its own.
+    Otherwise, one of them has left the cluster.
+    """
+    return own in lists or (is_alone and set(lists) == {name})
 
 
 def name_of(member: Member) -> str:
@@ -260,14 +289,12 @@ def stored_in(database: Path) -> PresentStore:
     """Like `stored`, for the file of a database."""
     try:
         with open_file(database) as store:
-            return PresentStore(members_of(store), store.revision)
+            found = PresentStore(members_of(store), store.revision)
+            with suppress(FormatError):
+                found = replace(found, removed=removed_members_of(store))
+            return found
     except BackstayError:
         return PresentStore()
-
-
-def known_ids(data_directory: Path) -> dict[str, MemberId]:
-    """The ids of members by name, from the data of this host; empty if it has no data."""
-    return {member.name: member.id for member in stored(data_directory).members if member.name}
 
 
 def _was_emptied(store: PresentStore, source_members: Sequence[Member], source_revision: int, *, is_new: bool) -> bool:

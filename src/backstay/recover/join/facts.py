@@ -23,7 +23,13 @@ from backstay.etcd.member_addresses import locate_members
 from backstay.etcd.messages.results import Member
 from backstay.etcd.services.cluster import MemberList
 from backstay.host import Host
-from backstay.recover.bootstrap.old_cluster import OldCluster, accepts, find_old_cluster, known_ids, with_short_deadline
+from backstay.recover.bootstrap.old_cluster import (
+    OldCluster,
+    accepts,
+    find_old_cluster,
+    stored,
+    with_short_deadline,
+)
 from backstay.recover.host.facts import HostFacts, gather_host
 from backstay.recover.host.new_host import FilesOfNewHost
 from backstay.recover.host.plan import HostPlan
@@ -184,7 +190,7 @@ def _refuse_stranger(options: JoinOptions, members: Sequence[Member], *, waits: 
 def _refuse_old_cluster(options: JoinOptions, members: Sequence[Member], host: Host, host_facts: HostFacts) -> None:
     """Raise `HOST_BOUND` if this host has voted for a founder, but would join the old cluster again: the vote still counts."""
     founder = voter_of(host, host_facts.cluster_name).founder
-    old = set(known_ids(host_facts.data_directory).values())
+    old = set(stored(host_facts.data_directory).ids.values())
     if founder and (left := [member for member in members if member.member_id in old]):
         raise errors.HOST_BOUND.error(
             f"this host must not join the old cluster, because you decided with --stand-by that {founder} creates a new cluster",
