@@ -35,6 +35,7 @@ class Administrator:
         self._old = {host: disk.state for host, disk in cluster.disks.items()}
         self._typed: set[tuple[Host, str, str]] = set()
         self._errors = 0
+        self.cannot_join = False
         self.has_chosen = self.has_acted = self._has_decided = False
 
     def visit(self, first: Host, *, asks_doctor: bool = True) -> None:
@@ -43,7 +44,7 @@ class Administrator:
         if not asks_doctor:
             self._follow(first, "backstay recover")
         for _ in range(_MOST_ROUNDS):
-            if len(self._referee.faults) > earlier_faults or self._has_decided:
+            if len(self._referee.faults) > earlier_faults or self._has_decided or self.cannot_join:
                 return
             hosts = sorted(self._cluster.hosts, key=lambda host: (self._is_in_service(host), host is not first))
             if not any(map(self._ask_doctor, hosts)) and not any(map(self._try_recover, hosts)):
@@ -147,6 +148,8 @@ class Administrator:
         founder = next(filter(None, map(self._host, _VOTE.findall(text))), None)
         if error["code"] == "source-unclear":
             self._choose(host, options, [command for command in printed if "--from" in command])
+        elif error["code"] == "members-disagree" and "nobody can join" in text:
+            self.cannot_join = True
         elif error["code"] == "cluster-healthy" and "hold" in text and "--from" in options:
             self._keep_serving_data(host)
         elif "--identity" in text and "--identity" not in options and self._shell.key.exists():

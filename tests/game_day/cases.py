@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import random
-from dataclasses import dataclass
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
 
 from tests.support.generated_incidents import RELEASES
 
@@ -83,7 +84,7 @@ def draw(number: int) -> Case:
         has_keys=has_backups and chance.random() < 0.4,
         near=chance.choices(list(_NEAR), list(_NEAR.values()))[0] if has_backups and count else "current",
         clock_error_days=chance.choices((0, 3, -3), (6, 1, 1))[0] if count else 0,
-        accidents=tuple(_accident(chance, members) for _ in range(count)),
+        accidents=tuple(_without_mixed_logs([_accident(chance, members) for _ in range(count)], members)),
         is_hourly=count > 0 and chance.random() < 0.2,
         is_large=chance.random() < 0.5,
     )
@@ -103,3 +104,11 @@ def _accident(chance: random.Random, members: int) -> Accident:
         timers_fire=chance.random() < 0.4,
         is_noticed=chance.random() < 0.65,
     )
+
+
+def _without_mixed_logs(accidents: list[Accident], members: int) -> Iterator[Accident]:
+    """After a lost log, etcd may begin another one with the same ids. If one old disk then returns, raft mixes both by chance."""
+    has_new_log = False
+    for accident in accidents:
+        yield replace(accident, victims=members) if has_new_log and accident.kind == "old-disk" else accident
+        has_new_log |= accident.kind == "lost-log" and 2 * accident.victims > members

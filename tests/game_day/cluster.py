@@ -140,7 +140,8 @@ class Cluster:
         if self.main is None or not count:
             return
         host, state = self.main.hosts[0], self.main.state
-        with host.client() as client:
+        # Without its old log, etcd 3.5 drops each write until the new log has reached the index of the database. So try often.
+        with host.client(1.0) as client:
             if self.case.has_kubernetes and not state.content:
                 authority = self.chance.randbytes(16).hex().encode() + host.plane.path(f"{PKI}/ca.crt").read_bytes()
                 retried(lambda: client.kv.put(_PUBLISHED, authority))

@@ -46,6 +46,7 @@ class _Game:
         self._statuses: list[int] = []
         self._is_ordinary = True
         """Whether all data so far belongs to one history."""
+        self._is_over = False
         self._victims: list[Host] = []
 
     def play(self) -> list[str]:
@@ -56,7 +57,7 @@ class _Game:
             self._suffer(accident)
             if accident.is_noticed:
                 self._visit(accident)
-                if self._referee.faults or self._cluster.main is None:
+                if self._referee.faults or self._cluster.main is None or self._is_over:
                     return self._referee.faults
                 self._write(3)
         self._end()
@@ -98,6 +99,12 @@ class _Game:
         if referee.faults:
             return
         referee.check_best(cluster.main.state if cluster.main else EMPTY)
+        if administrator.cannot_join:  # the cure is a planned outage, which no printed command may begin
+            has_new_logs = any(cluster.disks[host].log_begins is None for host in cluster.hosts)
+            referee.require(has_new_logs, "harm: a join fails, although no log was lost")
+            referee.require(len(cluster.serving) == 1, "harm: a member with incomplete data serves")
+            self._is_over = True
+            return
         is_whole = cluster.main is not None and len(cluster.main.hosts) == len(cluster.hosts)
         # Without a set-up, an emptied host whose flags name no peer cannot know that it had any.
         are_strangers = self._case.names_only_itself and not self._case.has_backups and len(cluster.serving) > 1

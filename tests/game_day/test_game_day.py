@@ -40,6 +40,17 @@ STORIES = {
         names_only_itself=True,
         accidents=(Accident(kind="empty-disk", writes=2, timers_fire=True),),
     ),
+    "three-empty-disks": Case(
+        members=3,
+        names_only_itself=True,
+        accidents=(Accident(kind="empty-disk", victims=3, writes=2, timers_fire=True),),
+    ),
+    "join-after-lost-logs": Case(
+        release="3.5.35",
+        members=3,
+        has_backups=False,
+        accidents=(Accident(kind="lost-log", victims=3, writes=2), Accident(kind="destroyed-database")),
+    ),
 }
 FAULTS_OF_RELEASE = {
     "empty-backups": ["the last backup before a break is gone", "there was no alert"],
