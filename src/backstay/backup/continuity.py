@@ -21,7 +21,7 @@ from backstay.history.fingerprint import Fingerprint
 from backstay.history.last_backups import LastBackup
 from backstay.history.relation import Relation, compare, may_continue
 from backstay.repository.lineage.catalogue import DAMAGE, read_catalogue
-from backstay.repository.lineage.lineage_ids import lineage_id
+from backstay.repository.lineage.lineage_ids import is_of_other_cluster, lineage_id
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.points.draft import CommittedPoint
 from backstay.repository.points.incremental import newest_lineage
@@ -102,6 +102,12 @@ def find_continuity(
         return after(differs="the cluster was recovered", lineage=lineage)
     if has_left or is_recovered:
         return after(differs=_why_left(state, before))
+    if is_of_other_cluster(_lineage_of(previous), cluster_id):
+        # Hosts take turns within a lineage. If they have split into two clusters, one of these would never be saved.
+        own = (older for older in reversed(remembered) if not is_of_other_cluster(_lineage_of(older.id), cluster_id))
+        back = next((older for older in own if _is_back(state, older.fingerprint(), max_key_loss)), None)
+        lineage = _lineage_of(back.id) if back else lineage_id(f"{scope} {_lineage_of(previous)}".encode(), cluster_id)
+        return after(differs="etcd has another cluster id", lineage=lineage, continued=back)
     return after(continued=None if broken else last)
 
 
