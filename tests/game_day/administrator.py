@@ -145,6 +145,9 @@ class Administrator:
         text = f"{error['why']}\n{error['next']}"
         printed = _commands_in(text)
         joins = [command for command in printed if "--join" in command and "://" in command[1]]
+        for group in self._cluster.serving:
+            if any(member.plane.endpoint in join for member in group.hosts for join in joins):
+                self._referee.note_offer(group.revision)
         founder = next(filter(None, map(self._host, _VOTE.findall(text))), None)
         if error["code"] == "source-unclear":
             self._choose(host, options, [command for command in printed if "--from" in command])

@@ -6,8 +6,9 @@ import contextlib
 import random
 import subprocess
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import TypeVar
 
@@ -140,13 +141,20 @@ class Cluster:
         if self.main is None or not count:
             return
         host, state = self.main.hosts[0], self.main.state
-        # Without its old log, etcd 3.5 drops each write until the new log has reached the index of the database. So try often.
-        with host.client(1.0) as client:
+        self._catch_up_logs(self.main.hosts)
+        with host.client() as client:
             if self.case.has_kubernetes and not state.content:
                 authority = self.chance.randbytes(16).hex().encode() + host.plane.path(f"{PKI}/ca.crt").read_bytes()
                 retried(lambda: client.kv.put(_PUBLISHED, authority))
             self.write_with(client, state, count)
         self.observe()
+
+    def _catch_up_logs(self, hosts: Sequence[Host]) -> None:
+        """Without its old log, each member of etcd 3.5 drops writes until the new log has reached the index of its database."""
+        for host in hosts:
+            if self.disks[host].log_begins is None:
+                with host.client(0.5) as client:
+                    retried(partial(client.kv.delete_range, b"absent"))
 
     def write_with(self, client: Client, state: State, count: int) -> State:
         for _ in range(count):
@@ -157,6 +165,7 @@ class Cluster:
     def delete_everything(self) -> None:
         if self.main is None or not self.main.state.content:
             return
+        self._catch_up_logs(self.main.hosts)
         with self.main.hosts[0].client() as client:
             revision = retried(lambda: client.kv.delete_range(b"/", range_end=b"0")).header.revision
         self.ledger.at_revision[revision].add(self.ledger.mass_deletion(self.main.state))

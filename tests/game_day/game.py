@@ -20,6 +20,7 @@ from tests.support.supervised_hosts import Host
 _PAUSE_DAYS = (0, 31, 4, 5)
 """Before each of the final runs. The last two runs mark and delete what has expired."""
 _LEAVE_ONE_HISTORY = ("destroyed-database", "torn-pages", "zeroed-page", "killed-run", "killed-recovery")
+_DAMAGE_PAGES = ("torn-pages", "zeroed-page")
 _LEAVE_ONE_UNTIL_WRITTEN = ("empty-disk", "lost-host", "lost-log")
 
 
@@ -92,6 +93,9 @@ class _Game:
         cluster, referee = self._cluster, self._referee
         cluster.note("THE ADMINISTRATOR COMES")
         referee.take_stock()
+        self._is_ordinary &= referee.has_complete_copy or all(
+            one.kind not in _DAMAGE_PAGES for one in self._case.accidents
+        )
         killed_at_sync = cluster.chance.randint(1, 60) if accident.kind == "killed-recovery" else 0
         administrator = Administrator(cluster, self._shell, self._backups, referee, killed_at_sync)
         first = cluster.chance.choice(self._victims or cluster.hosts)

@@ -60,6 +60,11 @@ class Referee:
         """The copies with writes that `state` lacks."""
         return [name for name, copy in self._copies.items() if self._ledger.missing(state, copy)]
 
+    @property
+    def has_complete_copy(self) -> bool:
+        """Whether one copy has every acknowledged write. If not, a salvage and older data may each have a part."""
+        return any(not self._ledger.missing(copy, self._acknowledged) for copy in self._copies.values())
+
     def note_offer(self, revision: int) -> None:
         self._offered |= self._ledger.at_revision[revision]
 
