@@ -185,7 +185,9 @@ def choice_of(local: LocalSource, store: OpenedStore, facts: SourceFacts, why_in
 def why_not_all(local: LocalSource, why_incomplete: str, own: MemberFiles | None) -> str:
     """Why `local` may lack writes of the member whose files are `own`. `why_incomplete` concerns only the log in `local`."""
     if local.files is not None and not local.reads_log_of(own):
-        return f"etcd may have written more after {local.files.directory} was moved aside or copied"
+        is_log_alone = local.fetched is not None and local.rolled_with is None  # its directory is a temporary one
+        moved = local.files.log if is_log_alone else local.files.directory
+        return f"etcd may have written more after {moved} was moved aside or copied"
     return why_incomplete
 
 
