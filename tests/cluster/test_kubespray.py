@@ -124,7 +124,7 @@ def test_a_cluster_is_saved_with_its_keys_recovered_and_joined(deployment: str, 
     for path in (SSL, CERTIFICATES, ENVIRONMENT, UNIT, MANIFESTS, *([PROGRAM] if deployment == "docker" else [])):
         first.check(f"diff -r {path} back{path}")
     lacking = second.backstay("config init --to /mnt/backups --dry-run")["findings"]
-    assert [found["code"] for found in lacking] == ["companions-incomplete"], "this host has only etcd"
+    assert lacking == [], "a host with only etcd needs no files of a control plane"
 
     with scenario.outage(first):
         for host in hosts:
