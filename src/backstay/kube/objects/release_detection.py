@@ -117,6 +117,8 @@ class Evidence:
             try:
                 envelope = open_envelope(item.value)
                 name = message_name(envelope.api_version, envelope.kind)
+                if (message := self._table.find(name)) is not None:
+                    self._at_least(message.since)
                 if self._is_spent(name):
                     self._spent.add(head)
                     return
@@ -157,10 +159,11 @@ class Evidence:
             if message is None:
                 self._since[name] = None
             else:
-                young = message.since_of_fields()
+                # The name of an inner type is not stored, and may have changed. So only fields that came later are evidence.
+                young = {number: since for number, since in message.since_of_fields().items() if since > message.since}
                 self._since[name] = {
                     field.number: (
-                        max(message.since, young.get(field.number, OLDEST)),
+                        young.get(field.number, OLDEST),
                         field.type if "." in field.type and not field.is_map else "",
                     )
                     for field in message.fields(OLDEST)
