@@ -19,7 +19,7 @@ _RESUME_OR_ROLL_BACK = (
 
 _NEED_ROLLBACK = (errors.RecoveryUnproven, RestoredDataLost)
 """The remedy of these errors is a rollback."""
-_NEED_DECISION = (errors.FounderUnknown, errors.MembersRunning, LearnerRemoved, IncompleteCopy)
+_NEED_DECISION = (errors.FounderUnknown, errors.MembersRunning, LearnerRemoved)
 """After these errors, resuming may be wrong. Their remedies say how to go on."""
 
 
@@ -33,7 +33,7 @@ def record_failure(journal: RecoveryJournal, step: str) -> Iterator[None]:
         _add_failure(journal, step, problem)
         if isinstance(problem, _NEED_DECISION):
             problem.next_step += "; `backstay recover --rollback` restores the old state"
-        elif not isinstance(problem, _NEED_ROLLBACK):
+        elif not isinstance(problem, (*_NEED_ROLLBACK, IncompleteCopy)):
             problem.next_step += f"; then {resume_advice}"
         raise
     except OSError as problem:

@@ -23,6 +23,7 @@ from backstay.errors.suggest import OWN, suggest
 from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions
 from backstay.etcd.member_addresses import locate_members
+from backstay.etcd.messages.requests import RangeOptions
 from backstay.etcd.messages.results import AlarmType, Member
 from backstay.host.control_plane import API_SERVER, ETCD
 from backstay.host.member.data_dir_swap import remove_tree
@@ -35,6 +36,8 @@ from backstay.recover.join.plan import JoinPlan
 from backstay.recover.step_context import Act, Result, Work
 from backstay.sources.live import LiveSource
 from backstay.text.values import ClusterId, MemberId, hex_id
+
+_COMPARED_KEYS = 1000
 
 
 class LearnerRemoved(errors.MembershipStuck):
@@ -110,28 +113,39 @@ def start_etcd(work: Work[JoinPlan]) -> Result:
             look=lambda: _refuse_removed(membership, plan),
             has_copied=lambda: newest_write(plan.data_directory),
         )
-        wanted = _revision_of(membership.client)
         work.progress.begin("waiting for etcd", None)
         verify.wait_until_serving(work)
-        _remove_if_behind(work, membership, wanted)
+        _remove_if_different(work, membership)
     return {}
 
 
-def _revision_of(client: Client) -> int | None:
-    """None if it is unknown. Then only the step `compare` checks the new member."""
+def _find_difference(cluster: Client, own: Client) -> str:
+    """How the new member differs in its revision or its first keys. Empty if that is unknown: `compare` follows.
+
+    Both reads are linearizable, so a member that only lags shows no difference.
+    """
+    sample: RangeOptions = {"range_end": b"\0", "limit": _COMPARED_KEYS, "keys_only": True}
     with contextlib.suppress(errors.BackstayError):
-        return client.kv.range(b"health", keys_only=True).header.revision
-    return None
+        wanted = cluster.kv.range(b"\0", **sample)
+        sample["revision"] = revision = wanted.header.revision
+        try:
+            found = own.kv.range(b"\0", **sample)
+        except errors.RevisionFuture:
+            return f"it has not reached revision {revision}"
+        ours, theirs = ([(item.key, item.mod_revision) for item in answer.items] for answer in (found, wanted))
+        if ours != theirs:
+            return f"it has other keys at revision {revision}"
+    return ""
 
 
-def _remove_if_behind(work: Work[JoinPlan], membership: Membership, wanted: int | None) -> None:
-    """Raise `MEMBERS_DISAGREE` if the new member has applied the cluster's log without reaching the revision `wanted`.
+def _remove_if_different(work: Work[JoinPlan], membership: Membership) -> None:
+    """Raise `MEMBERS_DISAGREE` if the new member lacks the cluster's data, before this host's API server reads from it.
 
-    A leader whose log begins with entry 1 sends only that log, even if its database is older. No client must read the result.
+    A leader whose log begins with entry 1 sends only that log, even if its database is older than the log.
     """
     with Client(verify.client_options(work), clock=work.clock) as own:
-        reached = _revision_of(own)
-    if wanted is None or reached is None or reached >= wanted:
+        difference = _find_difference(membership.client, own)
+    if not difference:
         return
     added = work.journal.result("add")
     assert added is not None
@@ -140,10 +154,11 @@ def _remove_if_behind(work: Work[JoinPlan], membership: Membership, wanted: int 
     raise IncompleteCopy(
         f"{name} did not get all data of the cluster, so backstay has removed it from the cluster again",
         where=work.plan.url,
-        why=f"it has applied the whole log, but is at revision {reached} instead of {wanted}. This happens if etcd was once "
-        "started on its database without the log",
-        next_step="the other members still have their data, but nobody can join them. Stop their clients, save a snapshot of "
-        "one of them, and recover all hosts from that snapshot",
+        why=f"it has applied the whole log, but {difference}. This happens if etcd was once started on its database without "
+        "the log",
+        next_step="the other members still have their data, but nobody can join them, so do not use `--resume`. End this join "
+        "with `sudo backstay recover --stand-by`. Then stop the clients, save a snapshot of another member, and recover all hosts "
+        "from that snapshot",
     )
 
 
@@ -235,7 +250,7 @@ def _refuse_removed(membership: Membership, plan: JoinPlan) -> None:
         return
     founder = plan.founder or hex_id(members[0].member_id)
     raise LearnerRemoved(
-        f"somebody has removed {plan.cluster_name} from the cluster while this host was joining",
+        f"{plan.cluster_name} was removed from the cluster while this host was joining",
         where=plan.url,
         next_step="do not use `--resume`, which would wait forever; join again: `sudo backstay recover --stand-by`, then "
         f"`{suggest(OWN, 'sudo backstay recover --join {} --founder {}', plan.url, founder)}`",
