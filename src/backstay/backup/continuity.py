@@ -102,9 +102,9 @@ def find_continuity(
         return after(differs="the cluster was recovered", lineage=lineage)
     if has_left or is_recovered:
         return after(differs=_why_left(state, before))
-    if is_of_other_cluster(_lineage_of(previous), cluster_id):
+    if last is not None and _has_other_id(last, cluster_id):
         # Hosts take turns within a lineage. If they have split into two clusters, one of these would never be saved.
-        own = (older for older in reversed(remembered) if not is_of_other_cluster(_lineage_of(older.id), cluster_id))
+        own = (older for older in reversed(remembered) if not _has_other_id(older, cluster_id))
         back = next((older for older in own if _is_back(state, older.fingerprint(), max_key_loss)), None)
         lineage = _lineage_of(back.id) if back else lineage_id(f"{scope} {_lineage_of(previous)}".encode(), cluster_id)
         return after(differs="etcd has another cluster id", lineage=lineage, continued=back)
@@ -192,6 +192,12 @@ def release_settled_breaks(
             else:
                 continue
             release_hold(repository, hold, reason, host.maintaining_key(), now=now, entropy=entropy)
+
+
+def _has_other_id(backup: LastBackup, cluster_id: str) -> bool:
+    if backup.cluster_id and cluster_id:
+        return backup.cluster_id != cluster_id
+    return is_of_other_cluster(_lineage_of(backup.id), cluster_id)
 
 
 def _is_back(state: Fingerprint, older: Fingerprint, max_key_loss: float) -> bool:

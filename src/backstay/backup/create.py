@@ -248,6 +248,7 @@ def run(
         time=clock.now(),
         members=members_of(store),
         state=fingerprint,
+        cluster_id=cluster_id,
     )
     forgotten = _record_continuity(repository, state, continuity, committed, new, options, entropy)
     forgotten = _remember(state, committed, options, entropy) or forgotten

@@ -46,6 +46,8 @@ class LastBackup:
     path: Path | None = None
     compared_since: int | None = None
     """The revision of this host's first backup in this destination. No hold reports a loss of keys before it."""
+    cluster_id: str = ""
+    """etcd's id of the cluster, in hex; empty if it is unknown."""
 
     def fingerprint(self) -> Fingerprint:
         """`state` with its records and keys. They stay unknown if the file is damaged."""
@@ -135,6 +137,7 @@ def _encode(backup: LastBackup) -> Iterator[bytes]:
         time=backup.time.isoformat(),
         members=[asdict(member) for member in backup.members],
         compared_since=backup.compared_since,
+        cluster_id=backup.cluster_id,
     )
 
 
@@ -150,6 +153,7 @@ def _read_backup(file: BinaryIO, path: Path) -> LastBackup:
         state=state,
         path=path,
         compared_since=header.get("compared_since"),
+        cluster_id=header.get("cluster_id", ""),
     )
 
 
