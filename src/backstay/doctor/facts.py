@@ -324,6 +324,8 @@ class Facts:
     """Whether an etcd whose data is not mounted has only what a control plane writes by itself."""
     last_backups: tuple[LastBackup, ...] = ()
     """The newest backup that this host has made of its etcd, for each destination."""
+    former_members: frozenset[str] = frozenset()
+    """The names of those `remembered_members` that have left the cluster."""
     remembered_members: tuple[StoredMember, ...] = ()
     breaks: Maybe[tuple[Finding, ...]] = ()
     """The breaks in the backups about which nobody has decided."""

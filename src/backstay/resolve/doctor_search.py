@@ -28,7 +28,7 @@ from backstay.resolve.configured_backups import (
 )
 from backstay.resolve.connection_options import ConnectionSettings
 from backstay.resolve.login import with_configured_login
-from backstay.resolve.own_backups import own_backups, remembered_members
+from backstay.resolve.own_backups import former_members, own_backups, remembered_members
 from backstay.resolve.repositories import Access
 from backstay.runtime.workers import ThreadedWorkers
 from backstay.telemetry import SilentReporter
@@ -101,6 +101,7 @@ def search_for(
         failed_backups=_failed_backups(cluster, access) if cluster else (),
         last_backups=last_backups,
         remembered_members=remembered_members(remembered),
+        former_members=former_members(remembered),
         max_key_loss=cluster.max_key_loss if cluster else MAX_KEY_LOSS,
         read_breaks=partial(_read_breaks, cluster, access, host) if cluster else tuple,
     )

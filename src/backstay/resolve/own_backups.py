@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from functools import cache
 from pathlib import Path
 
 from backstay.formats.membership import Member
 from backstay.history.last_backups import LastBackup, all_last_backups
+from backstay.history.relation import may_continue
 from backstay.host.discovery import Installation
 from backstay.recover.bootstrap.old_cluster import own_member
 from backstay.resolve.repositories import SYSTEM_STATE, Access
@@ -33,3 +35,23 @@ def remembered_members(destinations: list[list[LastBackup]]) -> tuple[Member, ..
     """All members that these backups list, once for each address. The newest backup decides."""
     members = {member.peer_urls: member for backups in destinations for backup in backups for member in backup.members}
     return tuple(members.values())
+
+
+def former_members(destinations: list[list[LastBackup]]) -> frozenset[str]:
+    """The names of the remembered members that have left: the cluster went on without them, or was recovered without them."""
+    backups = [backup for backups in destinations for backup in backups]
+    names = [{member.name for member in backup.members} for backup in backups]
+
+    @cache
+    def goes_on(earlier: int, later: int) -> bool:
+        before, after = backups[earlier], backups[later]
+        if after.state.recoveries_since(before.state):
+            return True
+        return may_continue(after.state, before.state) and may_continue(after.fingerprint(), before.fingerprint())
+
+    def has_left(name: str) -> bool:
+        listing = {number for number, listed in enumerate(names) if name in listed}
+        others = set(range(len(backups))) - listing
+        return all(any(goes_on(earlier, later) for later in others) for earlier in listing)
+
+    return frozenset(filter(has_left, set[str]().union(*names)))

@@ -34,7 +34,7 @@ from backstay.recover.sources.member import LocalMember, local_member
 from backstay.recover.sources.reader import Reader, Reading
 from backstay.repository.points.companions import CompanionFile
 from backstay.repository.points.selection import LATEST
-from backstay.resolve.own_backups import remembered_members
+from backstay.resolve.own_backups import former_members, remembered_members
 from backstay.resolve.recovery_sources import Found, RecoverySources
 from backstay.resolve.sources import Sources
 from backstay.restore.drill_times import recall_times
@@ -96,6 +96,7 @@ class SourceChooser(Closing):
         options = replace(
             options,
             remembered_members=remembered_members(self._search.own_backups),
+            former_members=former_members(self._search.own_backups),
             drill_times=recall_times(self._search.state_directory, choice.facts.file_size),
         )
         fetched = choice.local.fetched
@@ -174,7 +175,9 @@ class SourceChooser(Closing):
         urls = etcd.client_urls if etcd is not None else ()
         search.recall(etcd)
         if member.members:  # after an emptied disk, only the backups may name the other hosts
-            member = replace(member, members=(*member.members, *remembered_members(search.own_backups)))
+            former = former_members(search.own_backups)
+            others = (other for other in remembered_members(search.own_backups) if other.name not in former)
+            member = replace(member, members=(*member.members, *others))
         named = self._found(urls, skip_hash_check=skip_hash_check)
         directories = find_directories(member.files, search.silent) if member.files is not None else ()
         wanted = (*named.candidates, *named.others) if named is not None else ()

@@ -58,6 +58,7 @@ class Search:
     failed_backups: tuple[tuple[str, str], ...] = ()
     last_backups: tuple[LastBackup, ...] = ()
     remembered_members: tuple[Member, ...] = ()
+    former_members: frozenset[str] = frozenset()
     max_key_loss: float = MAX_KEY_LOSS
     read_breaks: Callable[[], tuple[Finding, ...]] = tuple
     probe: bool = False
@@ -82,6 +83,7 @@ def gather(find: Callable[[], Search], host: Host, clock: Clock, progress: Progr
         failed_backups=search.failed_backups,
         last_backups=search.last_backups,
         remembered_members=search.remembered_members,
+        former_members=search.former_members,
     )
     if search.discovery is None:
         patient = probes if facts.silent_mounts else Probes(math.inf)

@@ -116,11 +116,12 @@ def ask_peers(facts: Facts, probes: Probes, host: Host, clock: Clock) -> tuple[P
         peers += [peer for peer in unlisted if any(_are_twins(peer.answer, other.answer) for other in peers)]
     # After an emptied disk, only the backups may name the others.
     remembered = _elsewhere(facts.remembered_members, etcd, [*listed, *configured])
+    runs_alone = bool(remembered) and len(in_data) <= 1 and accepts(etcd.endpoint)
     waiting = [
         peer
         for peer in asked(remembered)
         if isinstance(peer.answer, Answer)
-        and still_belongs(peer.name, peer.answer.names, etcd.name, is_alone=len(in_data) <= 1)
+        and still_belongs(peer.name, peer.answer.names, etcd.name, facts.former_members, is_alone=runs_alone)
     ]
     peers += waiting
     configured += [member for member in remembered if any(peer.name == name_of(member) for peer in waiting)]

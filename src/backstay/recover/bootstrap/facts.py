@@ -91,6 +91,8 @@ class RecoverOptions:
     drill_times: DrillTimes | None = None
     is_stopped_first: bool = False
     """For a preview by `recover --hosts`, which stops this host and those in `seen` before it makes the real plan."""
+    former_members: frozenset[str] = frozenset()
+    """The names of those `remembered_members` that have left the cluster."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -183,7 +185,7 @@ def gather_facts(
         old = find_old_cluster(
             found, source.members, options.seen, clock, source.revision, is_new=choice.replaces_new_cluster
         )
-        old = with_remembered(old, options.remembered_members, options.seen, found.etcd, clock)
+        old = with_remembered(old, options.remembered_members, options.former_members, options.seen, found.etcd, clock)
         why_healthy = asked.result() if asked is not None else ""
     if why_healthy and old.was_emptied:
         why_healthy += (

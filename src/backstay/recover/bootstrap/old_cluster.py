@@ -129,7 +129,12 @@ def find_old_cluster(
 
 
 def with_remembered(
-    old: OldCluster, remembered: Sequence[Member], seen: Sequence[Survivor], etcd: Installation, clock: Clock
+    old: OldCluster,
+    remembered: Sequence[Member],
+    former: Collection[str],
+    seen: Sequence[Survivor],
+    etcd: Installation,
+    clock: Clock,
 ) -> OldCluster:
     """`old` with the remembered members that are `seen`, or run and still belong to it.
 
@@ -141,7 +146,7 @@ def with_remembered(
     names = {
         one.member.name
         for one in running
-        if still_belongs(one.member.name, one.names, old.own.name, is_alone=not old.others)
+        if still_belongs(one.member.name, one.names, old.own.name, former, is_alone=not old.others)
     }
     if not old.others:
         names |= {line.name for line in seen}
@@ -150,13 +155,13 @@ def with_remembered(
     return replace(old, others=tuple(sorted(others, key=name_of)), was_emptied=old.was_emptied or is_missed)
 
 
-def still_belongs(name: str, lists: Collection[str], own: str, *, is_alone: bool) -> bool:
+def still_belongs(name: str, lists: Collection[str], own: str, former: Collection[str], *, is_alone: bool) -> bool:
     """Whether the member `name`, which only a backup names and which `lists` these members, belongs with the member `own`.
 
-    It does if it lists `own`. It also does if both are alone: if all disks are emptied, each host may found a cluster of its own.
-    Otherwise, one of them has left the cluster.
+    It does if it lists `own`. If all disks are emptied, each host may found a cluster of its own. So it also does if both are
+    alone, unless it is a `former` member, whose host may have another job by now.
     """
-    return own in lists or (is_alone and set(lists) == {name})
+    return own in lists or (is_alone and set(lists) == {name} and name not in former)
 
 
 def name_of(member: Member) -> str:

@@ -420,7 +420,7 @@ def _of_others(facts: RecoverFacts) -> Iterator[str]:
         "with which they join is at the end of the report"
     )
     if facts.adopts_log:
-        looked = 1 + len([survivor for survivor in facts.seen if survivor.log.last != (0, 0)])
+        looked = 1 + sum(_has_all_its_entries(survivor, facts) for survivor in facts.seen)
         total = len(facts.old.others) + 1
         if looked <= total // 2:
             yield (
