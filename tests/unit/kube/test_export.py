@@ -166,6 +166,11 @@ def test_a_namespace_of_the_server_that_somebody_has_annotated_is_exported() -> 
     assert why("namespaces", {"metadata": {"annotations": annotations}}, namespace="", name="default") is None
 
 
+def test_the_data_of_a_controller_revision_stays_as_it_is() -> None:
+    data = {"spec": {"template": {"metadata": {"creationTimestamp": None}}}}
+    assert made("controllerrevisions", {"data": data}, group="apps")["data"] == data
+
+
 def test_a_job_gets_the_selector_of_its_new_uid() -> None:
     labels = {"controller-uid": "u", "batch.kubernetes.io/controller-uid": "u", "job-name": "x", "app": "a"}
     spec = {"selector": {"matchLabels": {}}, "template": {"metadata": {"labels": labels, "creationTimestamp": None}}}

@@ -56,6 +56,8 @@ def applicable(identity: Identity, json: JsonObject, surroundings: ExportContext
     rule = RULES.get((identity.group, identity.resource))
     if rule is not None:
         rule(made, json, surroundings)
+    if identity.group_resource == "controllerrevisions.apps":
+        return made  # its controller compares the bytes of `data`, and takes any difference for another revision
     return {name: _without_empty_times(value) for name, value in made.items()}
 
 
