@@ -388,6 +388,8 @@ def lasting(name: Name, each: Json) -> Json:
     generation = metadata.get("generation")
     for field in ("uid", "resourceVersion", "creationTimestamp", "generation", "managedFields", "generateName"):
         metadata.pop(field, None)
+    # The controller adds this if it has numbered a ReplicaSet before it saw the older ones. The final number is still compared.
+    metadata.get("annotations", {}).pop("deployment.kubernetes.io/revision-history", None)
     if name[0].startswith("persistentvolume"):
         each["status"] = status["phase"]
     elif name[0].endswith("example.test"):
