@@ -137,7 +137,7 @@ def _encode(backup: LastBackup) -> Iterator[bytes]:
         time=backup.time.isoformat(),
         members=[asdict(member) for member in backup.members],
         compared_since=backup.compared_since,
-        cluster_id=backup.cluster_id,
+        **({"cluster_id": backup.cluster_id} if backup.cluster_id else {}),
     )
 
 

@@ -159,6 +159,12 @@ def golden_backup(take: Take) -> LastBackup:
     )
 
 
+def test_the_cluster_id_of_a_backup_is_remembered(take: Take, tmp_path: Path) -> None:
+    LastBackups(tmp_path, "shop", "near", LocalDisk()).add(replace(golden_backup(take), cluster_id="9c01"), None)
+    ((read,),) = all_last_backups(tmp_path)
+    assert read.cluster_id == "9c01"
+
+
 def test_the_golden_files_are_written_and_read(take: Take, tmp_path: Path) -> None:
     backup = golden_backup(take)
     LastBackups(tmp_path, "shop", "near", LocalDisk()).add(backup, None)
