@@ -99,6 +99,9 @@ def installed(boot: Boot, deployment: str) -> list[Host]:
     second.until("ectl endpoint health")
     second.check(f"sed -i 's/STATE=existing/STATE=new/' {ENVIRONMENT}")
     first.until_ready()
+    # The saved disk may be from before the controllers had filled the four namespaces. A backup must not come earlier.
+    filled = "/kube-root-ca.crt$|^/registry/serviceaccounts/[^/]+/default$"
+    first.until(f"test $(ectl get /registry/ --prefix --keys-only | grep -cE '{filled}') -ge 8")
     return hosts
 
 
