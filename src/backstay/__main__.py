@@ -44,6 +44,7 @@ def main(before: Sequence[str] = ()) -> NoReturn:
         # A signal that the parent process ignores stays ignored: nohup works this way.
         if signal.getsignal(number) is signal.SIG_DFL:
             signal.signal(number, _terminate)
+    sys.unraisablehook = _repeat_interrupt
     if (directory := os.environ.get("BACKSTAY_LAB")) and " ".join(sys.argv[1:2]) not in _BEGIN_LABS:
         from backstay.lab.isolation import fence
 
@@ -71,6 +72,24 @@ def _leave(status: int) -> NoReturn:
 
 def _terminate(number: int, frame: FrameType | None) -> None:
     raise Terminated(signal.Signals(number).name)
+
+
+def _repeat_interrupt(ignored: sys.UnraisableHookArgs) -> None:
+    """Raise an ignored interrupt again, at the next call of a function.
+
+    Python ignores exceptions in destructors and in callbacks of weak references, and every import ends with such a callback.
+    A second signal would not help, because its handler would run inside this hook.
+    """
+    interrupt = ignored.exc_value
+    if not isinstance(interrupt, KeyboardInterrupt):
+        sys.__unraisablehook__(ignored)
+        return
+
+    def raise_at_call(frame: FrameType, event: str, argument: object) -> None:
+        if event in ("call", "c_call"):
+            raise interrupt  # Python then removes the profile function
+
+    sys.setprofile(raise_at_call)
 
 
 if __name__ == "__main__":

@@ -93,6 +93,29 @@ def test_ctrl_c_while_a_command_is_loaded_prints_no_traceback() -> None:
     assert (done.returncode, done.stdout, done.stderr) == (130, "", "")
 
 
+@pytest.mark.parametrize("name", ["SIGINT", "SIGTERM"])
+@pytest.mark.parametrize(
+    "statement",
+    ["Interrupted()", "kept = weakref.ref(set(), interrupt)", "[Plain(), Interrupted(), Plain()]"],
+    ids=["destructor", "weak reference", "several destructors"],
+)
+def test_a_signal_ends_a_command_where_python_ignores_exceptions(name: str, statement: str) -> None:
+    code = (
+        "import signal, weakref\n"
+        f"def interrupt(_): signal.raise_signal(signal.{name})\n"
+        "class Interrupted: __del__ = interrupt\n"
+        "class Plain: __del__ = lambda _: None\n"
+        "def command(*_):\n"
+        f"    try: {statement}; print('went on')\n"
+        "    finally: print('cleaned up')\n"
+        "from backstay.cli import app; app._invoke = command\n"
+        "from backstay.__main__ import main; main()"
+    )
+    done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=False)
+    assert (done.returncode, done.stdout) == (130, "cleaned up\n")
+    assert "Traceback" not in done.stderr
+
+
 def test_ctrl_c_while_protobuf_makes_its_first_class_does_not_crash() -> None:
     """protobuf's C code imports a module for its first class, and does not check whether the import has failed."""
     code = (

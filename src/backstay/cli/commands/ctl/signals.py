@@ -26,8 +26,7 @@ def terminable() -> Iterator[None]:
 def interruptible(seconds: float = LEAVE_SECONDS) -> Iterator[None]:
     """Ctrl-C ends the block. If the block still runs `seconds` later, the whole process ends.
 
-    This can happen if the signal comes while Python runs a destructor: Python then ignores the KeyboardInterrupt. For example, a
-    destructor runs after each program that a watch starts. Use this only for commands that need no cleanup.
+    The destructor of a gRPC channel can wait for an interrupted call. Use this only for commands that need no cleanup.
     """
     timers: list[threading.Timer] = []
 
