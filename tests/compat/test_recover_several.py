@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 import sys
 from pathlib import Path
 
@@ -9,6 +10,8 @@ import pytest
 
 from backstay.recover import parse_survivor
 from backstay.recover.sources.candidate import MemberFiles
+from backstay.runtime.clock import SystemClock
+from backstay.runtime.wait import wait_until
 from backstay.snapshot import roll_forward
 from backstay.snapshot.opened import open_file
 from backstay.telemetry import SilentProgress
@@ -16,7 +19,7 @@ from tests.support import peers
 from tests.support.peers import Peer
 from tests.support.recoveries import fill, save
 from tests.support.sampling import few
-from tests.support.three_hosts import Hosts, joining, killed, recover, refused
+from tests.support.three_hosts import Hosts, accepts, joining, killed, recover, refused
 
 KEYS = 400
 OF_KUBEADM = [version for version in reversed(peers.VERSIONS) if version not in ("3.5.1", "3.4.23")]
@@ -108,3 +111,26 @@ def test_a_host_whose_recovery_was_overtaken_joins_the_other_cluster(newest_peer
 def test_the_surviving_state_of_a_member_is_read_from_its_line(newest_peer: Peer) -> None:
     line = "cp2 member=1f3a cluster=9c01 last=3,13 revision=12 hash=2718 compacted=-1 data=whole state=standing-by"
     assert str(parse_survivor(line)) == line
+
+
+@pytest.mark.soak
+def test_a_member_that_did_not_get_all_data_never_votes(tmp_path: Path) -> None:
+    with Hosts(tmp_path, peers.peer("3.5.35")) as hosts:
+        hosts.wait_ready()
+        fill(hosts["cp1"], 10)
+        hosts.same_everywhere()
+        for plane in hosts:
+            save(plane, tmp_path / f"{plane.name}.db")  # commits the database
+        hosts.power_cut()
+        for plane in hosts:
+            shutil.rmtree(plane.data / "member/wal")
+        hosts.power_on()
+        hosts.wait_ready()
+        hosts["cp3"].kubelet.pause()
+        hosts["cp3"].kubelet.kill_all()
+        hosts.wipe("cp3")
+        hosts.power_on("cp3")
+        with hosts["cp1"].client() as client:
+            assert wait_until(lambda: accepts(client, b"/later"), SystemClock(), timeout=60)
+        assert "cp3 did not get all data" in refused(hosts["cp3"], "--join", hosts["cp1"].endpoint)
+        assert '"msg":"promote member"' not in (hosts["cp1"].root / "etcd.log").read_text()

@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Iterator, Mapping
+from dataclasses import replace
 
 from backstay import errors
 from backstay.cluster.hash_check import REFUSED_AND_ALIVE, agreed
@@ -23,21 +24,19 @@ from backstay.errors.suggest import OWN, suggest
 from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions
 from backstay.etcd.member_addresses import locate_members
-from backstay.etcd.messages.requests import RangeOptions
 from backstay.etcd.messages.results import AlarmType, Member
 from backstay.host.control_plane import API_SERVER, ETCD
 from backstay.host.member.data_dir_swap import remove_tree
 from backstay.recover.bootstrap import verify
-from backstay.recover.bootstrap.old_cluster import with_short_deadline
+from backstay.recover.bootstrap.old_cluster import ASK_SECONDS
 from backstay.recover.host import control_plane
 from backstay.recover.host.bootstrap_guard import install_guard, update_guard
 from backstay.recover.host.new_host_steps import install_files, restart_kubelet, uninstall_files
+from backstay.recover.join.comparison import compare_learner, compare_voter
 from backstay.recover.join.plan import JoinPlan
 from backstay.recover.step_context import Act, Result, Work
 from backstay.sources.live import LiveSource
 from backstay.text.values import ClusterId, MemberId, hex_id
-
-_COMPARED_KEYS = 1000
 
 
 class LearnerRemoved(errors.MembershipStuck):
@@ -107,6 +106,7 @@ def start_etcd(work: Work[JoinPlan]) -> Result:
             work.progress.begin("starting etcd", None)
             work.member(component).start_learner(lambda: _wait_copied(work, membership))
         work.progress.begin("waiting until etcd has caught up", None)
+        _remove_if_different(work, membership, compare_learner(membership.client, _learner_options(work), work.clock))
         membership.promote(
             plan.peer_urls,
             plan.cluster_name,
@@ -115,36 +115,14 @@ def start_etcd(work: Work[JoinPlan]) -> Result:
         )
         work.progress.begin("waiting for etcd", None)
         verify.wait_until_serving(work)
-        _remove_if_different(work, membership)
+        _remove_if_different(
+            work, membership, compare_voter(membership.client, verify.client_options(work), work.clock)
+        )
     return {}
 
 
-def _find_difference(cluster: Client, own: Client) -> str:
-    """How the new member differs in its revision or its first keys. Empty if that is unknown: `compare` follows.
-
-    Both reads are linearizable, so a member that only lags shows no difference.
-    """
-    sample: RangeOptions = {"range_end": b"\0", "limit": _COMPARED_KEYS, "keys_only": True}
-    with contextlib.suppress(errors.BackstayError):
-        wanted = cluster.kv.range(b"\0", **sample)
-        sample["revision"] = revision = wanted.header.revision
-        try:
-            found = own.kv.range(b"\0", **sample)
-        except errors.RevisionFuture:
-            return f"it has not reached revision {revision}"
-        ours, theirs = ([(item.key, item.mod_revision) for item in answer.items] for answer in (found, wanted))
-        if ours != theirs:
-            return f"it has other keys at revision {revision}"
-    return ""
-
-
-def _remove_if_different(work: Work[JoinPlan], membership: Membership) -> None:
-    """Raise `MEMBERS_DISAGREE` if the new member lacks the cluster's data, before this host's API server reads from it.
-
-    A leader whose log begins with entry 1 sends only that log, even if its database is older than the log.
-    """
-    with Client(verify.client_options(work), clock=work.clock) as own:
-        difference = _find_difference(membership.client, own)
+def _remove_if_different(work: Work[JoinPlan], membership: Membership, difference: str) -> None:
+    """Raise `MEMBERS_DISAGREE` if the new member lacks the cluster's data, before this host's API server reads from it."""
     if not difference:
         return
     added = work.journal.result("add")
@@ -267,6 +245,12 @@ def _options(work: Work[JoinPlan], *urls: str) -> ConnectionOptions:
     return ConnectionOptions.of(urls, work.credentials)
 
 
+def _learner_options(work: Work[JoinPlan]) -> ConnectionOptions:
+    """A learner refuses every login."""
+    options = work.etcd.connection(work.plan.client_url, work.credentials.without_login())
+    return replace(options, dial_timeout_seconds=ASK_SECONDS, command_timeout_seconds=ASK_SECONDS)
+
+
 def _describe(member: Member) -> dict[str, str]:
     role = "learner" if member.is_learner else "voter"
     return {"name": member.name, "id": hex_id(member.member_id), "role": role, "url": ", ".join(member.client_urls)}
@@ -279,10 +263,8 @@ def _wait_copied(work: Work[JoinPlan], membership: Membership) -> None:
     wanted = membership.client.maintenance.status().raft_applied_index
 
     def has_copied() -> bool:
-        # A learner refuses every login.
-        options = with_short_deadline([plan.client_url], work.credentials.without_login())
         try:
-            with Client(options, clock=work.clock) as client:
+            with Client(_learner_options(work), clock=work.clock) as client:
                 return client.maintenance.status().raft_applied_index >= wanted
         except REFUSED_AND_ALIVE:
             return True  # it answers clients only after it has applied the entry with which it announces itself
