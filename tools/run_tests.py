@@ -14,6 +14,7 @@ import subprocess
 import sys
 import time
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, nullcontext
 from functools import partial
 from pathlib import Path
@@ -50,7 +51,8 @@ def main(arguments: list[str]) -> int:
             sys.stderr.write(f"{problem}: name a commit with BASE=, or run `make test`\n")
             return 2
     if command in ("lint", "test"):
-        stages += lint_stages() + rust_stages(notes, with_tests=command == "test")
+        checks = lint_stages() + rust_stages(notes, with_tests=command == "test")
+        stages.append((" + ".join(name for name, _ in checks), partial(run_together, checks)))
     if command == "test":
         stages.append(("pytest", partial(pytest, PYTHON, [], extra)))
         notes.append("nothing ran on other Pythons: `make pythons` does that")
@@ -62,13 +64,23 @@ def main(arguments: list[str]) -> int:
 
 @contextmanager
 def compiling_tests() -> Iterator[None]:
-    """Let pytest compile the tests while the linters use only one core. Otherwise, each of its workers would compile them all."""
+    """Let pytest compile the tests while the linters run. Otherwise, each of its workers would compile them all."""
     command = [PYTHON, "-m", "pytest", "--collect-only", "-p", "no:cacheprovider"]
     with subprocess.Popen(command, cwd=ROOT, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as process:
         try:
             yield
         finally:
             process.kill()
+
+
+def run_together(stages: list[Stage]) -> int:
+    """Run `stages` on all cores, and name those that fail."""
+    with ThreadPoolExecutor(os.cpu_count()) as pool:
+        running = {name: pool.submit(stage) for name, stage in stages}
+    failed = [name for name, status in running.items() if status.result()]
+    if failed:
+        say(f"failed: {', '.join(failed)}")
+    return 1 if failed else 0
 
 
 def run_stages(stages: list[Stage], notes: list[str]) -> int:
@@ -189,8 +201,9 @@ def on_other_python(version: str, python: str, locks: list[str], suites: list[st
 def pytest(python: str, suites: list[str], extra: list[str]) -> int:
     """One pytest run. An explicit `-n` or `-p no:xdist` in `extra` wins over ours."""
     is_chosen = any(argument.startswith(("-n", "--pdb", "no:xdist")) for argument in extra)
-    # Three for each core: a test waits for a server or the disk half of its time. Who has nothing left takes over from others.
-    workers = [] if is_chosen else ["-n", str(3 * (os.cpu_count() or 1)), "--dist", "worksteal"]
+    # Three for each core: a test waits for a server or the disk half of its time. A worker takes whole files, so that each fixture
+    # is made once. The short unit tests come last, so that all workers end together.
+    workers = [] if is_chosen else ["-n", str(3 * (os.cpu_count() or 1)), "--dist=loadfile", "--no-loadscope-reorder"]
     status = run([python, "-m", "pytest", *workers, *suites, *extra])
     return 0 if status == NOTHING_COLLECTED and not extra else status
 

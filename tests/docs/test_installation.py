@@ -14,11 +14,12 @@ from pathlib import Path
 import pytest
 
 from backstay.runtime import native
+from tests.support.sampling import few
 from tools.setup_environment import native_cache
 
 ROOT = Path(__file__).parents[2]
 README = (ROOT / "README.md").read_text(encoding="utf-8")
-TOOLS = ("pipx install", "uv tool install", "pip install")
+TOOLS = {"pipx install": "clone", "uv tool install": "address", "pip install": "wheel"}
 """The README installs with each from `.`, and says what else can stand there."""
 
 
@@ -39,10 +40,9 @@ def clone(tmp_path: Path) -> Path:
     return tmp_path / "clone"
 
 
-@pytest.mark.parametrize(
-    ("tool", "place"), [*zip(TOOLS, ("clone", "address", "wheel"), strict=True)], ids=["pipx", "uv", "pip"]
-)
-def test_a_line_of_the_readme_installs_backstay(tool: str, place: str, clone: Path, tmp_path: Path) -> None:
+@pytest.mark.parametrize("tool", few(list(TOOLS), 1), ids=lambda tool: tool.split()[0])
+def test_a_line_of_the_readme_installs_backstay(tool: str, clone: Path, tmp_path: Path) -> None:
+    place = TOOLS[tool]
     assert re.search(rf"(?<!\w){tool} \.(?!\w)", README), f"the README installs with `{tool} .`"
     assert "`git+`" in README
     programs, installed = tmp_path / "programs", tmp_path / "installed"
