@@ -1,15 +1,12 @@
-"""The files of the newest release that `make release` has built, and an etcd to save."""
+"""The files of the newest release that `make release` has built."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
 from tests.release.proof import Release
-from tests.support import peers
-from tests.support.etcd_process import EtcdProcess
 from tools.release.names import ROOT
 
 
@@ -19,14 +16,6 @@ def release() -> Release:
     found = sorted((ROOT / "build" / "release").glob("*/SHA256SUMS"), key=lambda path: path.stat().st_mtime)
     assert found, "build the files first: make release VERSION=..."
     return Release(found[-1].parent)
-
-
-@pytest.fixture(scope="session")
-def etcd(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EtcdProcess]:
-    """A real etcd on this machine's loopback, with one key."""
-    with EtcdProcess(peers.newest(), tmp_path_factory.mktemp("etcd") / "data") as process:
-        process.etcdctl("put", "color", "blue")
-        yield process
 
 
 @pytest.fixture

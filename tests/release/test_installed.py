@@ -11,12 +11,14 @@ import shutil
 import subprocess
 import sys
 import tarfile
+from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
 
 import pytest
 
 from tests.release.proof import Release, saves_verifies_and_restores
+from tests.support import peers
 from tests.support.bare_host import copied_host
 from tests.support.etcd_process import EtcdProcess
 from tests.support.peers import NOT_FOUND
@@ -28,6 +30,14 @@ from tools.release.names import ROOT
 from tools.tar_files import extract_all
 
 pytestmark = pytest.mark.release
+
+
+@pytest.fixture(scope="module")
+def etcd(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EtcdProcess]:
+    """A real etcd on this machine's loopback, with one key."""
+    with EtcdProcess(peers.newest(), tmp_path_factory.mktemp("etcd") / "data") as process:
+        process.etcdctl("put", "color", "blue")
+        yield process
 
 
 def test_the_first_lines_of_the_guide_on_a_bare_debian_12(release: Release, etcd: EtcdProcess, place: Path) -> None:
