@@ -233,7 +233,7 @@ def test_the_token_comes_from_its_metadata(
 def test_a_stream_sends_the_handlers_messages_and_ends_with_a_status(transports: Transports) -> None:
     async def story() -> None:
         async with transports() as (_, channel):
-            stream = channel.stream_stream(PATHS[Op.WATCH])(timeout=SECONDS)
+            stream = channel.stream_stream(PATHS[Op.LEASE_KEEP_ALIVE])(timeout=SECONDS)
             for body in (b"one", b"", b"three" * 1000):
                 await stream.write(body)
                 assert await stream.read() == body

@@ -90,7 +90,10 @@ async def serving(
 
 
 def answering(served: RecordingServer, calls: list[Call]) -> tuple[list[Reply], Sequence[bytes]]:
-    """Puts are journalled; Txn is refused; a Lock waits; streams say back what they hear, and end when it ends."""
+    """Puts are journalled; Txn is refused; a Lock waits; streams say back what they hear.
+
+    As in the store, a half-close ends every stream but a watch. grpcio may report one just before a cancellation.
+    """
     replies: list[Reply] = []
     entries: list[bytes] = []
     inbox = served.server.inbox
@@ -107,7 +110,7 @@ def answering(served: RecordingServer, calls: list[Call]) -> tuple[list[Reply], 
             reply = rpc.StatusResponse(version="3.7.3").SerializeToString()
         elif op is Op.MESSAGE:
             inbox.send(call[3], call[5])  # type: ignore[arg-type, misc]
-        elif op is Op.HALF_CLOSE:
+        elif op is Op.HALF_CLOSE and call[4] is not Op.WATCH:
             inbox.finish(call[3], 11, "etcdserver: enough")  # type: ignore[arg-type]
         elif op is Op.OPEN and call[4] is Op.SNAPSHOT:
             inbox.produce(call[3], iter([b"one", b"two"]))  # type: ignore[arg-type]
