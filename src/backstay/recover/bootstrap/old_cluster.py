@@ -58,6 +58,13 @@ class OldCluster:
     was_emptied: bool = False
     log_owner: Metadata = NO_LOG.owner
     """The member and the cluster to which this host's log belongs."""
+    unlisted: tuple[Member, ...] = ()
+    """Hosts that stand by for this one, but are not known to be members. Their votes do not count."""
+
+    @property
+    def joining(self) -> tuple[Member, ...]:
+        """The hosts that have to join the new cluster."""
+        return (*self.others, *self.unlisted)
 
 
 @dataclass(frozen=True, slots=True)
@@ -138,21 +145,29 @@ def with_remembered(
 ) -> OldCluster:
     """`old` with the remembered members that are `seen`, or run and still belong to it.
 
-    After an emptied disk, nothing else names them.
+    After an emptied disk, nothing else may name them: the source can be older than their join.
     """
     listed = (old.own, *old.others)
     forgotten = [member for member in _once_each([*listed, *remembered]) if member not in listed]
     running = who_runs(forgotten, etcd, clock)
+    is_alone = old.was_emptied or not old.others
     names = {
         one.member.name
         for one in running
-        if still_belongs(one.member.name, one.names, old.own.name, former, is_alone=not old.others)
+        if still_belongs(one.member.name, one.names, old.own.name, former, is_alone=is_alone)
     }
     if not old.others:
         names |= {line.name for line in seen}
     others = [*old.others, *(member for member in forgotten if member.name in names)]
     is_missed = any(old.own.name in one.names for one in running)
-    return replace(old, others=tuple(sorted(others, key=name_of)), was_emptied=old.was_emptied or is_missed)
+    waiting = {line.name for line in seen if line.founder == old.own.name} - set(map(name_of, (old.own, *others)))
+    by_name = {member.name: member for member in forgotten}
+    return replace(
+        old,
+        others=tuple(sorted(others, key=name_of)),
+        unlisted=tuple(by_name.get(name, Member(MemberId(0), (), name)) for name in sorted(waiting)),
+        was_emptied=old.was_emptied or is_missed,
+    )
 
 
 def still_belongs(name: str, lists: Collection[str], own: str, former: Collection[str], *, is_alone: bool) -> bool:

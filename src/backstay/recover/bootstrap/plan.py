@@ -214,7 +214,7 @@ def make_plan(facts: RecoverFacts, options: RecoverOptions, began: datetime, hos
         old_member=hex_id(facts.old.own.id) if facts.old.own.id else "",
         fence_cluster=hex_id(fence.cluster_id) if fence is not None else "",
         fenced=tuple(map(hex_id, fence.removed)) if fence is not None else (),
-        others=tuple(OtherHost(name_of(other), client_url_of(other, facts.etcd)) for other in facts.old.others),
+        others=tuple(OtherHost(name_of(other), client_url_of(other, facts.etcd)) for other in facts.old.joining),
         join_url=facts.join_url,
         addresses=tuple(_addresses(facts)),
         given_up=tuple(name_of(running_member.member) for running_member in facts.running),
@@ -365,7 +365,7 @@ def _steps(
         f"{exchange.live} to {exchange.kept}, and the restored directory into its place" for exchange in exchanges
     )
     steps.append(PlannedStep("exchange", f"move {swapped}", _RENAME_SECONDS))
-    if facts.old.others and can_be_guarded(facts):
+    if facts.old.joining and can_be_guarded(facts):
         steps.append(guard_step(facts))
     steps.append(
         PlannedStep(
@@ -397,7 +397,7 @@ def _notices(facts: RecoverFacts, restore: RestorePlan, why_offline: str, *, is_
         notices.append(
             "this host runs no API server: stop all API servers elsewhere first, and restart them afterwards"
         )
-    if facts.old.others and is_by_hand:
+    if facts.old.joining and is_by_hand:
         notices += _of_others(facts)
     if facts.rivals:
         listed = ", ".join(map(str, facts.rivals))
@@ -414,7 +414,7 @@ def _notices(facts: RecoverFacts, restore: RestorePlan, why_offline: str, *, is_
 
 
 def _of_others(facts: RecoverFacts) -> Iterator[str]:
-    names = ", ".join(name_of(member) for member in facts.old.others)
+    names = ", ".join(name_of(member) for member in facts.old.joining)
     yield (
         f"the new cluster begins with this host alone: until {names} have joined, everything depends on this disk; the command "
         "with which they join is at the end of the report"

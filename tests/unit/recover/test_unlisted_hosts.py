@@ -1,0 +1,36 @@
+"""The source lists cp1 and cp2. cp3 has joined later, and then all disks were emptied."""
+
+from __future__ import annotations
+
+import pytest
+
+from backstay.formats.membership import Member
+from backstay.recover import parse_survivor
+from backstay.recover.bootstrap import old_cluster
+from backstay.recover.bootstrap.old_cluster import OldCluster, RunningMember, with_remembered
+from backstay.runtime.clock import SystemClock
+from backstay.text.values import MemberId
+
+FIRST, SECOND, THIRD = (Member(MemberId(number), (f"https://cp{number}:2380",), f"cp{number}") for number in (1, 2, 3))
+OLD = OldCluster(own=FIRST, others=(SECOND,), fence=None, was_emptied=True)
+LINE = "{} member=3 cluster=9 last=2,7 revision=1 hash=1 compacted=-1 data=whole state=bound for={} at=20300101T000000Z"
+
+
+@pytest.mark.parametrize("remembered", [(), (THIRD,)], ids=["unknown", "remembered"])
+@pytest.mark.parametrize(("founder", "joining"), [("cp1", ["cp2", "cp3"]), ("cp2", ["cp2"])])
+def test_a_host_that_stands_by_for_this_one_has_to_join_but_is_no_voter(
+    remembered: tuple[Member, ...], founder: str, joining: list[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(old_cluster, "who_runs", lambda *_: ())
+    seen = [parse_survivor(LINE.format(*vote)) for vote in (("cp1", "cp1"), ("cp2", "cp1"), ("cp3", founder))]
+    old = with_remembered(OLD, remembered, (), seen, None, SystemClock())
+    assert [member.name for member in old.joining] == joining
+    assert old.others == (SECOND,)
+
+
+@pytest.mark.parametrize(("former", "others"), [((), (SECOND, THIRD)), (("cp3",), (SECOND,))])
+def test_a_remembered_member_that_runs_alone_belongs_unless_it_has_left(
+    former: tuple[str, ...], others: tuple[Member, ...], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(old_cluster, "who_runs", lambda *_: (RunningMember(THIRD, serves=True, names=("cp3",)),))
+    assert with_remembered(OLD, (THIRD,), former, (), None, SystemClock()).others == others
