@@ -18,7 +18,7 @@ from backstay.runtime.wait import poll
 
 _COMPARED_KEYS = 1000
 _LEARNER_SECONDS = 10.0
-"""A learner that needs longer is compared as a voter. So is one that needs a login, which no learner accepts."""
+"""For the entries since its copy. A learner that needs longer is compared as a voter, like one that needs a login."""
 
 
 def compare_learner(cluster: Client, learner: ConnectionOptions, clock: Clock) -> str:

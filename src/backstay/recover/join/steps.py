@@ -105,6 +105,7 @@ def start_etcd(work: Work[JoinPlan]) -> Result:
         if component is not None:
             work.progress.begin("starting etcd", None)
             work.member(component).start_learner(lambda: _wait_copied(work, membership))
+        _wait_copied(work, membership)
         work.progress.begin("waiting until etcd has caught up", None)
         _remove_if_different(work, membership, compare_learner(membership.client, _learner_options(work), work.clock))
         membership.promote(
