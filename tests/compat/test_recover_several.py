@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import shutil
 import sys
+import threading
 from pathlib import Path
 
 import pytest
 
 from backstay.recover import parse_survivor
+from backstay.recover.join import steps
 from backstay.recover.sources.candidate import MemberFiles
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.wait import wait_until
@@ -114,7 +116,16 @@ def test_the_surviving_state_of_a_member_is_read_from_its_line(newest_peer: Peer
 
 
 @pytest.mark.soak
-def test_a_member_that_did_not_get_all_data_never_votes(tmp_path: Path) -> None:
+@pytest.mark.parametrize("start_seconds", [0, 20])
+def test_a_member_that_did_not_get_all_data_never_votes(
+    start_seconds: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def start_late(work: steps.Work) -> steps.Result:
+        hosts["cp3"].kubelet.pause()
+        threading.Timer(start_seconds, hosts["cp3"].kubelet.go_on).start()
+        return steps.start_etcd(work)
+
+    monkeypatch.setitem(steps.ACTS, steps.ETCD, start_late)
     with Hosts(tmp_path, peers.peer("3.5.35")) as hosts:
         hosts.wait_ready()
         fill(hosts["cp1"], 10)
@@ -134,3 +145,34 @@ def test_a_member_that_did_not_get_all_data_never_votes(tmp_path: Path) -> None:
             assert wait_until(lambda: accepts(client, b"/later"), SystemClock(), timeout=60)
         assert "cp3 did not get all data" in refused(hosts["cp3"], "--join", hosts["cp1"].endpoint)
         assert '"msg":"promote member"' not in (hosts["cp1"].root / "etcd.log").read_text()
+
+
+@pytest.mark.soak
+def test_a_host_that_the_snapshot_does_not_list_joins_and_prevents_a_rollback(
+    newest_peer: Peer, tmp_path: Path
+) -> None:
+    with Hosts(tmp_path, newest_peer) as hosts:
+        first, second, third = hosts
+        hosts.power_cut()
+        for plane in hosts:
+            shutil.rmtree(plane.data, ignore_errors=True)
+        two = f"cp1={first.peer_url},cp2={second.peer_url}"
+        for plane in (first, second):
+            plane.write_manifest("etcd", plane.etcd_command(initial_cluster=two))
+        hosts.power_on("cp1", "cp2")
+        first.wait_ready()
+        fill(first, 10)
+        snapshot = save(first, tmp_path / "two.db")
+        hosts.power_on("cp3")
+        recover(third, "--join", first.endpoint)
+        hosts.power_cut()
+        hosts.wipe()
+        first.write_manifest("etcd", first.etcd_command())
+        hosts.power_on()
+        first.wait_ready()
+        vote = recover(second, "--stand-by", "--for", "cp1")["survivor"]
+        line = recover(third, "--stand-by")["survivor"]
+        founded = recover(first, "--from", snapshot, "--seen", vote, "--seen", line, "--cluster-name", "cp1")
+        assert founded["next_hosts"] == ["cp2", "cp3"]
+        recover(third, *joining(founded))
+        assert "the recovered cluster runs on another host" in refused(first, "--rollback")

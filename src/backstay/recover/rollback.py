@@ -13,7 +13,8 @@ from backstay.errors import BackstayError
 from backstay.errors.suggest import OWN, Command, suggest
 from backstay.etcd.client import Client
 from backstay.etcd.connection_options import Credentials
-from backstay.recover.bootstrap.old_cluster import accepts, with_short_deadline
+from backstay.etcd.member_addresses import own_urls_first
+from backstay.recover.bootstrap.old_cluster import accepts, stored, with_short_deadline
 from backstay.recover.bootstrap.plan import RecoverPlan
 from backstay.recover.host.bootstrap_guard import has_log
 from backstay.recover.host.plan import HostPlan
@@ -45,7 +46,7 @@ def refuse_going_back_alone(plan: HostPlan, credentials: Credentials, clock: Clo
             next_step="let this host join the cluster as a new member: "
             f"`{suggest(OWN, 'sudo backstay recover --join {}', plan.endpoints[0])}`",
         )
-    for url in _other_hosts(plan):
+    for url in dict.fromkeys([*_other_hosts(plan), *_joined_hosts(plan)]):
         listed = _members_at(url, credentials, clock)
         if listed is not None and not _belongs(plan, listed):
             raise errors.ROLLBACK_REFUSED.error(
@@ -95,6 +96,16 @@ def _other_hosts(plan: HostPlan) -> Iterable[str]:
     if isinstance(plan, RecoverPlan):
         return [host.url for host in plan.others if host.url]
     return plan.endpoints if isinstance(plan, JoinPlan) else ()
+
+
+def _joined_hosts(plan: HostPlan) -> list[str]:
+    """The other members of the cluster that `plan` has founded. Hosts of which the plan knew nothing may have joined it."""
+    if not isinstance(plan, RecoverPlan):
+        return []
+    members = {hex_id(member.id): member for member in stored(plan.data_directory).members}
+    if members.pop(plan.founder, None) is None:
+        return []
+    return [own_urls_first(other.client_urls, other.peer_urls)[0] for other in members.values() if other.client_urls]
 
 
 def _belongs(plan: HostPlan, listed: set[str]) -> bool:

@@ -160,7 +160,8 @@ def with_remembered(
         names |= {line.name for line in seen}
     others = [*old.others, *(member for member in forgotten if member.name in names)]
     is_missed = any(old.own.name in one.names for one in running)
-    waiting = {line.name for line in seen if line.founder == old.own.name} - set(map(name_of, (old.own, *others)))
+    waiting = {line.name for line in seen if line.stands_by and line.founder in ("", old.own.name)}
+    waiting -= set(map(name_of, (old.own, *others)))
     by_name = {member.name: member for member in forgotten}
     return replace(
         old,
