@@ -161,6 +161,9 @@ class Administrator:
             self._recover(host, ["--resume"])
         elif joins and not self._misses_data() and "--join" not in options:
             self._recover(host, joins[0])
+        elif founder is host and ["--look"] in printed:
+            line = self._shell.type(host, "recover", "--look").json["survivor"]
+            self._recover(host, [*_without(options, "--seen", "--gone"), *self._collect_votes(host, "--seen", line)])
         elif founder is not None and (founder is not host or not {"--seen", "--gone"} & set(options)):
             own = options if founder is host and "--join" not in options else []
             self._recover(founder, [*own, *self._collect_votes(founder)])
@@ -200,9 +203,9 @@ class Administrator:
         self._backups.accept_breaks(host)
         self._has_decided = not self._cluster.case.has_backups  # then nothing records the decision
 
-    def _collect_votes(self, founder: Host, *, stops_too: bool = False) -> list[str]:
+    def _collect_votes(self, founder: Host, *more: str, stops_too: bool = False) -> list[str]:
         """Stop the other hosts; returns the options for the founder."""
-        vote = ["recover", "--stand-by", "--for", founder.name, "--yes", "--quiet"]
+        vote = ["recover", "--stand-by", "--for", founder.name, "--yes", "--quiet", *more]
         if stops_too:
             self._change(founder, vote)
         options = [word for host in self._cluster.lost for word in ("--gone", host.name)]

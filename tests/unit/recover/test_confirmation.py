@@ -180,6 +180,7 @@ def test_the_reason_why_a_vote_does_not_count_is_named(vote: Vote, fact: str, vo
     problem = refused(facts(votes=(vote,), voter=Voter("cp1", voted_at)))
     assert problem.kind is errors.MEMBERS_UNACCOUNTED
     assert fact in problem.why and "--for" not in problem.why
+    assert ("--look" in problem.next_step) == (vote.at <= voted_at), "only this host's line can date a new vote later"
 
 
 def test_a_vote_without_a_time_is_not_called_old() -> None:

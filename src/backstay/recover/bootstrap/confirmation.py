@@ -141,7 +141,7 @@ def _why_not_counted(facts: RecoverFacts, vote: Vote) -> str:
     if vote.founder not in ("", facts.voter.name):
         return f"{vote.host} waits until {vote.founder} creates the new cluster"
     if vote.at <= facts.voter.voted_at:
-        return f"the line that {vote.host} printed is no longer valid, because `--stand-by` was run on this host after that"
+        return f"the line that {vote.host} printed is no longer valid, because this host has a recovery or `--stand-by` with a later time"
     if vote.at and abs(facts.now - vote.at) > VALID_SECONDS:
         printed = datetime.fromtimestamp(vote.at, UTC)
         return f"{vote.host} printed its line at {printed:%H:%M} UTC, and a line is only valid for {VALID_SECONDS // 60} minutes"
@@ -159,9 +159,15 @@ def _vote_commands(facts: RecoverFacts, missing: tuple[str, ...], gone: set[str]
     vote, enough = _vote_here(facts), ""
     if len(missing) > 1 and not facts.voter.is_open:
         enough = " (together with this host, more than half of the members are enough)"
+    clocks = ""
+    if any(given.host in missing and given.at <= facts.voter.voted_at for given in facts.votes):
+        clocks = (
+            ". If a clock is or was wrong, first run `sudo backstay recover --look` here, and add its line to the command for the "
+            "other hosts, with --seen: their lines then get a later time"
+        )
     return (
         f"run `{vote}` on {', '.join(missing)}{enough}, then start the recovery on this host again, with the --seen option that "
-        f"was printed there; for a host that is lost for good, add {options('--gone', missing).strip()}"
+        f"was printed there; for a host that is lost for good, add {options('--gone', missing).strip()}{clocks}"
     )
 
 
