@@ -141,7 +141,7 @@ def _why_not_counted(facts: RecoverFacts, vote: Vote) -> str:
     if vote.founder not in ("", facts.voter.name):
         return f"{vote.host} waits until {vote.founder} creates the new cluster"
     if vote.at <= facts.voter.voted_at:
-        return f"the line that {vote.host} printed is no longer valid, because this host has a recovery or `--stand-by` with a later time"
+        return f"the line that {vote.host} printed is no longer valid: this host has a recovery or `--stand-by` with a later time"
     if vote.at and abs(facts.now - vote.at) > VALID_SECONDS:
         printed = datetime.fromtimestamp(vote.at, UTC)
         return f"{vote.host} printed its line at {printed:%H:%M} UTC, and a line is only valid for {VALID_SECONDS // 60} minutes"
