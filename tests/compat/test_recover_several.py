@@ -9,12 +9,16 @@ from pathlib import Path
 
 import pytest
 
+from backstay.durable import LocalDisk
+from backstay.history.fingerprint import fingerprint_of
+from backstay.history.last_backups import LastBackup, LastBackups
 from backstay.recover import parse_survivor
 from backstay.recover.join import steps
 from backstay.recover.sources.candidate import MemberFiles
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.wait import wait_until
 from backstay.snapshot import roll_forward
+from backstay.snapshot.members import members_of
 from backstay.snapshot.opened import open_file
 from backstay.telemetry import SilentProgress
 from tests.support import peers
@@ -176,3 +180,46 @@ def test_a_host_that_the_snapshot_does_not_list_joins_and_prevents_a_rollback(
         assert founded["next_hosts"] == ["cp2", "cp3"]
         recover(third, *joining(founded))
         assert "the recovered cluster runs on another host" in refused(first, "--rollback")
+
+
+@pytest.mark.soak
+def test_a_founder_does_not_take_the_hosts_that_were_to_join_for_former_members(
+    newest_peer: Peer, tmp_path: Path
+) -> None:
+    with Hosts(tmp_path, newest_peer) as hosts:
+        first, _, third = hosts
+        hosts.wait_ready()
+        fill(first, 10)
+        three = remembered_backup(hosts, tmp_path / "three.db")
+        hosts.power_cut()
+        hosts.wipe()
+        hosts.power_on("cp1")
+        recover(first, "--from", three, "--gone", "cp2", "--gone", "cp3", "--cluster-name", "cp1")
+        alone = remembered_backup(hosts, tmp_path / "alone.db")
+        hosts.power_cut()
+        hosts.wipe("cp1")
+        third.write_manifest("etcd", third.etcd_command(initial_cluster=f"cp3={third.peer_url}"))
+        hosts.power_on("cp1", "cp3")
+        third.wait_ready()
+        words = ("--from", alone, "--state-dir", tmp_path / "state", "--cluster-name", "cp1")
+        assert "etcd runs again on cp3" in refused(first, *words)
+        line = recover(third, "--stand-by", "--for", "cp1", "--cluster-name", "cp3")["survivor"]
+        founded = recover(first, *words, "--seen", line)
+        recover(third, *joining(founded))
+        assert hosts.voters() == ["cp1", "cp3"]
+
+
+def remembered_backup(hosts: Hosts, path: Path) -> Path:
+    """Save cp1 to `path`, and record that in the directory `state` beside it."""
+    with open_file(save(hosts["cp1"], path)) as store:
+        backup = LastBackup(
+            id=path.stem,
+            name=path.name,
+            cluster="etcd",
+            location=str(path.parent),
+            time=SystemClock().now(),
+            members=members_of(store),
+            state=fingerprint_of(store),
+        )
+    LastBackups(path.parent / "state", backup.cluster, backup.location, LocalDisk()).add(backup, continued=None)
+    return path

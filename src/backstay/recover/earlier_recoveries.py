@@ -17,6 +17,8 @@ class EarlierRecovery:
     record: RecoveryRecord
     is_recorded: bool = True
     is_rolled_back: bool = False
+    joining: frozenset[str] = frozenset()
+    """The names of the hosts that were told to join its cluster."""
 
     def has_made(self, state: Fingerprint) -> bool:
         """Whether this was the last recovery that `state` has gone through."""
@@ -37,8 +39,17 @@ def earlier_recoveries(host: Host) -> list[EarlierRecovery]:
         if recorded := done.get("restore", {}).get("record"):
             record = record_from_json(recorded)
         is_rolled_back = any(line["kind"] == "old-data-back" for line in lines)
-        recoveries.append(EarlierRecovery(record=record, is_recorded=bool(recorded), is_rolled_back=is_rolled_back))
+        joining = frozenset(other["name"] for other in plan.get("others", ()))
+        recoveries.append(
+            EarlierRecovery(record=record, is_recorded=bool(recorded), is_rolled_back=is_rolled_back, joining=joining)
+        )
     return recoveries
+
+
+def told_to_join(host: Host) -> frozenset[str]:
+    """The other hosts of the last recovery. Its own backup was made before they could join, so it does not show that they left."""
+    kept = [earlier for earlier in earlier_recoveries(host) if not earlier.is_rolled_back]
+    return kept[-1].joining if kept else frozenset()
 
 
 def highest_revision(host: Host) -> int:

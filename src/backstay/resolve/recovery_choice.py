@@ -20,7 +20,7 @@ from backstay.host.member import hold_file
 from backstay.recover import RecoverOptions, gather_host
 from backstay.recover.bootstrap.facts import refuse_in_use
 from backstay.recover.bootstrap.old_cluster import answers_at_once
-from backstay.recover.earlier_recoveries import earlier_recoveries
+from backstay.recover.earlier_recoveries import earlier_recoveries, told_to_join
 from backstay.recover.host import new_host
 from backstay.recover.host.eligibility import refuse_unwritable
 from backstay.recover.host.facts import HostFacts, files_of
@@ -96,7 +96,7 @@ class SourceChooser(Closing):
         options = replace(
             options,
             remembered_members=remembered_members(self._search.own_backups),
-            former_members=former_members(self._search.own_backups),
+            former_members=former_members(self._search.own_backups) - told_to_join(host),
             drill_times=recall_times(self._search.state_directory, choice.facts.file_size),
         )
         fetched = choice.local.fetched
