@@ -76,7 +76,7 @@ class UserModeLinux:
     packages: tuple[str, ...] = ()
 
     def __init__(self, worker: int) -> None:
-        self._started = worker
+        self._worker = worker
 
     def install_kernel(self, root: Path, kernel: Path, scratch: Path) -> None:
         for names, suite in ((["user-mode-linux", "libc6"], _UML_SUITE), (["patchelf"], "")):
@@ -93,9 +93,10 @@ class UserModeLinux:
     def command(self, kernel: Path, devices: Devices, parameters: Sequence[str], scratch: Path) -> list[str]:
         # The kernel and its processes wake each other at every system call, which is twice as fast on one core.
         cores = sorted(os.sched_getaffinity(0))
-        self._started += 1
+        # The guest's number chooses it, so that a reboot does not move the guest to the core of other guests.
+        core = cores[-(self._worker + int(devices.mac[-2:], 16)) % len(cores)]
         return [
-            "taskset", "-c", str(cores[-self._started % len(cores)]), "env", "-C", str(kernel), "./linux.uml",
+            "taskset", "-c", str(core), "env", "-C", str(kernel), "./linux.uml",
             f"mem={MEMORY}", "seccomp=on",
             *(f"ubd{number}={disk}" for number, disk in enumerate(devices.disks)),
             f"vec0:transport=fd,fd={devices.network},mac={devices.mac},vec=0", f"uml_dir={scratch}", "umid=uml",
