@@ -6,6 +6,7 @@ recover and doctor use this module. The request has no credentials: on a kubeadm
 
 from __future__ import annotations
 
+import math
 import ssl
 from collections.abc import Mapping
 
@@ -15,6 +16,37 @@ DEFAULT_PORT = 6443
 LOOPBACK = "127.0.0.1"
 _EVERYWHERE = ("", "0.0.0.0", "::")
 ANSWER_SECONDS = 2.0
+
+CLOSED = (401, 403)
+"""The HTTP statuses with which a working API server refuses requests without credentials.
+
+While it starts, an API server also refuses everybody until it has read its roles from etcd. So the answer must stay the same for
+`CLOSED_SECONDS`.
+"""
+CLOSED_SECONDS = 15.0
+
+
+class Refusals:
+    """The latest answers of /readyz, as long as all of them are in `CLOSED`."""
+
+    def __init__(self) -> None:
+        self._since = math.inf
+        self._seconds = -math.inf
+
+    def record(self, status: int | None, now: float) -> None:
+        """Add an answer. `now` is in seconds of a monotonic clock."""
+        self._since = min(self._since, now) if status in CLOSED else math.inf
+        self._seconds = now - self._since
+
+    @property
+    def may_end(self) -> bool:
+        """Whether the server refuses, but may still be starting."""
+        return 0 <= self._seconds < CLOSED_SECONDS
+
+    @property
+    def have_lasted(self) -> bool:
+        """Whether the server has refused for so long that waiting is of no use."""
+        return self._seconds >= CLOSED_SECONDS
 
 
 def address_of(flags: Mapping[str, str]) -> str:

@@ -4,16 +4,22 @@ from __future__ import annotations
 
 from dataclasses import replace
 from datetime import timedelta
+from itertools import chain, repeat
+from types import SimpleNamespace
+from typing import Any
 
 import pytest
 
 from backstay.doctor.facts import Facts
 from backstay.doctor.repairs.etcd_start import is_in_vain
+from backstay.doctor.repairs.executor import Executor
 from backstay.errors.unknown import Unknown
 from backstay.host import Process
+from backstay.telemetry import SilentProgress
 from tests.support.doctor_triggers import TRIGGERS, down
 from tests.support.doctor_units import said
-from tests.unit.doctor.healthy import NOW, log_of
+from tests.support.running_clock import RunningClock
+from tests.unit.doctor.healthy import NOW, api_server, facts, log_of
 
 KUBELET = Process(7, "kubelet", ("kubelet",), 0)
 
@@ -38,3 +44,18 @@ def failed(seconds_after_the_repair: int, error: str) -> Facts:
 )
 def test_only_evidence_ends_the_wait(after: Facts, gives_up: bool) -> None:
     assert is_in_vain(after, said(after), NOW, has_served=True) is gives_up
+
+
+@pytest.mark.parametrize(
+    ("answers", "most_seconds"),
+    [([200], 6), ([403, 500, 200], 25), ([None, 403, 403, 500, 403, 200], 45), ([401], 25), ([403], 25)],
+    ids=str,
+)
+def test_the_wait_ends_with_the_lasting_answer_of_the_api_server(answers: list[int | None], most_seconds: int) -> None:
+    seen = (facts(api_server=api_server(ready=status)) for status in chain(answers, repeat(answers[-1])))
+    examinations = ((each, said(each)) for each in seen)
+    machine: Any = SimpleNamespace(clock=RunningClock(), options=None)
+    journal: Any = SimpleNamespace(served=True)
+    last = Executor(machine, lambda: next(examinations), SilentProgress())._wait_for_etcd(journal)
+    assert last.api_server == api_server(ready=answers[-1])
+    assert machine.clock.seconds <= most_seconds

@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 
+from backstay.host.api_server_readiness import CLOSED_SECONDS
 from backstay.recover.host import control_plane
 from backstay.telemetry import SilentProgress
 from tests.support.running_clock import RunningClock
@@ -33,10 +34,10 @@ def start(monkeypatch: pytest.MonkeyPatch, answers: Iterable[int | None]) -> tup
 def test_a_refusal_while_it_starts_is_not_ready(monkeypatch: pytest.MonkeyPatch) -> None:
     result, seconds = start(monkeypatch, [None, 403, 403, 500, 403, 200])
     assert result["notes"] == []
-    assert seconds < control_plane.CLOSED_SECONDS
+    assert seconds < CLOSED_SECONDS
 
 
 def test_a_refusal_that_lasts_is_all_that_can_be_seen(monkeypatch: pytest.MonkeyPatch) -> None:
     result, seconds = start(monkeypatch, [None, 401])
     assert "answered 401" in result["notes"][0]
-    assert seconds >= control_plane.CLOSED_SECONDS
+    assert seconds >= CLOSED_SECONDS

@@ -32,6 +32,7 @@ from backstay.doctor.repairs.journal import KnownKeys, RepairJournal
 from backstay.doctor.repairs.steps import Machine, RenewKubeletCertificate, Repair, Restart, Step
 from backstay.errors import BackstayError
 from backstay.etcd.client import Client
+from backstay.host.api_server_readiness import Refusals
 from backstay.recover.journal import exclusive
 from backstay.recover.states import IN_ROLLBACK, Event
 from backstay.runtime.wait import poll
@@ -278,19 +279,21 @@ class Executor:
         pause = FIRST_PAUSE_SECONDS
         examine_at = clock.monotonic() + pause
         failures_in_a_row = 0
+        refusals = Refusals()
         self.progress.begin("waiting for etcd", None)
         for _ in poll(clock, timeout=START_SECONDS, interval=_POLL_SECONDS):
             is_due = clock.monotonic() >= examine_at
             if not is_due and (options is None or not members.ask(options, clock).serves):
                 continue
             facts, diagnosis = self.examine()
+            refusals.record(facts.api_server.ready if facts.api_server else None, clock.monotonic())
             if is_in_vain(facts, diagnosis, since, has_served=journal.served):
                 failures_in_a_row += 1
                 pause = FIRST_PAUSE_SECONDS
             else:
                 failures_in_a_row = 0
-                pause = min(2 * pause, LONGEST_PAUSE_SECONDS)
-            if is_up(facts, diagnosis) or failures_in_a_row == 2:
+                pause = FIRST_PAUSE_SECONDS if refusals.may_end else min(2 * pause, LONGEST_PAUSE_SECONDS)
+            if (is_up(facts, diagnosis) and not refusals.may_end) or failures_in_a_row == 2:
                 return facts
             options = None if facts.serves else facts.options
             examine_at = clock.monotonic() + pause

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.durable import translated
-from backstay.host.api_server_readiness import readiness
+from backstay.host.api_server_readiness import Refusals, readiness
 from backstay.host.control_plane import API_SERVER, CONTROLLERS, STOP_ORDER, Component, Supervisor
 from backstay.host.member import hold_file
 from backstay.host.member.data_dir_swap import DirectoryExchange, RestoredDataLost, take_out
@@ -26,14 +26,6 @@ from backstay.recover.states import Event, State
 from backstay.recover.step_context import Result, Work
 from backstay.runtime.clock import Clock
 from backstay.runtime.wait import poll, wait_until
-
-CLOSED = (401, 403)
-"""The HTTP statuses with which a working API server refuses requests without credentials.
-
-While it starts, an API server also refuses everybody until it has read its roles from etcd. So the answer must stay the same for
-`CLOSED_SECONDS`.
-"""
-CLOSED_SECONDS = 15.0
 
 IN_USE_SECONDS = 1.0
 """An API server that answers within this time has a working etcd. Without etcd, it answers only after two seconds."""
@@ -107,13 +99,13 @@ def start_api_server(work: Work[HostPlan], meanwhile: str = "") -> Result:
 def wait_for_api_server(port: int, address: str, clock: Clock, timeout: float) -> Result:
     """Wait until the API server is ready. Raises `COMPONENT_STUCK`."""
     status: int | None = None
-    closed_since = math.inf
+    refusals = Refusals()
     for elapsed in poll(clock, timeout=timeout):
         status = readiness(port, address)
         if status == 200:
             return {"notes": []}
-        closed_since = min(closed_since, elapsed) if status in CLOSED else math.inf
-        if elapsed - closed_since >= CLOSED_SECONDS:
+        refusals.record(status, elapsed)
+        if refusals.have_lasted:
             return {"notes": [f"/readyz answered {status}: the API server serves; a full check needs credentials"]}
     raise errors.COMPONENT_STUCK.error(
         f"the API server was not ready within {timeout:.0f} s after its start",
