@@ -99,9 +99,12 @@ def assert_as_before(broken: BrokenControlPlane) -> None:
 
 
 def files(directory: Path) -> dict[str, tuple[int, int, str]]:
-    """Mode, owner and content of everything below a directory."""
+    """Mode, owner and content of everything below a directory, except `.touch`.
+
+    etcd creates and removes that file at each start, so it stays if etcd is stopped in between.
+    """
     found = {}
-    for path in (directory, *directory.rglob("*")):
+    for path in {directory, *directory.rglob("*")} - {*directory.rglob(".touch")}:
         status = path.stat()
         content = hashlib.blake2b(path.read_bytes()).hexdigest() if path.is_file() else ""
         found[str(path.relative_to(directory))] = (status.st_mode, status.st_uid, content)

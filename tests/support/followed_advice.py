@@ -34,7 +34,7 @@ _ABOUT_ALL_DATA = re.compile(
     r"\b(each|every|all|other) (host|member)s?\b[^.;]*\b(move|remove|delete|wipe)\b[^.;]*\bdata"
 )
 _VALUE = re.compile(rb"acknowledged-\d{3}")
-_CHANGED_BY_ETCD = re.compile(r"^(run|var/log|var/lib/backstay|etcd\.log)|-json\.log$|/(snap|wal|log)(/|$)")
+_CHANGED_BY_ETCD = re.compile(r"^(run|var/log|var/lib/backstay|etcd\.log)|-json\.log$|/(snap|wal|log|\.touch)(/|$)")
 
 Report = dict[str, Any]
 

@@ -133,7 +133,9 @@ class Scene:
 
     def files(self) -> dict[Path, object]:
         """All that a repair may touch: the bytes, owners and modes of the settings; and the names, owners and modes in the data."""
-        directories = {path: found[:3] for path, found in files_of(self.data).items() if not found[3] and path.is_dir()}
+        # Files are not read: a starting etcd creates and removes some.
+        found = {path: path.lstat() for path in self.data.rglob("*") if path.is_dir()}
+        directories = {path: (status.st_mode, status.st_uid, status.st_gid) for path, status in found.items()}
         return {**files_of(self.root / "etc"), **directories, self.data: self.data.stat()[:1] + self.data.stat()[4:6]}
 
     def type(self, printed: str) -> subprocess.CompletedProcess[str]:
