@@ -100,6 +100,9 @@ class Backups:
         }
         if self._case.near == "behind":
             self.unmount_near()
+        if self._case.has_backups and self._case.clock_error_days > 0 and not self._cluster.serving:
+            for host in self._cluster.hosts:  # the run fails, but it sees which dates are in the future
+                self._run(host, killed_at_sync)
         results = []
         for group in reversed(self._cluster.serving) if self._case.has_backups else ():
             for host in self._cluster.chance.sample(group.hosts, len(group.hosts)):

@@ -73,7 +73,7 @@ class CopyMemory:
     @property
     def is_elsewhere(self) -> bool:
         """Whether another host made the newest point."""
-        return self.last_good is not None and self.last_good.started != self.own
+        return self.last_good is not None and (self.own is None or self.last_good.started > self.own)
 
     @property
     def failures(self) -> int:
@@ -85,13 +85,16 @@ class CopyMemory:
         """Add a point that another host has made."""
         return self.after(Run(newest, newest, good=True), "")
 
-    def after(self, run: Run, problem: str) -> CopyMemory:
-        """Add a run.
+    def until(self, now: datetime) -> CopyMemory:
+        """Forget the runs after `now`, which were dated by a clock that was ahead.
 
-        Only the runs that the schedule needs are kept. Runs with a later time than this one were dated by a clock that was ahead.
-        They are removed: otherwise they would count as the newest ones later, and delay backups.
+        Otherwise they would count as the newest ones later, and delay backups.
         """
-        runs = [earlier for earlier in (*self.runs, replace(run, problem=problem)) if earlier.started <= run.started]
+        return replace(self, runs=tuple(run for run in self.runs if run.started <= now))
+
+    def after(self, run: Run, problem: str) -> CopyMemory:
+        """Add a run. Only the runs that the schedule needs are kept."""
+        runs = [*self.until(run.started).runs, replace(run, problem=problem)]
         good = sorted((earlier for earlier in runs if earlier.good), key=lambda earlier: earlier.started)[-RECENT_RUNS:]
         failed = [earlier for earlier in runs if not earlier.good][-_FAILURES:]
         seen = max(filter(None, (self.seen, *(earlier.started for earlier in self.runs), run.started)))

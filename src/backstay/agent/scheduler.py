@@ -199,6 +199,8 @@ class Agent(Generic[Source]):
         if not plan.due:
             _log.info("no backup of %s is due before %s", self._promised.cluster, plan.next_start)
         memory = plan.memory
+        for name in self._copies:
+            memory = memory.with_copy(name, memory.of(name).until(plan.now))
         source_failure = None
         ready = [name for name in plan.due if name not in outcomes]
         taken = self._clock.now()

@@ -286,6 +286,23 @@ def test_runs_of_a_clock_that_was_ahead_are_forgotten_when_it_is_right_again() -
     assert plans_of(PROMISE, {"near": right}, later)["near"].due(later)
 
 
+@pytest.mark.parametrize("minutes_ahead", range(10, 30))
+def test_a_backup_dated_by_a_clock_that_was_ahead_replaces_no_later_backup(minutes_ahead: int) -> None:
+    def saved_minutes(error: int) -> list[int]:
+        """The timer fires every minute. Only in minute 1 is the clock wrong."""
+        near, memory, saved = FakeCopy("near"), RunMemory(), []
+        for minute in range(45):
+            clock = SteppingClock(NOW + MINUTE * (minute + error if minute == 1 else minute))
+            report = once(near, memory=memory, clock=clock)
+            memory = report.memory
+            assert not memory.of("near").is_elsewhere
+            if report.has_saved and minute != 1:
+                saved.append(minute)
+        return saved
+
+    assert saved_minutes(minutes_ahead) == saved_minutes(0) == [0, 13, 26, 39]
+
+
 def test_the_journal_round_trips_and_a_damaged_one_counts_as_empty(tmp_path: Path) -> None:
     journal = RunJournal(tmp_path, "prod", LocalDisk())
     assert journal.load() == RunMemory()
