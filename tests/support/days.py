@@ -247,6 +247,7 @@ class Simulation:
         self.runs = 0
         self.metrics: dict[tuple[str, ...], float] = {}
         self.watch: Callable[[AgentReport], None] = lambda report: None
+        self._successes: dict[str, list[datetime]] = {name: [] for name in PLACES}
         self._agent = Agent(self.promise, list(self.copies.values()), world.read, clock=world, workers=world)  # type: ignore[arg-type]
 
     def until(self, end: float) -> None:
@@ -268,14 +269,13 @@ class Simulation:
 
     def run_once(self) -> datetime:
         """What the cron starts; when the next run is due, by the wall clock."""
-        before = self.metrics
         report = self._agent.run(self.memory)
         self.memory = decode(encode(report.memory)) if self.runs % 50 == 0 else report.memory
         if report.due:
             self.runs += 1
             self._note(report)
         self.state()
-        self._check_success(before, report)
+        self._check_success(report)
         self.watch(report)
         return report.next_start
 
@@ -295,15 +295,18 @@ class Simulation:
             first = min((each.stored - BEGIN).total_seconds() for each in newest)
             self.goods.append(SavedSnapshot(min(each.true for each in newest) - 30, first))
 
-    def _check_success(self, before: Mapping[tuple[str, ...], float], report: AgentReport) -> None:
-        """Metrics of success move with a success and with nothing else."""
+    def _check_success(self, report: AgentReport) -> None:
+        """Metrics of success move only with a success, or back from the future, where they would delay the alert."""
         stored = {each.name for each in report.outcomes if each.stored is not None}
         for name in PLACES:
             key = ("last_success_timestamp_seconds", "prod", name)
-            if name not in stored and key in before:
-                assert self.metrics[key] == before[key], f"a success of {name} moved without one"
-            if name in stored and not self.memory.of(name).problem:
-                assert self.metrics[key] == self.copies[name].points[-1].wall.timestamp()
+            times = self._successes[name]
+            while times and times[-1] > report.started:
+                times.pop()
+            if name in stored:
+                times.append(self.copies[name].points[-1].wall)
+            if times:
+                assert self.metrics[key] == times[-1].timestamp(), f"the metric is not the last success of {name}"
 
     @staticmethod
     def _tick(time: float) -> float:
