@@ -171,7 +171,7 @@ class OperatorCluster:
         car, part = ("cars.example.test", SHOP, "first"), ("cars.example.test", SHOP, "part")
         self._create(_made("example.test/v1", "Car", "part", child_of(car), spec={}))
         self._create(_made("v1", "Secret", "car-key", child_of(part), stringData={"key": "1"}))
-        self._create(_made("apps/v1", "Deployment", "car-server", child_of(car), spec=_selecting("car-server")))
+        self._create(_deployment("car-server", child_of(car)))
         self._create(_made("v1", "ConfigMap", "of-web", child_of(("deployments.apps", SHOP, "web"))))
         self._create(
             _made("rbac.authorization.k8s.io/v1", "ClusterRole", "of-shop", child_of(("namespaces", "", SHOP)))
@@ -246,9 +246,7 @@ def _application() -> Iterator[Json]:
         }  # fmt: skip
         yield _made("v1", "PersistentVolume", claim, spec=spec)
     yield _made("v1", "PersistentVolumeClaim", "logs", spec=wish)
-    yield _made(
-        "apps/v1", "Deployment", "web", spec={**_selecting("web"), "replicas": 2, "strategy": {"type": "Recreate"}}
-    )
+    yield _deployment("web", {}, replicas=2, strategy={"type": "Recreate"})
     claims = [{"metadata": {"name": "data"}, "spec": wish}]
     yield _made(
         "apps/v1", "StatefulSet", "db", spec={**_selecting("db"), "serviceName": "db", "volumeClaimTemplates": claims}
@@ -261,6 +259,12 @@ def _application() -> Iterator[Json]:
     of_account = {"annotations": {"kubernetes.io/service-account.name": "account-0"}}
     yield _made("v1", "Secret", "account-0-token-x7k2p", of_account, type="kubernetes.io/service-account-token")
     yield _made("example.test/v1", "Car", "first", spec={"wheels": 4})
+
+
+def _deployment(name: str, metadata: Json, **spec: object) -> Json:
+    """No Pod starts here. With the default deadline, the controller would change the status after ten minutes, during some test."""
+    spec = {**_selecting(name), "progressDeadlineSeconds": 86400, **spec}
+    return _made("apps/v1", "Deployment", name, metadata, spec=spec)
 
 
 def _selecting(app: str) -> Json:
