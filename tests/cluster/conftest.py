@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import fcntl
 import os
 from collections.abc import Iterator
 from contextlib import ExitStack
@@ -60,12 +61,15 @@ def pytest_terminal_summary(terminalreporter: Any) -> None:
 def boot(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Boot]:
     """`boot(KIND, *parameters of the kernel)` powers the hosts of a kind of `tools.cluster.disks` on."""
     disks = Disks(hypervisor(int(os.environ.get("PYTEST_XDIST_WORKER", "gw0")[2:])))
-    with ExitStack() as running:
+    with (tmp_path_factory.getbasetemp().parent / "several-hosts.lock").open("w") as lock, ExitStack() as running:
 
         def start(kind: str, *parameters: str, copies: int = 1) -> list[Host]:
+            saved = disks.with_backstay(kind) * copies
+            if len(saved) > 1:  # one such test at a time: with six guests on two cores, etcd loses its leader
+                fcntl.flock(lock, fcntl.LOCK_EX)
             place = tmp_path_factory.mktemp("guests")
             running.callback(_remove_disks, place)
-            guests = running.enter_context(disks.guests(disks.with_backstay(kind) * copies, place))
+            guests = running.enter_context(disks.guests(saved, place))
             for guest in guests:
                 guest.power_on(*parameters)
                 running.callback(_keep_logs, guest, request.node)
