@@ -5,11 +5,15 @@ from __future__ import annotations
 import shutil
 import sys
 import threading
+import traceback
 from pathlib import Path
+from typing import Any
 
 import pytest
 
+from backstay import errors
 from backstay.durable import LocalDisk
+from backstay.etcd.transport.calls import Caller
 from backstay.history.fingerprint import fingerprint_of
 from backstay.history.last_backups import LastBackup, LastBackups
 from backstay.recover import parse_survivor
@@ -114,6 +118,40 @@ def test_a_host_whose_recovery_was_overtaken_joins_the_other_cluster(newest_peer
         assert hosts.voters() == ["cp1", "cp3"]
 
 
+def delay_answers(monkeypatch: pytest.MonkeyPatch) -> set[object]:
+    """Let the first request from each place in the steps of a join time out. Returns the places so far."""
+    send = Caller.unary
+    places: set[object] = set()
+
+    def unary(caller: Caller, *arguments: Any, **options: Any) -> Any:
+        place = tuple((frame.f_code.co_filename, line) for frame, line in traceback.walk_stack(sys._getframe(1)))
+        if place not in places and any(file == steps.__file__ for file, _ in place):
+            places.add(place)
+            raise errors.DEADLINE_EXCEEDED.error("etcd did not answer in time")
+        return send(caller, *arguments, **options)
+
+    monkeypatch.setattr(Caller, "unary", unary)
+    return places
+
+
+def test_a_join_outlasts_one_slow_answer_to_each_request(
+    newest_peer: Peer, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    with Hosts(tmp_path, newest_peer) as hosts:
+        hosts.wait_ready()
+        fill(hosts["cp1"], 10)
+        hosts["cp3"].kubelet.pause()
+        hosts["cp3"].kubelet.kill_all()
+        hosts.wipe("cp3")
+        hosts.power_on("cp3")
+        delayed = delay_answers(monkeypatch)
+        joined = recover(hosts["cp3"], "--join", hosts["cp1"].endpoint)
+        assert len(delayed) > 10
+        assert not [note for note in joined["notes"] if "in time" in note]
+        assert hosts.voters() == ["cp1", "cp2", "cp3"]
+        assert hosts.same_everywhere().hash == joined["hash"]
+
+
 def test_the_surviving_state_of_a_member_is_read_from_its_line(newest_peer: Peer) -> None:
     line = "cp2 member=1f3a cluster=9c01 last=3,13 revision=12 hash=2718 compacted=-1 data=whole state=standing-by"
     assert str(parse_survivor(line)) == line
@@ -130,6 +168,7 @@ def test_a_member_that_did_not_get_all_data_never_votes(
         return steps.start_etcd(work)
 
     monkeypatch.setitem(steps.ACTS, steps.ETCD, start_late)
+    delay_answers(monkeypatch)
     with Hosts(tmp_path, peers.peer("3.5.35")) as hosts:
         hosts.wait_ready()
         fill(hosts["cp1"], 10)

@@ -12,25 +12,27 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
+from typing import TypeVar
 
 from backstay import errors
 from backstay.errors import BackstayError, ErrorKind
 from backstay.etcd.client import Client
 from backstay.etcd.messages.results import Member
 from backstay.runtime.clock import Clock
-from backstay.runtime.wait import poll
+from backstay.runtime.wait import poll, retry
 from backstay.text.values import MemberId
 
+T = TypeVar("T")
+
 CHANGE_SECONDS = 90.0
+ANSWER_SECONDS = 30.0
 POLL_SECONDS = 0.2
 _LEASE_SECONDS = 60
 
+_UNANSWERED = (errors.ClusterUnavailable, errors.DeadlineExceeded, errors.EndpointUnreachable, errors.NoHealthyEndpoint)
 _WORTH_ANOTHER_TRY = (
     errors.RequestRefused,  # the learner is not in sync yet, too few members have started, or a member has just connected
-    errors.ClusterUnavailable,
-    errors.DeadlineExceeded,
-    errors.EndpointUnreachable,
-    errors.NoHealthyEndpoint,
+    *_UNANSWERED,
 )
 
 
@@ -43,9 +45,13 @@ class Membership:
     where: str
     refusal: ErrorKind = errors.CLUSTER_NOT_READY
 
+    def ask(self, request: Callable[[], T]) -> T:
+        """The answer to a request that is safe to repeat. A cluster is slow while it elects a leader or copies to a learner."""
+        return retry(request, self.clock, on=_UNANSWERED, timeout=ANSWER_SECONDS, interval=POLL_SECONDS)
+
     def members(self) -> tuple[Member, ...]:
         """All members, confirmed by a majority."""
-        return self.client.cluster.members().members
+        return self.ask(self.client.cluster.members).members
 
     def at(self, peer_urls: Iterable[str]) -> Member | None:
         """The member with any of these peer URLs."""
@@ -118,7 +124,7 @@ class Membership:
         """
         # A store with users refuses these requests. In such a store, the next write has the same effect.
         with contextlib.suppress(BackstayError):
-            self.client.lease.revoke(self.client.lease.grant(_LEASE_SECONDS).lease_id)
+            self.ask(lambda: self.client.lease.revoke(self.client.lease.grant(_LEASE_SECONDS).lease_id))
 
     def until(
         self,

@@ -10,10 +10,10 @@ import contextlib
 
 from backstay import errors
 from backstay.cluster.hash_check import REFUSED_AND_ALIVE
+from backstay.cluster.membership import Membership
 from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions
 from backstay.etcd.messages.results import RangeResult
-from backstay.runtime.clock import Clock
 from backstay.runtime.wait import poll
 
 _COMPARED_KEYS = 1000
@@ -21,18 +21,17 @@ _LEARNER_SECONDS = 10.0
 """For the entries since its copy. A learner that needs longer is compared as a voter, like one that needs a login."""
 
 
-def compare_learner(cluster: Client, learner: ConnectionOptions, clock: Clock) -> str:
+def compare_learner(cluster: Membership, learner: ConnectionOptions) -> str:
     """A learner serves no linearizable reads, so its applied index must prove that it does not lag."""
     try:
-        wanted = _first_keys(cluster)
-        status = cluster.maintenance.status()
+        wanted, status = cluster.ask(lambda: (_first_keys(cluster.client), cluster.client.maintenance.status()))
     except errors.BackstayError:
         return ""
     if status.header.member_id != wanted.header.member_id:
         return ""  # the index of another member may be older than the keys
-    for _ in poll(clock, timeout=_LEARNER_SECONDS):
+    for _ in poll(cluster.clock, timeout=_LEARNER_SECONDS):
         try:
-            with Client(learner, clock=clock) as own:
+            with Client(learner, clock=cluster.clock) as own:
                 found = own.maintenance.status()
                 if (
                     found.header.cluster_id == status.header.cluster_id
@@ -46,10 +45,10 @@ def compare_learner(cluster: Client, learner: ConnectionOptions, clock: Clock) -
     return ""
 
 
-def compare_voter(cluster: Client, voter: ConnectionOptions, clock: Clock) -> str:
+def compare_voter(cluster: Membership, voter: ConnectionOptions) -> str:
     """Compare a member that serves. Both reads are linearizable, so a member that only lags shows no difference."""
-    with contextlib.suppress(errors.BackstayError), Client(voter, clock=clock) as own:
-        return _find_difference(_first_keys(cluster), own, serializable=False)
+    with contextlib.suppress(errors.BackstayError), Client(voter, clock=cluster.clock) as own:
+        return cluster.ask(lambda: _find_difference(_first_keys(cluster.client), own, serializable=False))
     return ""
 
 

@@ -107,7 +107,7 @@ def start_etcd(work: Work[JoinPlan]) -> Result:
             work.member(component).start_learner(lambda: _wait_copied(work, membership))
         _wait_copied(work, membership)
         work.progress.begin("waiting until etcd has caught up", None)
-        _remove_if_different(work, membership, compare_learner(membership.client, _learner_options(work), work.clock))
+        _remove_if_different(work, membership, compare_learner(membership, _learner_options(work)))
         membership.promote(
             plan.peer_urls,
             plan.cluster_name,
@@ -116,9 +116,7 @@ def start_etcd(work: Work[JoinPlan]) -> Result:
         )
         work.progress.begin("waiting for etcd", None)
         verify.wait_until_serving(work)
-        _remove_if_different(
-            work, membership, compare_voter(membership.client, verify.client_options(work), work.clock)
-        )
+        _remove_if_different(work, membership, compare_voter(membership, verify.client_options(work)))
     return {}
 
 
@@ -163,7 +161,9 @@ def compare(work: Work[JoinPlan]) -> Result:
             if member.member_id in located
         }
         same = agreed(clients, work.clock, work.plan.url)
-        notes = _settle_quota(work, opened.enter_context(Client(_options(work, str(own)), clock=work.clock)))
+        notes = _settle_quota(
+            work, membership, opened.enter_context(Client(_options(work, str(own)), clock=work.clock))
+        )
     return {
         "notes": notes,
         "members": [_describe(member) for member in members],
@@ -172,14 +172,14 @@ def compare(work: Work[JoinPlan]) -> Result:
     }
 
 
-def _settle_quota(work: Work[JoinPlan], own: Client) -> list[str]:
+def _settle_quota(work: Work[JoinPlan], membership: Membership, own: Client) -> list[str]:
     """Clear a NOSPACE alarm that the join has caused. Returns a note if an alarm remains.
 
     A new member replays the leader's log, with the writes that filled the quota before a repair. But no log has a defragmentation.
     """
     maintenance = own.maintenance
     try:
-        alarms = maintenance.alarms(AlarmType.NOSPACE)
+        alarms = membership.ask(lambda: maintenance.alarms(AlarmType.NOSPACE))
     except errors.BackstayError as problem:
         return [f"it is unknown whether etcd accepts writes, because its alarms cannot be listed: {problem}"]
     with contextlib.suppress(errors.BackstayError):
@@ -261,7 +261,7 @@ def _wait_copied(work: Work[JoinPlan], membership: Membership) -> None:
     """Wait until the learner has applied what the cluster had when the wait began."""
     plan = work.plan
     work.progress.begin("waiting until etcd has copied everything", None)
-    wanted = membership.client.maintenance.status().raft_applied_index
+    wanted = membership.ask(membership.client.maintenance.status).raft_applied_index
 
     def has_copied() -> bool:
         try:
