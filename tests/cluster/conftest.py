@@ -63,9 +63,9 @@ def boot(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactor
     disks = Disks(hypervisor(int(os.environ.get("PYTEST_XDIST_WORKER", "gw0")[2:])))
     with (tmp_path_factory.getbasetemp().parent / "several-hosts.lock").open("w") as lock, ExitStack() as running:
 
-        def start(kind: str, *parameters: str, copies: int = 1) -> list[Host]:
+        def start(kind: str, *parameters: str, copies: int = 1, is_busy: bool = False) -> list[Host]:
             saved = disks.with_backstay(kind) * copies
-            if len(saved) > 1:  # one such test at a time: with six guests on two cores, etcd loses its leader
+            if is_busy or len(saved) > 1:  # one such test at a time: on two cores, etcd would miss its heartbeats
                 fcntl.flock(lock, fcntl.LOCK_EX)
             place = tmp_path_factory.mktemp("guests")
             running.callback(_remove_disks, place)

@@ -9,7 +9,7 @@ import pytest
 
 from tests.support import cluster_dns
 from tests.support.guest_ledger import QUOTA_BYTES, Ledger
-from tests.support.real_cluster import Host
+from tests.support.real_cluster import Boot, Host
 from tools.cluster.images import REGISTRY
 from tools.cluster.root import INSTALLED
 from tools.image.facts import image_name
@@ -203,7 +203,9 @@ def all_data_lost(host: Host, ledger: Ledger) -> None:
     ledger.assert_agrees(host.backstay(RECOVER)["recovered"], lost=unsaved)
 
 
-def test_a_statefulset_is_backed_up_and_one_command_ends_each_accident(host: Host) -> None:
+def test_a_statefulset_is_backed_up_and_one_command_ends_each_accident(boot: Boot) -> None:
+    (host,) = boot("control-plane", is_busy=True)
+    host.until_ready()
     host.import_backstay()
     host.check("mkdir -p .kube; cp $KUBECONFIG .kube/config")
     ledger = ledger_of(host)
