@@ -57,7 +57,7 @@ def address_of(flags: Mapping[str, str]) -> str:
 
 def readiness(port: int, address: str = LOOPBACK, seconds: float = ANSWER_SECONDS) -> int | None:
     """The HTTP status of /readyz at an address of this machine; None if there is no answer in time."""
-    context = ssl.create_default_context()
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)  # the default context would load all CAs of the system
     context.check_hostname = False
     context.verify_mode = ssl.CERT_NONE  # this checks only whether the server runs, not its identity
     connection = http_connection(address, port, timeout=seconds, tls=context)

@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+import socket
+import ssl
 from collections.abc import Iterable
 from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
-from backstay.host.api_server_readiness import CLOSED_SECONDS
+from backstay.host.api_server_readiness import CLOSED_SECONDS, LOOPBACK
 from backstay.recover.host import control_plane
 from backstay.telemetry import SilentProgress
 from tests.support.running_clock import RunningClock
@@ -41,3 +43,12 @@ def test_a_refusal_that_lasts_is_all_that_can_be_seen(monkeypatch: pytest.Monkey
     result, seconds = start(monkeypatch, [None, 401])
     assert "answered 401" in result["notes"][0]
     assert seconds >= CLOSED_SECONDS
+
+
+def test_a_poll_does_not_load_the_certificates_of_the_system(monkeypatch: pytest.MonkeyPatch) -> None:
+    loads: list[ssl.SSLContext] = []
+    monkeypatch.setattr(ssl.SSLContext, "set_default_verify_paths", lambda context: loads.append(context))
+    with socket.socket() as not_listening:
+        not_listening.bind((LOOPBACK, 0))
+        assert control_plane.readiness(not_listening.getsockname()[1]) is None
+    assert loads == []
