@@ -16,9 +16,11 @@ from typing import Any
 import hypothesis
 import pytest
 
+from backstay.crypto import key_slots
 from backstay.resolve import etcd_program
 from backstay.runtime import native
 from tests.support import peers, sampling, store_servers
+from tests.support.cached_argon2 import CachedArgon2id
 from tests.support.etcd_process import EtcdProcess, StartEtcd
 from tests.support.etcd_server import BackstayServer
 from tests.support.peers import Peer
@@ -75,6 +77,7 @@ def pytest_configure(config: pytest.Config) -> None:
         signal.getsignal(signal.SIGINT) is signal.SIG_IGN
     ):  # a shell's background job, and then all that the tests interrupt
         signal.signal(signal.SIGINT, signal.default_int_handler)
+    key_slots.Argon2id = CachedArgon2id
     keep_compiled_files()
 
 

@@ -25,7 +25,7 @@ from tests.model import wire
 from tests.model.engine_histories import NO_WAIT_FOR_THE_DISK
 from tests.model.random_requests import ENDS, KEYS, random_delete, random_put, random_range, random_request, random_txn
 from tests.model.watch_pair import WatchClient
-from tests.support.etcd_process import EtcdProcess
+from tests.support.etcd_process import CHEAP_PASSWORDS, EtcdProcess
 
 STEPS = 25
 AT_ONCE = 8
@@ -37,7 +37,6 @@ USERS = {"root": "root", "alice": "writer", "bob": "reader"}
 FORGER = "mallory"
 """Whose token is worth nothing."""
 PASSWORD = "secret"
-CHEAP_PASSWORDS = "--bcrypt-cost=4"
 OUR_ARGUMENTS = (CHEAP_PASSWORDS, "--snapshot-count=200")
 """Many checkpoints, between them kills: what ours answers must not depend on where its records are."""
 REAL_ARGUMENTS = (CHEAP_PASSWORDS, NO_WAIT_FOR_THE_DISK)

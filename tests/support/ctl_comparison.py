@@ -13,7 +13,7 @@ from backstay.cli.app import run as run_backstay
 from tests.compat.etcdctl_runner import Program
 from tests.compat.etcdctl_script import Outcome, Run, Step, replay
 from tests.support import peers
-from tests.support.etcd_process import EtcdProcess, Tls
+from tests.support.etcd_process import CHEAP_PASSWORDS, EtcdProcess, Tls
 
 VERSION = "3.7.3"
 OURS = (sys.executable, "-m", "backstay", "ctl")
@@ -59,7 +59,7 @@ def streams(text: str) -> Iterator[tuple[io.BytesIO, io.BytesIO]]:
 
 
 def server(place: Path, tls: Tls | None = None, version: str = VERSION) -> EtcdProcess:
-    return EtcdProcess(peers.peer(version), place, tls=tls, extra_args=SAME_IDS)
+    return EtcdProcess(peers.peer(version), place, tls=tls, extra_args=(*SAME_IDS, CHEAP_PASSWORDS))
 
 
 def outcomes(steps: Sequence[Step], run: Run, etcd: EtcdProcess, directory: Path) -> list[tuple[Step, Outcome]]:

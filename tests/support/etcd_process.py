@@ -32,6 +32,7 @@ COMMAND_SECONDS = 60.0
 POLL_SECONDS = 0.02
 PORT_ATTEMPTS = 5
 PORT_TAKEN = "address already in use"
+CHEAP_PASSWORDS = "--bcrypt-cost=4"
 
 
 class EtcdFailed(AssertionError):

@@ -10,7 +10,7 @@ from pathlib import Path
 from tests.compat.etcdctl_runner import Program
 from tests.compat.etcdctl_script import Outcome, Step, replay
 from tests.support import peers
-from tests.support.etcd_process import EtcdProcess, Tls, free_ports
+from tests.support.etcd_process import CHEAP_PASSWORDS, EtcdProcess, Tls, free_ports
 from tests.support.etcd_server import BackstayServer
 from tests.support.peers import Peer
 
@@ -27,9 +27,10 @@ def compare(tool: Peer, steps: Sequence[Step], place: Path, tls: Tls | None) -> 
     """
     server = peers.peer(SERVER)
     client_port, peer_port = free_ports(2)
-    with EtcdProcess(server, place / "etcd", tls=tls, client_port=client_port, peer_port=peer_port) as etcd:
+    settings = {"tls": tls, "client_port": client_port, "peer_port": peer_port, "extra_args": [CHEAP_PASSWORDS]}
+    with EtcdProcess(server, place / "etcd", **settings) as etcd:
         real = answers(tool, steps, etcd)
-    with BackstayServer(server, place / "backstay", tls=tls, client_port=client_port, peer_port=peer_port) as backstay:
+    with BackstayServer(server, place / "backstay", **settings) as backstay:
         own = answers(tool, steps, backstay)
     differing = [
         f"{number}. etcdctl {step}\n  etcd:     {theirs}\n  backstay: {ours}"

@@ -20,7 +20,8 @@ class Laptop:
         self.home = place / "laptop"
         (self.home / "bin").mkdir(parents=True)
         self.install("ssh", f'exec {shlex.join([sys.executable, "-I", "-S", ssh_stand_in.__file__])} "$@"')
-        self.install("backstay", f'exec {shlex.quote(sys.executable)} -m backstay "$@"')
+        compiled = f"PYTHONPYCACHEPREFIX={shlex.quote(sys.pycache_prefix or '')}"
+        self.install("backstay", f'{compiled} exec {shlex.quote(sys.executable)} -m backstay "$@"')
         self.install("sudo", 'shift 3; exec "$@"')
         self.environment = {
             "PATH": f"{self.home}/bin:/usr/bin:/bin",

@@ -1,0 +1,18 @@
+"""The real Argon2id, computed once for each input. Every command with a passphrase would otherwise take a second."""
+
+from __future__ import annotations
+
+import functools
+from typing import Any
+
+from cryptography.hazmat.primitives.kdf.argon2 import Argon2id
+
+
+class CachedArgon2id:
+    def __init__(self, **parameters: Any) -> None:
+        self.derive = functools.partial(_derive, **parameters)
+
+
+@functools.cache
+def _derive(passphrase: bytes, **parameters: Any) -> bytes:
+    return Argon2id(**parameters).derive(passphrase)
