@@ -15,6 +15,10 @@ from types import ModuleType
 from typing import Any
 
 MOVED: Mapping[str, Mapping[str, str]] = {
+    "backstay.recover.distributions": {
+        "Joining": "backstay.recover.distributions.JoinProcedure",
+        "joining": "backstay.recover.distributions.plan_join",
+    },
     "backstay.server.grpcio": {
         "CallOptions": "backstay.server.calls.options.CallOptions",
         "GrpcTransport": "backstay.server.grpcio.transport.GrpcTransport",

@@ -13,11 +13,9 @@ import pytest
 
 from backstay.runtime.clock import SystemClock
 from tests.support.followed_cluster import BatchWriter, local_place
-from tests.support.released_program import source_of
+from tests.support.released_program import RELEASES, source_of
 from tests.support.sample_repository import small_history
 from tests.support.sampling import few
-
-RELEASES = ("79c1ae57", "994594d4", "b7ff140b", "6084967")
 
 
 @pytest.mark.parametrize("release", few(RELEASES, 1))

@@ -12,15 +12,15 @@ import pytest
 from backstay.host import LocalHost
 from backstay.recover.journal import DIRECTORY
 from tests.support.kubelet import ControlPlane
+from tests.support.laptop import Laptop
 from tests.support.peers import Peer
 from tests.support.recoveries import break_database, fill, recovery_on, save
-from tests.support.released_program import source_of
+from tests.support.released_program import RELEASES, source_of
 from tests.support.sampling import few
 from tests.support.three_hosts import Hosts, killed, recover
 
 JOURNAL = Path(__file__).parents[1] / "data/recover/6084967.jsonl"
 KEYS = 40
-RELEASES = ("994594d4", "79c1ae57", "b7ff140b", "6084967")
 
 
 @pytest.mark.parametrize("steps", [1, 3])
@@ -68,7 +68,7 @@ def test_a_release_is_killed_while_it_exchanges_the_data(release: str, newest_pe
         snapshot = save(plane, tmp_path / "etcd.db")
         break_database(plane)
         kill_release(source, plane, "--from", snapshot, in_step="exchange")
-        assert not plane.path("/var/lib/backstay/log").exists(), "no release keeps a log"
+        assert plane.path("/var/lib/backstay/log").exists() == (release == "5e986bcf"), "earlier ones keep no log"
         plane.kubelet.go_on()
         assert recover(plane, "--resume")["keys"] == KEYS
         assert recover(plane, "--rollback")["restored"] == [str(plane.data)]
@@ -90,3 +90,24 @@ def test_a_release_is_killed_while_it_stands_by_and_while_it_joins(
         kill_release(source, third, "--join", hosts["cp1"].endpoint, "--cluster-name", "cp3", in_step="exchange")
         assert recover(third, "--resume")["joined"] == "cp3"
         hosts.same_everywhere()
+
+
+@pytest.mark.parametrize("way_out", ["--resume", "--rollback"])
+def test_a_release_is_killed_while_it_recovers_all_hosts(way_out: str, newest_peer: Peer, tmp_path: Path) -> None:
+    laptop = Laptop(tmp_path)
+    with Hosts(tmp_path, newest_peer) as hosts:
+        hosts.wait_ready()
+        fill(hosts["cp1"], KEYS)
+        snapshot = save(hosts["cp1"], tmp_path / "etcd.db")
+        with hosts["cp1"].client() as client:
+            client.kv.put(b"later", b"1")
+        laptop.install_backstay(source_of("5e986bcf", tmp_path / "released"))
+        words = ("recover", "--yes", "--cluster-name", "cp1")
+        assert laptop.run(*words, "--from", f"cp1:{snapshot}", KILL="cp2:join").returncode == -9
+        laptop.install_backstay()
+        laptop.json(*words, way_out)
+        hosts.wait_ready()
+        hosts.same_everywhere()
+        assert hosts.voters() == ["cp1", "cp2", "cp3"]
+        with hosts["cp3"].client() as client:
+            assert len(client.kv.range(b"later").items) == (way_out == "--rollback")

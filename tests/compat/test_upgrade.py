@@ -12,10 +12,9 @@ import pytest
 from backstay import connect
 from backstay.cli.app import run
 from backstay.testing import Etcd
-from tests.support.released_program import ReleasedProgram
+from tests.support.released_program import RELEASES, ReleasedProgram
 from tests.support.sampling import few
 
-RELEASES = ("994594d4", "79c1ae57", "b7ff140b")
 CONFIGURATION = """
 state_dir = "{root}/{host}"
 
@@ -56,7 +55,7 @@ class Hosts:
         )
 
 
-@pytest.fixture(params=few(RELEASES, 2))
+@pytest.fixture(params=few(RELEASES[:-1], 2))
 def hosts(request: pytest.FixtureRequest, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> Iterator[Hosts]:
     settings = {"HOME": str(tmp_path), "TMPDIR": str(tmp_path)}
     with ReleasedProgram(request.param, tmp_path / "released", settings) as old:

@@ -20,8 +20,7 @@ class Laptop:
         self.home = place / "laptop"
         (self.home / "bin").mkdir(parents=True)
         self.install("ssh", f'exec {shlex.join([sys.executable, "-I", "-S", ssh_stand_in.__file__])} "$@"')
-        compiled = f"PYTHONPYCACHEPREFIX={shlex.quote(sys.pycache_prefix or '')}"
-        self.install("backstay", f'{compiled} exec {shlex.quote(sys.executable)} -m backstay "$@"')
+        self.install_backstay()
         self.install("sudo", 'shift 3; exec "$@"')
         self.environment = {
             "PATH": f"{self.home}/bin:/usr/bin:/bin",
@@ -34,6 +33,11 @@ class Laptop:
         """Give this machine and all hosts a program."""
         (self.home / "bin" / name).write_text(f"#!/bin/sh\n{script}\n")
         (self.home / "bin" / name).chmod(0o755)
+
+    def install_backstay(self, source: Path | None = None) -> None:
+        """Give this machine and all hosts the backstay of this checkout, or the one in the directory `source`."""
+        settings = [f"PYTHONPYCACHEPREFIX={sys.pycache_prefix or ''}", f"PYTHONPATH={source or ''}"]
+        self.install("backstay", f'exec {shlex.join(["env", *settings, sys.executable])} -m backstay "$@"')
 
     def start(self, *words: str | Path, **variables: str) -> subprocess.Popen[str]:
         """Begin `backstay WORDS --hosts ...`."""

@@ -25,7 +25,12 @@ def described(thing: Callable[..., object]) -> str:
         each.replace(annotation=Parameter.empty, default=each.default if each.default is Parameter.empty else ...)
         for each in signature.parameters.values()
     ]
-    return str(Signature(bare)).replace("=Ellipsis", "=...")
+    return written(Signature(bare))
+
+
+def written(signature: Signature) -> str:
+    """The text of a signature without types, whose defaults are all `...`."""
+    return str(signature).replace("=Ellipsis", "=...")
 
 
 def broken_calls(released: str, today: str) -> Iterator[str]:

@@ -13,6 +13,9 @@ talos       a snapshot
 tar_gz      writes the archives
 """
 
+from typing import TYPE_CHECKING
+
+from backstay.moved import names_of
 from backstay.recover.distributions.prepare import distribution_of, plan_join, prepare, stop_command
 from backstay.recover.distributions.procedure import Distribution, DistributionProcedure, JoinProcedure, Step
 
@@ -26,3 +29,6 @@ __all__ = [
     "prepare",
     "stop_command",
 ]
+
+if not TYPE_CHECKING:  # type checkers should report the old names as errors
+    __getattr__ = names_of(__name__)

@@ -1,0 +1,88 @@
+"""What three hosts of version 0.4.0 have stored still opens: fingerprints, turns, journals, and the record of a recovery."""
+
+from __future__ import annotations
+
+import json
+import tarfile
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from backstay.blobs.local import LocalStore
+from backstay.crypto.signatures import SigningKey
+from backstay.durable import LocalDisk
+from backstay.history.fingerprint import Fingerprint, fingerprint_of
+from backstay.history.last_backups import all_last_backups
+from backstay.history.relation import Relation, compare
+from backstay.recover import journal
+from backstay.recover.states import State, Task
+from backstay.remote.recovery.journal import ClusterJournal
+from backstay.repository.notes.turns import Claim, TurnNotes
+from backstay.repository.repository import open_repository
+from backstay.runtime.clock import SystemClock
+from backstay.snapshot.opened import open_file
+from tests.support.repository_cli import RepositoryCli
+from tools.tar_files import extract_all
+
+GOLDEN = Path(__file__).resolve().parents[1] / "data" / "hosts" / "three-hosts-5e986bcf.tar.xz"
+NEWEST_BACKUP = {"cp1": 4, "cp2": 5, "cp3": 6}
+
+
+@pytest.fixture
+def golden(tmp_path: Path) -> Path:
+    with tarfile.open(GOLDEN) as archive:
+        extract_all(archive, tmp_path / "golden")
+    return tmp_path / "golden"
+
+
+@pytest.fixture
+def expected(golden: Path) -> Any:
+    return json.loads((golden / "expected.json").read_text())
+
+
+def fingerprint(snapshot: Path) -> Fingerprint:
+    with open_file(snapshot) as store:
+        return fingerprint_of(store)
+
+
+def night(day: int) -> datetime:
+    return datetime(2026, 12, day, 2, tzinfo=UTC)
+
+
+@pytest.mark.parametrize("host", NEWEST_BACKUP)
+def test_a_fingerprint_describes_the_backup_that_it_names(
+    host: str, golden: Path, expected: Any, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    ((remembered,),) = all_last_backups(golden / host)
+    point = expected["points"][NEWEST_BACKUP[host] - 1]
+    assert (remembered.id, remembered.cluster_id) == (point["id"], point["source"]["cluster"])
+    restored, key = tmp_path / "restored.db", golden / "operator.key"
+    RepositoryCli(tmp_path, capsys).json("restore", golden / "near", "--at", point["id"], "--to", restored, "-i", key)
+    assert compare(fingerprint(restored), remembered.fingerprint()) is Relation.SAME
+
+
+def test_the_recovered_cluster_has_its_record_and_continues_the_last_backup(golden: Path, expected: Any) -> None:
+    recovered, report = fingerprint(golden / "recovered.db"), expected["recovery"]["recovered"]
+    (record,) = recovered.recoveries
+    assert (record.source_revision, record.raised_to) == (report["revision_before"], report["revision_after"])
+    ((remembered,),) = all_last_backups(golden / "cp3")
+    assert compare(recovered, remembered.fingerprint()).contains
+
+
+def test_the_heartbeats_and_claims_say_whose_turn_it_was(golden: Path, expected: Any) -> None:
+    notes = TurnNotes(open_repository(LocalStore(golden / "near"), ()), "etcd")
+    saved = {host: heartbeat.saved for host, heartbeat in notes.read_heartbeats().items()}
+    assert saved == {"cp1": night(27), "cp2": night(28), "cp3": night(29)}
+    latecomer = SigningKey(bytes(32))
+    assert notes.claim(expected["points"][0]["lineage"], night(28), 0, night(30), latecomer) == Claim(night(29), "cp3")
+
+
+@pytest.mark.parametrize(("host", "task"), [("cp1", Task.BOOTSTRAP), ("cp2", Task.JOIN), ("cp3", Task.JOIN)])
+def test_the_journals_say_what_each_host_has_done(host: str, task: Task, golden: Path, expected: Any) -> None:
+    report, disk, clock = expected["recovery"], LocalDisk(), SystemClock()
+    plan = ClusterJournal.open(golden / host / "hosts" / report["id"] / "journal.jsonl", disk, clock)
+    assert (plan.own.member, plan.own.action.name, plan.state) == (host, task.name, State.FINISHED)
+    own = journal.since(golden / host / "recover", "", disk, clock)
+    assert {(each.task, each.state) for each in own} == {(Task.STAND_BY, State.STANDING_BY), (task, State.FINISHED)}
