@@ -9,9 +9,12 @@ PYTHON ?= $(shell /usr/bin/python3 -c 'import ensurepip; $(NEW_ENOUGH)' 2>/dev/n
 RUN := .venv/bin/python
 PYTEST_ARGS ?=
 BASE :=
+MINUTES := 30
+SEED :=
+SUITE = $(RUN) -m tools.run_tests $@ -- $(PYTEST_ARGS)
 
 .DEFAULT_GOAL := help
-.PHONY: help environment demo docs check test pythons test-kubernetes test-cluster image etcd-suite peers peers-kubernetes lint format labs soak fuzz bench bench-large version release test-release lock clean
+.PHONY: help environment demo docs check test test-integration test-recovery test-endurance pythons test-kubernetes test-cluster image etcd-suite peers peers-kubernetes lint format labs soak fuzz bench bench-large version release test-release lock clean
 
 help: ## say what there is
 	@echo "backstay: make TARGET, where TARGET is one of"
@@ -32,8 +35,20 @@ docs: ## the manual as a site with a search, in build/site; a broken link fails 
 check: environment ## lint, types and the unit tests of what changed since main (or BASE=COMMIT); about a minute
 	@BASE="$(BASE)" $(RUN) -m tools.run_tests check -- $(PYTEST_ARGS)
 
-test: peers ## lint, then all tests (PYTEST_ARGS='-k name' chooses)
-	@$(RUN) -m tools.run_tests test -- $(PYTEST_ARGS)
+test: environment ## lint, types, the fast tests, and the main journeys on real etcd: 8 minutes (PYTEST_ARGS='-k name' chooses)
+	@$(SUITE)
+
+test-integration: environment ## real etcd and storage servers, crashes, faults, the manual, and every release's formats: 20 minutes
+	@$(SUITE)
+
+test-recovery: environment ## every written scenario of hosts, pods and repairs, with its interruptions: 45 minutes
+	@$(SUITE)
+
+soak: environment ## generated cases and older releases of etcd, in a random order, for MINUTES=30; SEED=N repeats a run
+	@MINUTES="$(MINUTES)" SEED="$(SEED)" $(SUITE)
+
+test-endurance: environment ## 400 days of backups, and an hour of the archive: some hours
+	@$(SUITE)
 
 pythons: environment ## the fast tests on every other Python that is promised and here
 	@$(RUN) -m tools.run_tests pythons
@@ -47,12 +62,12 @@ etcd-suite: peers ## etcd's own end-to-end tests with the real etcd and with bac
 peers-kubernetes: environment ## three releases of Kubernetes' API server, controllers and kubectl from conda-forge, into the same cache
 	@$(RUN) -m tools.peers.install kubernetes-1.22 kubernetes-1.30 kubernetes-1.34
 
-test-kubernetes: peers peers-kubernetes ## restore and recover under real API servers; Kubernetes on backstay serve
-	@BACKSTAY_KUBERNETES=1 $(RUN) -m pytest tests/kubernetes -m kubernetes -s $(PYTEST_ARGS)
+test-kubernetes: peers-kubernetes ## restore and recover under real API servers; Kubernetes on backstay serve
+	@$(SUITE)
 
 test-cluster: peers ## the course on a real kubeadm cluster, in virtual machines; needs root, apt and micromamba
 	@$(RUN) -m tools.cluster
-	@BACKSTAY_CLUSTER=1 $(RUN) -m pytest tests/cluster -m cluster --timeout=3600 -n 2 --dist worksteal -v $(PYTEST_ARGS)
+	@$(SUITE)
 
 lint: environment ## everything that reads the code without running it
 	@$(RUN) -m tools.run_tests lint
@@ -62,11 +77,8 @@ format: environment ## let ruff and rustfmt put the code into its form
 	@.venv/bin/ruff format .
 	@if command -v cargo-fmt >/dev/null; then cd native && cargo fmt; fi
 
-labs: peers ## every lab, solved with etcd's tools and with backstay, and every known wrong turn
-	@BACKSTAY_LABS=1 $(RUN) -m pytest tests/labs -n 3 --dist worksteal $(PYTEST_ARGS)
-
-soak: peers ## the long tests: minutes to hours
-	@BACKSTAY_SOAK=1 $(RUN) -m pytest -m soak --timeout=0 $(PYTEST_ARGS)
+labs: environment ## every lab, solved with etcd's tools and with backstay, and every known wrong turn
+	@$(SUITE)
 
 fuzz: ## clients and files that say anything at all, against the Rust extension: FUZZ_SECONDS=600 of each; needs cargo
 	@cd native && FUZZ_SECONDS=$${FUZZ_SECONDS:-600} cargo test --release --locked --no-default-features fuzz -- --nocapture
@@ -92,8 +104,8 @@ version: environment ## name the next version: VERSION=0.3.0; for a fork also DO
 release: environment ## every file of VERSION=0.3.0 from this commit, into build/release; KEY=FILE signs; needs micromamba and apt
 	@$(RUN) -m tools.release "$(VERSION)" --downloads "$(DOWNLOADS)" --image "$(IMAGE)" --key "$(KEY)"
 
-test-release: peers ## install the packages of build/release on a bare host, then save, verify and restore there; needs root
-	@BACKSTAY_RELEASE=1 $(RUN) -m pytest tests/release -m release -s $(PYTEST_ARGS)
+test-release: environment ## install the packages of build/release on a bare host, then save, verify and restore there; needs root
+	@$(SUITE)
 
 lock: environment ## requirements/*.lock from pyproject.toml
 	@$(RUN) -m tools.lock_dependencies

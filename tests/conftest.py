@@ -7,7 +7,6 @@ import os
 import signal
 import sys
 import threading
-from collections import Counter
 from collections.abc import Generator, Iterator
 from contextlib import ExitStack
 from pathlib import Path
@@ -25,31 +24,16 @@ from tests.support.etcd_process import EtcdProcess, StartEtcd
 from tests.support.etcd_server import BackstayServer
 from tests.support.peers import Peer
 from tests.support.sampling import Sample
+from tests.support.suite_selection import selected_suite
+from tools.suites import SOAK
 
-ELSEWHERE = {
-    "soak": ("BACKSTAY_SOAK", "make soak"),
-    "kubernetes": ("BACKSTAY_KUBERNETES", "make test-kubernetes"),
-    "cluster": ("BACKSTAY_CLUSTER", "make test-cluster"),
-    "labs": ("BACKSTAY_LABS", "make labs"),
-    "release": ("BACKSTAY_RELEASE", "make test-release"),
-}
-"""Marker -> the setting that lets its tests run, and the command that sets it."""
-KEPT_SETTINGS = (
-    "BACKSTAY_NATIVE",
-    "BACKSTAY_PEERS",
-    "BACKSTAY_OPERATOR_MANIFESTS",
-    *(setting for setting, _ in ELSEWHERE.values()),
-)
+KEPT_SETTINGS = ("BACKSTAY_NATIVE", "BACKSTAY_PEERS", "BACKSTAY_OPERATOR_MANIFESTS")
 FOREIGN_SETTINGS = ("BACKSTAY_", "ETCD_", "ETCDCTL_", "ETCDUTL_")
 
 LAST_WORDS_SECONDS = 60.0
-DESELECTED = pytest.StashKey[dict[str, int]]()
-"""The number of tests that were left to each command of `ELSEWHERE`."""
 
-IS_SOAK = os.environ.get("BACKSTAY_SOAK") == "1"
 hypothesis.settings.register_profile("test", deadline=None, print_blob=True, derandomize=True)
 hypothesis.settings.register_profile("soak", deadline=None, print_blob=True, max_examples=2000)
-hypothesis.settings.load_profile("soak" if IS_SOAK else "test")
 
 # These modules hold the bodies of tests: a failed `assert` in them shows its values.
 pytest.register_assert_rewrite(
@@ -77,6 +61,7 @@ def pytest_configure(config: pytest.Config) -> None:
         signal.getsignal(signal.SIGINT) is signal.SIG_IGN
     ):  # a shell's background job, and then all that the tests interrupt
         signal.signal(signal.SIGINT, signal.default_int_handler)
+    hypothesis.settings.load_profile("soak" if selected_suite(config) is SOAK else "test")
     key_slots.Argon2id = CachedArgon2id
     keep_compiled_files()
 
@@ -111,42 +96,8 @@ def pytest_sessionfinish(session: pytest.Session, exitstatus: int) -> None:
     timer.start()
 
 
-@pytest.hookimpl(tryfirst=True)
-def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """The long tests and those under a real API server wait for their own commands. What makes only a part of its proof in
-    `make test` makes the whole in `make soak`.
-    """
-    for item in items if IS_SOAK else ():
-        if "sample" in getattr(item, "fixturenames", ()) or getattr(getattr(item, "obj", None), "hypothesis", None):
-            item.add_marker("soak")
-    commands = {item: command for item in items if (command := other_suite_of(item))}
-    items[:] = [item for item in items if item not in commands]
-    config.hook.pytest_deselected(items=list(commands))
-    config.stash[DESELECTED] = dict(Counter(commands.values()))
-    if hasattr(config, "workeroutput"):
-        config.workeroutput["deselected"] = config.stash[DESELECTED]
-
-
-def other_suite_of(item: pytest.Item) -> str:
-    """The command that runs `item`; "" if this run does."""
-    for marker, (setting, command) in ELSEWHERE.items():
-        if item.get_closest_marker(marker) and os.environ.get(setting) != "1":
-            return command
-    return ""
-
-
-@pytest.hookimpl(optionalhook=True)
-def pytest_testnodedown(node: Any) -> None:
-    """With xdist, each worker collects all tests, and the process that prints the summary collects none."""
-    if counts := getattr(node, "workeroutput", {}).get("deselected"):
-        node.config.stash[DESELECTED] = counts
-
-
 def pytest_terminal_summary(terminalreporter: Any) -> None:
-    """Count the tests of other suites. Name each peer that is not here, the reason, and how many tests did not run."""
-    if counts := terminalreporter.config.stash.get(DESELECTED, {}):
-        suites = ", ".join(f"{count} for `{command}`" for command, count in sorted(counts.items()))
-        terminalreporter.write_line(f"deselected: {suites}")
+    """Name each peer that is not here, the reason, and how many tests did not run."""
     skipped: dict[str, int] = {}
     checks: list[str] = []
     for report in terminalreporter.stats.get("skipped", []):
@@ -156,7 +107,9 @@ def pytest_terminal_summary(terminalreporter: Any) -> None:
             name = rest.partition(":")[0]
             skipped[name] = skipped.get(name, 0) + 1
             checks += [report.nodeid] if name in ("chromium", "axe-core") else []
-    absent = peers.missing()
+    suite = selected_suite(terminalreporter.config)
+    is_needed = suite is None or suite.peers is None
+    absent = {name: reason for name, reason in peers.missing().items() if is_needed or name in skipped}
     if not absent and not skipped:
         return
     terminalreporter.section("peers not found")
@@ -176,9 +129,9 @@ def implementation(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPat
     return str(request.param)
 
 
-@pytest.fixture(params=peers.VERSIONS, ids=lambda version: f"etcd-{version}")
+@pytest.fixture(params=peers.each_release(), ids=lambda version: f"etcd-{version}")
 def etcd_peer(request: pytest.FixtureRequest) -> Peer:
-    """Every release of the versions file, one after the other."""
+    """Every release of the versions file. The older ones wait for `make soak`, except in `tests/formats`."""
     return peers.peer(request.param)
 
 
@@ -197,9 +150,9 @@ def each_transport(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPat
 
 
 @pytest.fixture
-def sample() -> Sample:
-    """Choose the cases of a long proof: one in so many for `make test`, all for `make soak`."""
-    return sampling.all_of if IS_SOAK else sampling.one_in
+def sample(pytestconfig: pytest.Config) -> Sample:
+    """Choose the cases of a long proof: one in so many, or all for `make soak`."""
+    return sampling.all_of if selected_suite(pytestconfig) is SOAK else sampling.one_in
 
 
 @pytest.fixture

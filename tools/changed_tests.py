@@ -1,4 +1,4 @@
-"""Chooses the unit tests of what has changed, for `make check`. It aims at a quick answer; only `make test` runs everything."""
+"""Chooses the unit tests of what has changed, for `make check`. It aims at a quick answer; the suites run everything."""
 
 from __future__ import annotations
 

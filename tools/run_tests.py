@@ -1,14 +1,15 @@
-"""Run the checks and the tests, stage by stage: `make check`, `make test`, `make pythons` and `make lint`.
+"""Run the checks and the tests, stage by stage: `make check`, `make lint`, `make pythons`, and the suites of `tools/suites.py`.
 
 The first stage that fails ends the run, and the last lines say which it was, what ran, and what could not. Arguments
-after `--` go to pytest. Stages: ruff, mypy, import-linter, house rules; rustfmt, clippy and the crate's tests where cargo
-is; pytest. `make pythons` runs the fast suites on the other Pythons of this machine, one of them with the oldest dependencies that
-we promise to work with.
+after `--` go to pytest. The stages of `make test`: its peers; ruff, mypy, import-linter, house rules; rustfmt, clippy and the
+crate's tests where cargo is; pytest. `make pythons` runs the fast tests on the other Pythons of this machine, one of them with the
+oldest dependencies that we promise to work with.
 """
 
 from __future__ import annotations
 
 import os
+import secrets
 import shutil
 import subprocess
 import sys
@@ -21,16 +22,33 @@ from pathlib import Path
 
 from backstay.runtime import native
 from tools.changed_tests import changed_files, unit_tests_of
+from tools.peers import install
 from tools.setup_environment import native_cache
+from tools.suites import CLUSTER, ENDURANCE, INTEGRATION, KUBERNETES, LABS, RECOVERY, RELEASE, SOAK, SUITES, TEST, Suite
 
 ROOT = Path(__file__).resolve().parent.parent
 PYTHON = sys.executable
 PROGRAMS = Path(PYTHON).parent
 OTHER_PYTHONS = {"3.12": ["requirements/dev.lock", "requirements/oldest.lock"], "3.13": ["requirements/dev.lock"]}
 FAST_SUITES = ("tests/unit", "tests/contract", "tests/cli")
-COMMANDS = ("check", "lint", "test", "pythons")
+COMMANDS = ("check", "lint", "pythons", *SUITES)
 FILES_PER_WORKER = 4  # for fewer, starting a worker takes longer than the tests
-NOTHING_COLLECTED = 5  # pytest's exit status
+CORES = os.cpu_count() or 1
+# Three workers for each core: a test waits for a server or the disk half of its time. A worker takes whole files, so that each
+# fixture is made once. The short unit tests come last, so that all workers end together.
+WHOLE_FILES = (f"-n{3 * CORES}", "--dist=loadfile", "--no-loadscope-reorder")
+SCHEDULING = {
+    TEST: WHOLE_FILES,
+    INTEGRATION: WHOLE_FILES,
+    RECOVERY: (f"-n{2 * CORES}", "--dist=worksteal"),  # one file would take longer than all others
+    SOAK: (f"-n{2 * CORES}", "--dist=load", "--maxschedchunk=1"),  # in the order of the seed
+    ENDURANCE: (f"-n{CORES}", "--dist=worksteal", "-v"),
+    LABS: ("-n3", "--dist=worksteal"),
+    KUBERNETES: ("-s",),
+    CLUSTER: ("-n2", "--dist=worksteal", "-v"),
+    RELEASE: ("-s",),
+}
+"""How pytest runs each suite."""
 
 Stage = tuple[str, Callable[[], int]]
 
@@ -50,22 +68,41 @@ def main(arguments: list[str]) -> int:
         except ValueError as problem:
             sys.stderr.write(f"{problem}: name a commit with BASE=, or run `make test`\n")
             return 2
-    if command in ("lint", "test"):
-        checks = lint_stages() + rust_stages(notes, with_tests=command == "test")
-        stages.append((" + ".join(name for name, _ in checks), partial(run_together, checks)))
-    if command == "test":
-        stages.append(("pytest", partial(pytest, PYTHON, [], extra)))
-        notes.append("nothing ran on other Pythons: `make pythons` does that")
+    if command == "lint":
+        stages.append(together(lint_stages() + rust_stages(notes, with_tests=False)))
     if command == "pythons":
         stages += other_python_stages(notes)
-    with compiling_tests() if command == "test" else nullcontext():
+    if command in SUITES:
+        stages += suite_stages(SUITES[command], extra, notes)
+    with compiling_tests() if command == TEST.name else nullcontext():
         return run_stages(stages, notes)
+
+
+def suite_stages(suite: Suite, extra: list[str], notes: list[str]) -> list[Stage]:
+    """Install the peers of `suite`, and run its tests. `make test` also runs the linters."""
+    stages: list[Stage] = [("peers", partial(install.main, list(suite.peers or ())))]
+    options = [f"--suite={suite.name}", *SCHEDULING[suite]]
+    if suite is TEST:
+        stages.append(together(lint_stages() + rust_stages(notes, with_tests=True)))
+        others = [each.command for each in SUITES.values() if each is not TEST]
+        notes.append(f"these suites did not run: {', '.join([*others, 'make pythons'])}")
+    if suite is SOAK:
+        seed, minutes = os.environ.get("SEED") or secrets.randbelow(10**9), os.environ["MINUTES"]
+        options += [f"--seed={seed}", f"--hypothesis-seed={seed}", f"--minutes={minutes}"]
+        notes.append(f"`make soak SEED={seed}` repeats this run")
+        say(f"soak: seed {seed}; no test starts after {minutes} minutes")
+    return [*stages, ("pytest", partial(pytest, PYTHON, [], [*options, *extra]))]
+
+
+def together(stages: list[Stage]) -> Stage:
+    """One stage that runs `stages` at the same time."""
+    return " + ".join(name for name, _ in stages), partial(run_together, stages)
 
 
 @contextmanager
 def compiling_tests() -> Iterator[None]:
     """Let pytest compile the tests while the linters run. Otherwise, each of its workers would compile them all."""
-    command = [PYTHON, "-m", "pytest", "--collect-only", "-p", "no:cacheprovider"]
+    command = [PYTHON, "-m", "pytest", "--collect-only", f"--suite={TEST.name}", "-p", "no:cacheprovider"]
     with subprocess.Popen(command, cwd=ROOT, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as process:
         try:
             yield
@@ -75,7 +112,7 @@ def compiling_tests() -> Iterator[None]:
 
 def run_together(stages: list[Stage]) -> int:
     """Run `stages` on all cores, and name those that fail."""
-    with ThreadPoolExecutor(os.cpu_count()) as pool:
+    with ThreadPoolExecutor(CORES) as pool:
         running = {name: pool.submit(stage) for name, stage in stages}
     failed = [name for name, status in running.items() if status.result()]
     if failed:
@@ -108,11 +145,9 @@ def check_stages(changed: list[str], extra: list[str], notes: list[str]) -> list
     if any(path.startswith("native/") for path in changed):
         stages += rust_stages(notes, with_tests=True)
     tests = unit_tests_of(ROOT, changed)
-    notes.append(
-        f"changed files: {len(changed)}; files with their unit tests: {len(tests)}; `make test` runs all tests"
-    )
+    notes.append(f"changed files: {len(changed)}; files with their unit tests: {len(tests)}; `make test` runs more")
     if tests:
-        workers = min(len(tests) // FILES_PER_WORKER, os.cpu_count() or 1)
+        workers = min(len(tests) // FILES_PER_WORKER, CORES)
         stages.append(("pytest", partial(pytest, PYTHON, tests, ["-q", f"-n{workers}", *extra])))
     return stages
 
@@ -195,17 +230,12 @@ def on_other_python(version: str, python: str, locks: list[str], suites: list[st
     setup = [PYTHON, str(ROOT / "tools" / "setup_environment.py"), "--directory", directory, "--python", python]
     for lock in locks:
         setup += ["--lock", lock]
-    return run(setup) or pytest(str(ROOT / directory / "bin" / "python"), suites, ["-q"])
+    return run(setup) or pytest(str(ROOT / directory / "bin" / "python"), suites, ["-q", *WHOLE_FILES])
 
 
-def pytest(python: str, suites: list[str], extra: list[str]) -> int:
-    """One pytest run. An explicit `-n` or `-p no:xdist` in `extra` wins over ours."""
-    is_chosen = any(argument.startswith(("-n", "--pdb", "no:xdist")) for argument in extra)
-    # Three for each core: a test waits for a server or the disk half of its time. A worker takes whole files, so that each fixture
-    # is made once. The short unit tests come last, so that all workers end together.
-    workers = [] if is_chosen else ["-n", str(3 * (os.cpu_count() or 1)), "--dist=loadfile", "--no-loadscope-reorder"]
-    status = run([python, "-m", "pytest", *workers, *suites, *extra])
-    return 0 if status == NOTHING_COLLECTED and not extra else status
+def pytest(python: str, paths: list[str], options: list[str]) -> int:
+    """One pytest run. Of two options that contradict each other, the later one wins: `-n0` runs without workers."""
+    return run([python, "-m", "pytest", *paths, *options])
 
 
 def program(name: str) -> str:

@@ -12,8 +12,11 @@ jobs:
   test:
     uses: ./.github/workflows/test.yml
 
+  recovery:
+    uses: ./.github/workflows/recovery.yml
+
   build:
-    needs: test
+    needs: [test, recovery]
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     container:

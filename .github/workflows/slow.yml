@@ -25,22 +25,20 @@ jobs:
           - target: labs
           - target: fuzz
           - target: etcd-suite
-          # In three parts, because a job may take six hours.
           - target: soak
-            arguments: -n 2 tests/soak
-          - target: soak
-            arguments: -n 4 tests/game_day
-          - target: soak
-            arguments: -n 4 --ignore=tests/soak --ignore=tests/game_day
+            arguments: MINUTES=300
+          # In two parts, because a job may take six hours.
+          - target: test-endurance
+            arguments: PYTEST_ARGS='-k upgrade'
+          - target: test-endurance
+            arguments: PYTEST_ARGS='-k "not upgrade"'
     steps:
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0 # tests run the released commits
           persist-credentials: false
       - uses: ./.github/actions/setup
-      - run: make ${{ matrix.target }}
-        env:
-          PYTEST_ARGS: ${{ matrix.arguments }}
+      - run: make ${{ matrix.target }} ${{ matrix.arguments }}
 
   pythons:
     name: make pythons

@@ -21,7 +21,6 @@ from tests.support import peers
 from tests.support.etcd_process import EtcdProcess
 from tests.support.followed_cluster import BatchWriter
 from tests.support.sample_repository import Cluster, SampleRepository
-from tests.support.sampling import few
 from tests.support.small_api_server import small_api_server
 
 
@@ -128,7 +127,7 @@ def history(tmp_path: Path, etcd: EtcdProcess, capsys: pytest.CaptureFixture[str
     return History(tmp_path, etcd, capsys)
 
 
-@pytest.mark.parametrize("kept_in", few(["archive and backup", "backup", "nothing", "history", "archive"], 2))
+@pytest.mark.parametrize("kept_in", ["archive and backup", "backup", "nothing", "history", "archive"])
 def test_a_deleted_namespace_comes_back_whole_and_a_second_run_takes_the_same_state(
     kept_in: str, history: History
 ) -> None:

@@ -17,7 +17,6 @@ from tests.support.acknowledged import held, writing
 from tests.support.etcd_process import StartEtcd
 from tests.support.peers import Peer
 from tests.support.repository_cli import RepositoryCli
-from tests.support.sampling import few
 from tests.support.small_member import SmallMember
 
 
@@ -122,7 +121,7 @@ def test_without_a_proof_nothing_is_restored(
     assert not (tmp_path / "new").exists()
 
 
-@pytest.mark.parametrize("disaster", few(["full disk", "kill -9"], 1))
+@pytest.mark.parametrize("disaster", ["full disk", "kill -9"])
 def test_no_acknowledged_write_is_missing_after_the_database_is_destroyed(
     etcd_peer: Peer, start_etcd: StartEtcd, disaster: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:

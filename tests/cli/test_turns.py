@@ -138,7 +138,7 @@ def test_a_host_that_cannot_read_etcd_delays_nobody(nightly: Hosts) -> None:
     assert nightly.saved == ["cp2"]
 
 
-@pytest.mark.parametrize("outage", few(["share", "etcd"], 1))
+@pytest.mark.parametrize("outage", ["share", "etcd"])
 def test_an_outage_causes_one_alert_and_its_end_one_more(nightly: Hosts, outage: str) -> None:
     if outage == "etcd":
         with mock.patch(READ, side_effect=OSError):
@@ -152,7 +152,6 @@ def test_an_outage_causes_one_alert_and_its_end_one_more(nightly: Hosts, outage:
     assert nightly.subjects() == ["Backups of etcd work again"]
 
 
-@pytest.mark.soak
 def test_hourly_backups_have_one_drill_a_day(hosts: Hosts) -> None:
     hosts.set_up("--schedule", "0 * * * *", "--timezone", "UTC")
     for _ in range(24):

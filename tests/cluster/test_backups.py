@@ -2,15 +2,11 @@
 
 from __future__ import annotations
 
-import pytest
-
 import backstay
 from tests.support.real_cluster import ETCD_MANIFEST, Boot, Host, Scenario
 from tools.cluster.images import REGISTRY
 from tools.cluster.root import INSTALLED
 from tools.image.facts import image_name
-
-pytestmark = pytest.mark.cluster
 
 README, HELM, UNDELETE = "README.md", "docs/guide/helm.md", "docs/guide/undelete.md"
 ETCD_IMAGE = f"etcd:{INSTALLED.etcd}-0"

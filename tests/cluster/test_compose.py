@@ -2,15 +2,11 @@
 
 from __future__ import annotations
 
-import pytest
-
 from tests.support.guest_ledger import QUOTA_BYTES, Ledger
 from tests.support.real_cluster import Boot
 from tools.cluster.disks import WITHOUT_KUBELET
 from tools.cluster.images import REGISTRY
 from tools.cluster.root import INSTALLED
-
-pytestmark = pytest.mark.cluster
 
 GUIDE = "docs/guide/containers.md"
 IMAGE = f"quay.io/coreos/etcd:v{INSTALLED.etcd}"

@@ -8,8 +8,6 @@ import pytest
 
 from tests.support.real_cluster import ETCD_MANIFEST, MANIFESTS, Boot, Host, Scenario
 
-pytestmark = pytest.mark.cluster
-
 PKI = "/etc/kubernetes/pki/etcd"
 ETCD_READY = "curl --silent --fail http://127.0.0.1:2381/readyz"
 QUOTA, CERTIFICATES = (f"docs/guide/failures/{name}.md" for name in ("quota-exceeded", "certificate-expired"))

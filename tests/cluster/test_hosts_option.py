@@ -6,11 +6,7 @@ import json
 from collections.abc import Sequence
 from typing import Any
 
-import pytest
-
 from tests.support.real_cluster import MANIFESTS, Boot, Host, assert_three_equal_voters
-
-pytestmark = pytest.mark.cluster
 
 ADDRESSES = "10.0.0.11,10.0.0.12,10.0.0.13"
 _INSTALL_SSH = """

@@ -18,8 +18,6 @@ from tools.cluster.disks import WITHOUT_KUBELET
 from tools.cluster.images import REGISTRY
 from tools.cluster.root import INSTALLED
 
-pytestmark = pytest.mark.cluster
-
 SSL = "/etc/kubernetes/ssl"
 ENCRYPTION = f"{SSL}/secrets_encryption.yaml"
 BOTH = "etcd1=https://10.0.0.1:2380,etcd2=https://10.0.0.2:2380"

@@ -2,13 +2,9 @@
 
 from __future__ import annotations
 
-import pytest
-
 from tests.support.real_cluster import ETCD_MANIFEST, MANIFESTS, Boot, Host, Scenario
 from tools.cluster.images import CONTROL_PLANE, PAUSE, REGISTRY
 from tools.cluster.root import INSTALLED, UPGRADE
-
-pytestmark = pytest.mark.cluster
 
 README, FRIDAY = "README.md", "docs/guide/friday-evening.md"
 OVER_A_HEALTHY_ONE = "sudo backstay recover --from /backup/etcd.db --cluster-name cp1 --yes"

@@ -2,13 +2,10 @@
 
 from __future__ import annotations
 
-import pytest
 import yaml
 
 from tests.support.real_cluster import ETCD_MANIFEST, Host, Scenario
 from tools.image.facts import image_name
-
-pytestmark = pytest.mark.cluster
 
 
 def test_kubernetes_runs_on_backstay_serve_and_then_on_etcd_again(host: Host, scenario: Scenario) -> None:

@@ -5,16 +5,12 @@ from __future__ import annotations
 import json
 from pathlib import Path
 
-import pytest
-
 from tests.support import cluster_dns
 from tests.support.guest_ledger import QUOTA_BYTES, Ledger
 from tests.support.real_cluster import Boot, Host
 from tools.cluster.images import REGISTRY
 from tools.cluster.root import INSTALLED
 from tools.image.facts import image_name
-
-pytestmark = pytest.mark.cluster
 
 IMAGE = f"{REGISTRY}/etcd:{INSTALLED.etcd}-0"
 DOMAIN = "etcd-headless.shop.svc.cluster.local"

@@ -8,8 +8,6 @@ import pytest
 
 from tests.support.real_cluster import Boot, Host, Scenario, assert_three_equal_voters
 
-pytestmark = pytest.mark.cluster
-
 GUIDE = "docs/guide/three-members.md"
 
 

@@ -19,7 +19,7 @@ OLDEST, NEWEST = peers.VERSIONS[0], peers.VERSIONS[-1]
 STEP_SECONDS = 20.0
 
 
-@pytest.fixture(params=[OLDEST, NEWEST], ids=lambda version: f"etcd-{version}")
+@pytest.fixture(params=peers.each_release([OLDEST, NEWEST]), ids=lambda version: f"etcd-{version}")
 def etcd(request: pytest.FixtureRequest, start_etcd: StartEtcd) -> EtcdProcess:
     return start_etcd(peers.peer(request.param))
 

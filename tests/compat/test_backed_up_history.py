@@ -17,7 +17,7 @@ from tests.support.etcd_process import StartEtcd
 from tests.support.peers import Peer
 
 
-@pytest.mark.parametrize("release", [*peers.VERSIONS, EMBEDDED])
+@pytest.mark.parametrize("release", [*peers.each_release(), EMBEDDED])
 def test_every_point_answers_as_its_source_did(
     release: str,
     start_etcd: StartEtcd,

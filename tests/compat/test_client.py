@@ -32,7 +32,7 @@ from tests.support.peers import Peer
 Changed = TypeVar("Changed")
 
 
-@pytest.fixture(scope="module", params=peers.VERSIONS, ids=lambda version: f"etcd-{version}")
+@pytest.fixture(scope="module", params=peers.each_release(), ids=lambda version: f"etcd-{version}")
 def etcd(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[EtcdProcess]:
     """A server of each release that all tests of this module share."""
     with EtcdProcess(peers.peer(request.param), tmp_path_factory.mktemp("client") / "etcd") as process:

@@ -29,9 +29,7 @@ from tests.support.etcd_process import EtcdCluster, StartEtcd
 from tests.support.peers import Peer
 
 ROOT = Path(__file__).resolve().parents[2]
-GROWING = (*(pytest.param(version, marks=pytest.mark.soak) for version in ("3.4.23", "3.5.35", "3.6.16")), "3.7.3")
-"""The others grow to two members below."""
-JOINING = ("3.4.23", *(pytest.param(each, marks=pytest.mark.soak) for each in ("3.5.1", "3.5.35", "3.6.16")), "3.7.3")
+GROWING = peers.each_release(("3.4.23", "3.5.35", "3.6.16", "3.7.3"))
 
 
 class Cluster(Protocol):
@@ -167,7 +165,7 @@ def test_a_backup_is_served_by_three_members(
             assert len(held(client)) == 20
 
 
-@pytest.mark.parametrize("version", JOINING)
+@pytest.mark.parametrize("version", peers.each_release())
 def test_a_member_that_joins_a_restored_store_gets_all_keys(
     version: str, cluster: Cluster, directory: Path, tmp_path: Path
 ) -> None:

@@ -1,6 +1,6 @@
 """Set up with README's two commands, a host saves, drills, deletes and alerts for as long as it lives.
 
-`make test` lives through 40 days with every trouble, which takes a real drill of each backup; `make soak` through 400.
+This test lives through 40 days with every trouble, and each backup gets a real drill. `tests/endurance` has 400 days.
 """
 
 from __future__ import annotations
@@ -9,12 +9,11 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.installation import Installation, documents_read_once
-from tests.support.long_life import ARCHIVED, HOURLY, NIGHTLY, Life, Setup, troubles
+from tests.support.installation import Installation
+from tests.support.long_life import Life, Setup, troubles
 
 SHORT = Setup({"daily": 3, "weekly": 2})
 """A policy that is full within days."""
-HOURS = 6 * 3600
 
 
 @pytest.mark.timeout(1800)
@@ -28,43 +27,3 @@ def test_forty_days(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
         life.check_size(
             range(9, 13), range(37, 41), more=1.5
         )  # the last backup from before the restore stays for a month
-
-
-@pytest.mark.soak
-@pytest.mark.timeout(HOURS)
-@pytest.mark.parametrize("setup", [NIGHTLY, ARCHIVED, HOURLY], ids=["nightly", "archived", "hourly"])
-def test_four_hundred_days(setup: Setup, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    life = Life(setup, troubles(setup, 45, 100, 130, 160, 250, 280, 300))
-    with Installation(tmp_path, life.history).running(monkeypatch) as host:
-        life.install(host)
-        with documents_read_once():
-            while life.day < 400:
-                life.go_on(host)
-        life.check_restores(host)
-        life.check_size(range(185, 245), range(340, 401))
-
-
-@pytest.mark.soak
-@pytest.mark.timeout(HOURS)
-@pytest.mark.parametrize(
-    ("setup", "days", "troubled"),
-    [
-        (Setup(tier="development", days=7), 55, (22, 32, 38, 41, 44, 48)),
-        (Setup(tier="development", days=7), 400, (45, 100, 130, 160, 250, 280)),
-        (HOURLY, 400, (45, 100, 130, 160, 250, 280)),
-    ],
-    ids=["short", "daily", "hourly"],
-)
-def test_the_same_after_an_upgrade(
-    setup: Setup, days: int, troubled: tuple[int, ...], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    life = Life(setup, troubles(setup, *troubled))
-    with Installation(tmp_path, life.history).running(monkeypatch) as host:
-        life.install_release(host, "79c1ae57", setup.days + 5)
-        life.upgrade(host)
-        with documents_read_once():
-            while life.day < days:
-                life.go_on(host)
-        life.check_restores(host)
-        if days == 400:
-            life.check_size(range(185, 245), range(340, 401))

@@ -22,7 +22,7 @@ from tests.support.followed_cluster import BatchWriter, state_of
 from tests.support.maintained_repository import MaintainedRepository
 from tests.support.repository_cli import RepositoryCli
 from tests.support.sample_repository import Cluster
-from tests.support.sampling import Sample, few
+from tests.support.sampling import Sample
 
 
 def flip(path: Path) -> None:
@@ -94,7 +94,7 @@ def site(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> Site:
     return site
 
 
-@pytest.mark.parametrize("harm", few([flip, Path.unlink, cut], 2))
+@pytest.mark.parametrize("harm", [flip, Path.unlink, cut])
 def test_after_a_repair_all_that_is_listed_restores_and_nothing_that_restored_is_gone(
     site: Site, harm: Callable[[Path], None], sample: Sample
 ) -> None:
@@ -114,7 +114,7 @@ def test_after_a_repair_all_that_is_listed_restores_and_nothing_that_restored_is
         site.json("retention", "sweep", site.place)
 
 
-@pytest.mark.parametrize("harm", few([flip, Path.unlink], 1))
+@pytest.mark.parametrize("harm", [flip, Path.unlink])
 def test_a_repair_keeps_each_revision_of_an_archive_and_of_merged_files(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], harm: Callable[[Path], None], sample: Sample
 ) -> None:
@@ -157,7 +157,7 @@ def _empty(directory: Path) -> Path:
     return directory
 
 
-@pytest.mark.parametrize("harm", few([flip, Path.unlink], 1))
+@pytest.mark.parametrize("harm", [flip, Path.unlink])
 def test_a_copy_brings_back_the_same_bytes_without_a_key_or_a_question(
     site: Site, harm: Callable[[Path], None], sample: Sample
 ) -> None:

@@ -12,10 +12,9 @@ from tests.crash.restore_then_die import restore_shape
 from tests.support.directory_contents import ROOT, contents, names_at
 from tests.support.faulty_disk import DEAD, CountingDisk
 from tests.support.restores import golden_snapshot
-from tests.support.sampling import few
 
 
-@pytest.mark.parametrize("shape", few(["log-elsewhere", "one-member", "all-members"], 2))
+@pytest.mark.parametrize("shape", ["log-elsewhere", "one-member", "all-members"])
 def test_a_killed_restore_leaves_nothing_that_is_not_whole(shape: str, tmp_path: Path) -> None:
     source = golden_snapshot("3.5.35", tmp_path)
     counting = CountingDisk()

@@ -70,7 +70,6 @@ def test_in_a_terminal_the_link_leads_to_the_deleted_namespace(tmp_path: Path, e
     assert list(tmp_path.iterdir()) == []
 
 
-@pytest.mark.soak
 @pytest.mark.parametrize("output", ["table", "json"])
 def test_without_a_terminal_it_ends_by_itself(tmp_path: Path, environment: dict[str, str], output: str) -> None:
     done = subprocess.run([*DEMO, "-q", "-o", output], env=environment, capture_output=True, text=True, check=False)

@@ -14,7 +14,6 @@ from pathlib import Path
 import pytest
 
 from backstay.runtime import native
-from tests.support.sampling import few
 from tools.setup_environment import native_cache
 
 ROOT = Path(__file__).parents[2]
@@ -40,7 +39,7 @@ def clone(tmp_path: Path) -> Path:
     return tmp_path / "clone"
 
 
-@pytest.mark.parametrize("tool", few(list(TOOLS), 1), ids=lambda tool: tool.split()[0])
+@pytest.mark.parametrize("tool", list(TOOLS), ids=lambda tool: tool.split()[0])
 def test_a_line_of_the_readme_installs_backstay(tool: str, clone: Path, tmp_path: Path) -> None:
     place = TOOLS[tool]
     assert re.search(rf"(?<!\w){tool} \.(?!\w)", README), f"the README installs with `{tool} .`"

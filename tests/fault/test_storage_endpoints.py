@@ -23,7 +23,6 @@ from tests.support.blob_servers import AzureServer, RcloneServer, S3Server, Sftp
 from tests.support.faulty_proxy import PASS, REFUSE, STALL, FaultyProxy, answer, cut_after
 from tests.support.repository_cli import RepositoryCli
 from tests.support.sample_repository import Cluster, small_history
-from tests.support.sampling import few
 
 RETAINED = ("--keep", "1h:1h", "--all-within", "0", "--minimum-points", "2", "--allow", "young-points")
 RETAINED += ("--allow", "many-points", "--allow", "head-unverified")
@@ -67,7 +66,7 @@ def sshd(directory: Path) -> Iterator[Storage]:
         yield Storage(location, proxy, environment, {"BACKSTAY_SFTP_KEY": str(wrong)})
 
 
-@pytest.fixture(params=few([versitygw, azurite, sshd], 1), ids=lambda made: made.__name__)
+@pytest.fixture(params=[versitygw, azurite, sshd], ids=lambda made: made.__name__)
 def storage(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Storage]:
     with request.param(tmp_path) as found:
         yield found

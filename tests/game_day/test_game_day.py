@@ -17,7 +17,7 @@ from tests.game_day.cases import Accident, Case, draw
 from tests.game_day.game import play
 from tests.game_day.program import Program, loaded
 from tests.support.released_program import source_of
-from tests.support.sampling import few
+from tests.support.sampling import also_in_integration, few
 
 pytestmark = pytest.mark.timeout(1800)
 
@@ -66,19 +66,19 @@ def faults_of(case: Case, program: Program, directory: Path) -> str:
         sys.stdout.writelines(path.read_text() for path in directory.glob("transcript.txt"))
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("number", few(range(CASES), 2), ids="case-{:03}".format)
 def test_a_generated_case_has_no_fault(number: int, program: Program, tmp_path: Path) -> None:
     faults = faults_of(draw(number), program, tmp_path)
     assert not faults, faults
 
 
-@pytest.mark.parametrize("story", few(list(STORIES), 3))
+@pytest.mark.parametrize("story", also_in_integration(list(STORIES), 3))
 def test_a_known_story_has_no_fault(story: str, program: Program, tmp_path: Path) -> None:
     faults = faults_of(STORIES[story], program, tmp_path)
     assert not faults, faults
 
 
-@pytest.mark.soak
 @pytest.mark.parametrize("story", FAULTS_OF_RELEASE)
 def test_the_faults_of_an_earlier_release_are_found(story: str, tmp_path_factory: pytest.TempPathFactory) -> None:
     with loaded(source_of("994594d4", tmp_path_factory.mktemp("released"))) as released:

@@ -41,7 +41,7 @@ COMPACTION_KEY = b"compact_rev_key"
 
 SAID_ON_ETCD = Path(__file__).with_name("said_on_etcd.txt")
 
-pytestmark = [pytest.mark.kubernetes, pytest.mark.timeout(1800)]
+pytestmark = pytest.mark.timeout(1800)
 
 
 def test_kubernetes_lives_on_backstay_as_on_etcd(newest_peer: Peer, kubernetes: Tool, tmp_path: Path) -> None:

@@ -41,7 +41,7 @@ repositories = ["near"]
 """
 NAMESPACE = ("--namespace", "kube-system")
 
-pytestmark = [pytest.mark.kubernetes, pytest.mark.timeout(900)]
+pytestmark = pytest.mark.timeout(900)
 
 
 class HelmCli:

@@ -18,7 +18,7 @@ from tests.support.kubelet import ControlPlane
 from tests.support.kubernetes_cli import NAMESPACE, ClusterCli
 from tests.support.peers import Peer, Tool
 
-pytestmark = [pytest.mark.kubernetes, pytest.mark.timeout(1800)]
+pytestmark = pytest.mark.timeout(1800)
 
 AS_IT_WAS = ("--missing-in", "live", "--keep-addresses")
 """A Service with another address would count as changed."""

@@ -8,8 +8,6 @@ from __future__ import annotations
 import subprocess
 from pathlib import Path
 
-import pytest
-
 from tests.support.kubelet import PKI, ControlPlane
 from tests.support.kubernetes_deployment import CONFIGURATION, deployed
 from tests.support.peers import Peer, Tool
@@ -19,8 +17,6 @@ VARIATIONS = (
     ["--node", "control-plane-1", "--signing-key-secret", "signing", "--metrics-dir", "/var/lib/node_exporter"],
     ["--namespace", "backups", "--pull-secret", "registry", "--schedule", "15 3 * * 1-5"],
 )
-
-pytestmark = pytest.mark.kubernetes
 
 
 def test_every_manifest_passes_a_server_side_dry_run(newest_peer: Peer, kubernetes: Tool, tmp_path: Path) -> None:

@@ -24,7 +24,7 @@ FILE = "encryption.yaml"
 CORE = "/api/v1/namespaces/default"
 MARKER = "marmalade"
 
-pytestmark = [pytest.mark.kubernetes, pytest.mark.timeout(600)]
+pytestmark = pytest.mark.timeout(600)
 
 
 @pytest.fixture(params=["aesgcm", "kms"])

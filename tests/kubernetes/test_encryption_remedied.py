@@ -22,7 +22,7 @@ from tests.support.peers import Peer, Tool
 
 FILE = "encryption.yaml"
 
-pytestmark = [pytest.mark.kubernetes, pytest.mark.timeout(900)]
+pytestmark = pytest.mark.timeout(900)
 
 
 def test_after_the_remedy_the_audit_is_clean(newest_peer: Peer, kubernetes: Tool, tmp_path: Path) -> None:

@@ -30,8 +30,6 @@ from tests.support.peers import Peer, Tool
 
 LARGE_OBJECTS = 800
 
-pytestmark = pytest.mark.kubernetes
-
 
 @pytest.mark.parametrize("version", VERSIONS)
 def test_objects_come_back_and_informers_list_again(version: str, kubernetes: Tool, tmp_path: Path) -> None:

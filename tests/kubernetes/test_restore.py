@@ -30,7 +30,7 @@ Json = dict[str, Any]
 GROUP = "shop.example.com"
 POD = {"containers": [{"name": "main", "image": "registry.example.com/shop:1"}]}
 
-pytestmark = [pytest.mark.kubernetes, pytest.mark.timeout(900)]
+pytestmark = pytest.mark.timeout(900)
 
 
 class Cluster(ClusterCli):

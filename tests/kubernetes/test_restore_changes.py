@@ -22,7 +22,7 @@ from tests.support.kubernetes_cli import ClusterCli
 from tests.support.operator_cluster import FOREIGN_FINALIZER, FastControlPlane, Json, wait_for
 from tests.support.peers import Tool
 
-pytestmark = [pytest.mark.kubernetes, pytest.mark.timeout(900)]
+pytestmark = pytest.mark.timeout(900)
 
 PREFIX = "custom"
 CLAIM = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}

@@ -34,7 +34,7 @@ from tests.support.kubernetes_cli import ClusterCli
 from tests.support.operator_cluster import GITOPS, SHOP, FastControlPlane, Json, Name, OperatorCluster, wait_for
 from tests.support.peers import Tool
 
-pytestmark = [pytest.mark.kubernetes, pytest.mark.timeout(900)]
+pytestmark = pytest.mark.timeout(900)
 
 State = dict[Name, Json]
 CASES, CHANGES = 200, 100

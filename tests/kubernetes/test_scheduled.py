@@ -29,8 +29,6 @@ NODES: dict[str, tuple[dict[str, str], list[tuple[str, str]]]] = {
     "tainted": ({f"{ROLE}/control-plane": ""}, [("dedicated", NO_SCHEDULE)]),
 }
 
-pytestmark = pytest.mark.kubernetes
-
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:

@@ -19,8 +19,6 @@ from tests.support.peers import Tool
 from tests.support.recoveries import save
 from tests.support.three_hosts import Hosts, joining, recover
 
-pytestmark = pytest.mark.kubernetes
-
 
 def api_of(plane: ControlPlane) -> KubernetesApi:
     return KubernetesApi(plane.ports.api_server, plane.path(PKI) / "ca.crt")

@@ -20,7 +20,7 @@ from tests.support.peers import Peer, Tool
 
 PODS = "/api/v1/namespaces/default/pods"
 
-pytestmark = [pytest.mark.kubernetes, pytest.mark.timeout(600)]
+pytestmark = pytest.mark.timeout(600)
 
 
 def test_deployment_replica_set_pod_scheduler_kubelet(newest_peer: Peer, kubernetes: Tool, tmp_path: Path) -> None:

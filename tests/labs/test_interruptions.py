@@ -5,12 +5,9 @@ from __future__ import annotations
 import json
 from pathlib import Path
 
-import pytest
-
 from tests.support.ordinary_user import OrdinaryUser
 
 
-@pytest.mark.labs
 def test_a_lab_goes_on_after_every_interruption(learner: OrdinaryUser) -> None:
     done = learner.run(str(Path(__file__).with_name("interrupt.py")))
     assert done.returncode == 0, done.stderr

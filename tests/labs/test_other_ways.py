@@ -12,7 +12,6 @@ from tests.support import peers
 from tests.support.ordinary_user import OrdinaryUser
 
 
-@pytest.mark.labs
 @pytest.mark.parametrize(("lab", "kind"), [*((each, "room") for each in NAMES), ("friday", "fence")])
 def test_a_lab_is_solved_by_other_means_too(lab: str, kind: str, learner: OrdinaryUser) -> None:
     etcd = learner.peer(peers.newest())

@@ -10,6 +10,7 @@ import pytest
 from backstay.lab.quiz import choose, read_questions
 from tests.support import peers
 from tests.support.ordinary_user import OrdinaryUser
+from tests.support.sampling import also_in_integration
 
 ANSWERER = Path(__file__).with_name("answer_quiz.py")
 *OTHERS, QUICK = ("backstay", *peers.VERSIONS)
@@ -18,7 +19,7 @@ SAID = {1: "2 and 1", 3: "No, a majority has it", 17: "1.5 MiB", 31: "it goes on
 WRONG = {1: "1 and 2", 3: "yes", 17: "1 MiB", 31: "it stops", 38: "8", 39: "no, yes"}
 
 
-@pytest.mark.parametrize("who", [QUICK, *(pytest.param(each, marks=pytest.mark.labs) for each in OTHERS)])
+@pytest.mark.parametrize("who", also_in_integration([QUICK, *OTHERS], 1))
 def test_right_answers_count_and_the_quiz_tells_the_truth(who: str, learner: OrdinaryUser) -> None:
     etcd = who if who == "backstay" else str(learner.peer(peers.peer(who)))
     done = learner.run(str(ANSWERER), etcd)
@@ -29,6 +30,7 @@ def test_right_answers_count_and_the_quiz_tells_the_truth(who: str, learner: Ord
         assert result["is_right"], result
 
 
+@pytest.mark.integration
 def test_there_are_forty_questions_and_more_and_words_are_judged() -> None:
     questions = {each.number: each for each in read_questions()}
     assert len(questions) >= 40
@@ -37,6 +39,7 @@ def test_there_are_forty_questions_and_more_and_words_are_judged() -> None:
         assert not questions[number].accepts(WRONG[number]), WRONG[number]
 
 
+@pytest.mark.integration
 def test_wrongly_answered_questions_are_asked_first() -> None:
     questions = read_questions(7)
     streaks = {str(each.number): 1 for each in questions} | {str(questions[3].number): 0}

@@ -13,7 +13,6 @@ from tests.support.ordinary_user import OrdinaryUser
 TYPED = 15
 
 
-@pytest.mark.labs
 @pytest.mark.parametrize("kind", ["fence", "room"])
 def test_no_real_cluster_is_reached(kind: str, learner: OrdinaryUser) -> None:
     etcd = learner.peer(peers.newest())

@@ -10,13 +10,13 @@ from backstay.lab.definition import NAMES
 from tests.support import peers
 from tests.support.ordinary_user import OrdinaryUser
 
-IN_EVERY_RUN = (("namespace", "etcd"), ("exam", "backstay"), ("quota", "etcd"))
+IN_INTEGRATION = (("namespace", "etcd"), ("exam", "backstay"), ("quota", "etcd"))
 
 
 @pytest.mark.parametrize(
     ("lab", "tools"),
     [
-        pytest.param(lab, tools, marks=[] if (lab, tools) in IN_EVERY_RUN else [pytest.mark.labs])
+        pytest.param(lab, tools, marks=[pytest.mark.integration] if (lab, tools) in IN_INTEGRATION else [])
         for lab in NAMES
         for tools in ("etcd", "backstay")
     ],

@@ -14,7 +14,6 @@ from tests.support.ordinary_user import OrdinaryUser
 TAKER = Path(__file__).with_name("take_wrong_turns.py")
 
 
-@pytest.mark.labs
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize("lab", NAMES)
 def test_the_judge_names_the_wrong_turn(lab: str, learner: OrdinaryUser) -> None:

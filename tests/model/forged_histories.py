@@ -49,7 +49,7 @@ from tests.support.repository_histories import step
 from tests.support.sample_repository import Cluster, SampleRepository
 
 HISTORIES = 40
-"""How many `make test` runs; `make soak` continues from there."""
+"""How many `make test-integration` runs; `make soak` continues from there."""
 THIEVES = ("host", "maintainer", "revoked")
 _MAINTAINER, _REVOKED = SigningKey(b"\1" * 32), SigningKey(b"\2" * 32)
 _REFUSALS = (errors.RETENTION_REFUSED, errors.SIGNING_KEY_INVALID, errors.POINT_NOT_EXPIRED)

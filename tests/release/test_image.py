@@ -34,8 +34,6 @@ from tools.image.layout import unpack_layout
 from tools.peers.sources import Unavailable, download_debian
 from tools.setup_environment import native_cache
 
-pytestmark = pytest.mark.release
-
 CONFIGURATION = f"""
 [repositories.near]
 location = "file:///srv/backups"

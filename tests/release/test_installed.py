@@ -29,8 +29,6 @@ from tools.release.compilers import install_compilers
 from tools.release.names import ROOT
 from tools.tar_files import extract_all
 
-pytestmark = pytest.mark.release
-
 
 @pytest.fixture(scope="module")
 def etcd(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EtcdProcess]:

@@ -8,7 +8,6 @@ from backstay.policy.tiers import BUILT_IN
 from tests.support.automation_promises import check_life, outages_of
 from tests.support.days import DAY, SimulatedClock
 
-pytestmark = pytest.mark.soak
 END = 90 * DAY
 
 

@@ -14,21 +14,18 @@ from tests.support.peers import Peer
 MANY = 40
 
 
-@pytest.mark.soak
-@pytest.mark.timeout(7200)
+@pytest.mark.parametrize("seed", range(2, MANY))
 @pytest.mark.parametrize("release", [*peers.VERSIONS, EMBEDDED])
 def test_every_point_of_many_lives_answers_as_its_source_did(
     release: str,
+    seed: int,
     start_etcd: StartEtcd,
     start_backstay: StartEtcd,
     newest_peer: Peer,
     tmp_path: Path,
     capsys: pytest.CaptureFixture[str],
 ) -> None:
-    for seed in range(2, MANY):
-        place = tmp_path / str(seed)
-        place.mkdir()
-        if release == EMBEDDED:
-            play(release, start_backstay, newest_peer, seed, place, capsys)
-        else:
-            play(release, start_etcd, peers.peer(release), seed, place, capsys)
+    if release == EMBEDDED:
+        play(release, start_backstay, newest_peer, seed, tmp_path, capsys)
+    else:
+        play(release, start_etcd, peers.peer(release), seed, tmp_path, capsys)

@@ -10,8 +10,7 @@ from tests.support.broken_control_plane import BrokenControlPlane, broken, conte
 
 __all__ = ["broken"]
 
-pytestmark = pytest.mark.soak
 
-
-def test_a_host_is_recovered_once_and_a_killed_recovery_goes_on(broken: BrokenControlPlane) -> None:
-    contend(broken, random.Random(7), pairs=200, kills=200)
+@pytest.mark.parametrize("seed", range(7, 27))
+def test_a_host_is_recovered_once_and_a_killed_recovery_goes_on(broken: BrokenControlPlane, seed: int) -> None:
+    contend(broken, random.Random(seed), pairs=10, kills=10)

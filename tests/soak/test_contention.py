@@ -6,11 +6,10 @@ import pytest
 
 from tests.support.contended_commands import NAMES, contended
 
-pytestmark = pytest.mark.soak
 
-
+@pytest.mark.parametrize("seed", range(7, 17))
 @pytest.mark.parametrize("name", NAMES)
 def test_one_of_two_succeeds_and_a_killed_one_leaves_the_old_state_or_the_whole_result(
-    name: str, tmp_path_factory: pytest.TempPathFactory
+    name: str, seed: int, tmp_path_factory: pytest.TempPathFactory
 ) -> None:
-    contended(name, 200, 200, 7, tmp_path_factory.mktemp("contending"))
+    contended(name, 20, 20, seed, tmp_path_factory.mktemp("contending"))

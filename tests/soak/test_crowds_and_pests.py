@@ -49,7 +49,6 @@ def as_many_files_as_may_be() -> Iterator[None]:
         resource.setrlimit(resource.RLIMIT_NOFILE, (soft, hard))
 
 
-@pytest.mark.soak
 def test_ten_thousand_silent_clients_cost_little(newest_peer: Peer, start_backstay: StartEtcd) -> None:
     with as_many_files_as_may_be(), ExitStack() as stack:
         server = start_backstay(newest_peer)
@@ -81,7 +80,6 @@ def calls_without_end(kind: str) -> Iterator[bytes]:
         yield b"".join(piece)
 
 
-@pytest.mark.soak
 @pytest.mark.parametrize("kind", ["resets", "unread answers", "pings", "half frames", "half messages", "open calls"])
 def test_a_flooding_client_does_not_harm_other_clients(newest_peer: Peer, start_backstay: StartEtcd, kind: str) -> None:
     server = start_backstay(newest_peer)

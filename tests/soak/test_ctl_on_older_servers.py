@@ -1,4 +1,4 @@
-"""`backstay ctl` says of an etcd 3.4, 3.5 or 3.6 what etcdctl 3.7.3 says of it; `make test` compares them on 3.7.3."""
+"""`backstay ctl` says of an etcd 3.4, 3.5 or 3.6 what etcdctl 3.7.3 says of it; `tests/compat` compares them on 3.7.3."""
 
 from __future__ import annotations
 
@@ -8,8 +8,6 @@ import pytest
 
 from tests.compat.etcdctl_script import STEPS_WITH_GROWTH, Step
 from tests.support.ctl_comparison import both_tools
-
-pytestmark = pytest.mark.soak
 
 
 @pytest.mark.parametrize("version", ("3.4.23", "3.5.35", "3.6.16"))

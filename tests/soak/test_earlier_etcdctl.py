@@ -1,4 +1,4 @@
-"""Earlier releases of etcdctl replay the whole script too: see the test in compat for the newest."""
+"""Earlier releases of etcdctl replay the whole script too: see the test in smoke for the newest."""
 
 from __future__ import annotations
 
@@ -9,8 +9,6 @@ import pytest
 from tests.compat.etcdctl_script import STEPS
 from tests.support import peers
 from tests.support.etcdctl_comparison import RELEASES, compare
-
-pytestmark = pytest.mark.soak
 
 
 @pytest.mark.parametrize("release", RELEASES[:-1])

@@ -6,7 +6,6 @@ import os
 from pathlib import Path
 
 import grpc
-import pytest
 
 from backstay.etcd.pb import election_pb2 as election
 from backstay.etcd.pb import rpc_pb2 as rpc
@@ -44,7 +43,6 @@ def campaign(channel: grpc.Channel, number: int) -> None:
     call(election.CampaignRequest(name=b"house-%d" % number, lease=LEASE, value=MARKER), timeout=wire.SECONDS)
 
 
-@pytest.mark.soak
 def test_no_file_of_a_killed_store_has_a_plain_value(tmp_path: Path) -> None:
     data, file = tmp_path / "data", tmp_path / "keys"
     file.write_text(new_key_file(os.urandom(32)))

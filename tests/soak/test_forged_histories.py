@@ -8,7 +8,6 @@ import pytest
 
 from tests.model.forged_histories import HISTORIES, forged_history
 
-pytestmark = pytest.mark.soak
 TOGETHER = 100
 
 

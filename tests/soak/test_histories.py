@@ -11,7 +11,6 @@ from tests.support.peers import Peer
 ROUNDS = 20
 
 
-@pytest.mark.soak
 @pytest.mark.parametrize("seed", range(100, 120))
 def test_random_histories_agree(etcd_peer: Peer, start_etcd: StartEtcd, seed: int) -> None:
     done = run_history(start_etcd(etcd_peer), seed, ROUNDS, restart_after=seed % ROUNDS)

@@ -1,20 +1,18 @@
-"""Hostile values for everything above the decoder of Kubernetes objects: ten minutes of them, from new seeds every day."""
+"""Hostile values for everything above the decoder of Kubernetes objects: ten minutes of them, from the seed of the run."""
 
 from __future__ import annotations
 
 import subprocess
 import sys
-from datetime import UTC, datetime
 
 import pytest
 
-SECONDS = 600
+PARTS, SECONDS = 10, 60
 
 
-@pytest.mark.soak
-@pytest.mark.timeout(SECONDS + 120)
-def test_no_stored_value_crashes_a_printer() -> None:
-    seed = datetime.now(UTC).toordinal() * 1000
+@pytest.mark.parametrize("part", range(PARTS))
+def test_no_stored_value_crashes_a_printer(part: int, pytestconfig: pytest.Config) -> None:
+    seed = (pytestconfig.getoption("--seed") * PARTS + part) * 1000
     ended = subprocess.run(
         [sys.executable, "-m", "tests.support.kubernetes_fuzz", "--seconds", str(SECONDS), "--seed", str(seed)],
         capture_output=True, text=True, check=False,

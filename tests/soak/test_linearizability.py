@@ -11,7 +11,6 @@ from tests.support.linearizability_server import server_for
 from tests.support.peers import Peer
 
 
-@pytest.mark.soak
 @pytest.mark.parametrize("seed", range(1_000, 1_100))
 def test_a_killed_server_loses_nothing(newest_peer: Peer, tmp_path: Path, seed: int) -> None:
     assert problems_of_history(server_for(seed, newest_peer, tmp_path / "data"), seed) == []

@@ -9,8 +9,6 @@ import pytest
 
 from tests.support.maintained_histories import HISTORIES, maintained_history
 
-pytestmark = pytest.mark.soak
-
 
 @pytest.mark.parametrize("seed", range(HISTORIES, HISTORIES + 300))
 def test_every_kept_backup_restores_the_clusters_state(seed: int, tmp_path: Path) -> None:

@@ -9,8 +9,6 @@ import pytest
 from tests.support.adopted_log import cut_the_power
 from tests.support.peers import Peer
 
-pytestmark = pytest.mark.soak
-
 
 @pytest.mark.parametrize("number", range(10))
 def test_no_acknowledged_write_is_missing(etcd_peer: Peer, number: int, tmp_path: Path) -> None:

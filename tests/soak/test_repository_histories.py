@@ -8,11 +8,10 @@ import pytest
 
 from tests.support.repository_histories import HISTORIES, check_history
 
-MANY = 5_000
+MANY, TOGETHER = 5_000, 100
 
 
-@pytest.mark.soak
-@pytest.mark.timeout(7200)
-def test_every_backup_of_thousands_of_histories_is_restored(tmp_path: Path) -> None:
-    for seed in range(HISTORIES, MANY):
+@pytest.mark.parametrize("first", range(HISTORIES, MANY, TOGETHER))
+def test_every_backup_of_thousands_of_histories_is_restored(first: int, tmp_path: Path) -> None:
+    for seed in range(first, first + TOGETHER):
         check_history(seed, tmp_path)

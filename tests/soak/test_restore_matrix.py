@@ -1,6 +1,6 @@
 """Every golden snapshot on every release, one member and three, with and without bump: the full product.
 
-`tests/compat/test_restore_on_real_etcd.py` runs a covering set of it in CI.
+`tests/formats/test_restore_on_real_etcd.py` runs a covering set of it in CI.
 """
 
 from __future__ import annotations
@@ -16,8 +16,6 @@ from tests.support.peers import Peer
 from tests.support.restore_checks import BUMPED, KEPT, check_one_member, check_three_members
 
 CHANGES = [pytest.param(KEPT, id="kept"), pytest.param(BUMPED, id="bumped")]
-
-pytestmark = pytest.mark.soak
 
 
 @pytest.mark.parametrize("source", golden.VERSIONS)

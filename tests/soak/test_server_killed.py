@@ -4,12 +4,9 @@ from __future__ import annotations
 
 from pathlib import Path
 
-import pytest
-
 from tests.support.killed_server import kill_again_and_again
 from tests.support.peers import Peer
 
 
-@pytest.mark.soak
 def test_a_server_killed_while_it_writes_and_checkpoints_loses_nothing(newest_peer: Peer, tmp_path: Path) -> None:
     kill_again_and_again(newest_peer, tmp_path, rounds=17, seed=2)

@@ -41,7 +41,6 @@ def watch(server: EtcdProcess, stack: ExitStack) -> Any:
     return call
 
 
-@pytest.mark.soak
 @pytest.mark.parametrize("start", ["start_backstay", "start_etcd"])
 def test_watchers_that_read_late_get_everything_once_and_cost_no_memory(
     newest_peer: Peer, start: str, request: pytest.FixtureRequest

@@ -102,4 +102,4 @@ def contend(broken: BrokenControlPlane, chance: random.Random, *, pairs: int = 0
 def recovering(broken: BrokenControlPlane, late_seconds: float) -> subprocess.Popen[bytes]:
     """A recovery in a process of its own that plans at once, and begins a little later."""
     words = [broken.plane.root, broken.snapshot, broken.peer.etcd, broken.peer.version, 0, late_seconds]
-    return subprocess.Popen([sys.executable, "-m", "tests.crash.recover_then_die", *map(str, words)], cwd=REPOSITORY)
+    return subprocess.Popen([sys.executable, "-m", "tests.recovery.recover_then_die", *map(str, words)], cwd=REPOSITORY)

@@ -1,4 +1,4 @@
-"""The reasons why etcd does not start, each as a way to break a host: the rows of `tests/compat/test_doctor_causes.py`."""
+"""The reasons why etcd does not start, each as a way to break a host: the rows of `tests/recovery/test_doctor_causes.py`."""
 
 from __future__ import annotations
 

@@ -302,25 +302,14 @@ def elections(peer: Peer, place: Path) -> Iterator[Elections]:
         yield hosts
 
 
-def elect(place: Path, *, runs: int, together: int = 1, seed: int = 1) -> Counter[str]:
-    """Do so many runs in several processes, each with a network of its own; gives how they ended."""
-    started = []
-    for number in range(together):
-        (place / str(number)).mkdir()
-        share = len(range(number, runs, together))
-        words = [str(word) for word in (peers.newest().version, seed + number * runs, share, place / str(number))]
-        line = [*NETWORK, sys.executable, "-m", __name__, *words]
-        started.append(subprocess.Popen(line, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True))
-    counts = Counter[str]()
-    problems = []
-    for process in started:
-        out, err = process.communicate()
-        if process.returncode == 0:
-            counts.update(json.loads(out))
-        else:
-            problems.append(err)
-    assert not problems, "\n".join(problems)
-    return counts
+def elect(place: Path, *, runs: int, seed: int) -> Counter[str]:
+    """Do so many runs in a process with a network of its own; gives how they ended."""
+    words = [str(word) for word in (peers.newest().version, seed, runs, place)]
+    done = subprocess.run(
+        [*NETWORK, sys.executable, "-m", __name__, *words], capture_output=True, text=True, check=False
+    )
+    assert done.returncode == 0, done.stderr
+    return Counter(json.loads(done.stdout))
 
 
 def main(version: str, seed: str, runs: str, place: str) -> None:

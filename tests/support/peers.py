@@ -1,16 +1,18 @@
 """The real etcds and other servers (tools) that tests run against: what `make peers` installed, and what is missing.
 
-Tests take the fixture `etcd_peer` (every release) or `newest_peer` (one), or call `peer("3.5.35")`; for another server
+Tests take the fixture `etcd_peer` (`each_release`) or `newest_peer` (one), or call `peer("3.5.35")`; for another server
 they call `tool("sshd")`. What is not there skips the test with `NOT_FOUND` and the recorded reason; `conftest` counts
 those for the summary.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from functools import cache
+from itertools import takewhile
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -19,6 +21,9 @@ from tools.peers.catalogue import PeerRelease
 
 NOT_FOUND = "peer not found: "
 VERSIONS = tuple(release.version for release in catalogue.wanted() if release.is_etcd)
+
+permitted: tuple[str, ...] | None = None
+"""The peers that the suite of the running test installs; None if it installs all."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -88,8 +93,28 @@ def locate(key: str) -> tuple[PeerRelease, Path] | str:
     return release, place
 
 
+def require_permitted(key: str) -> None:
+    """Fail if the suite does not install this peer. Otherwise the test would pass only where another suite has run before."""
+    if permitted is not None and key not in permitted and not (key in VERSIONS and not is_older(key)):
+        pytest.fail(f"the suite of this test does not install {key}: move the test, or see tools/suites.py")
+
+
+@cache
+def is_older(version: str) -> bool:
+    """Whether a newer release of etcd is here."""
+    directory = catalogue.cache_directory()
+    newer = takewhile(lambda release: release.version != version, catalogue.newest_first(catalogue.wanted()))
+    return any(not catalogue.absence(release, catalogue.place(release, directory)) for release in newer)
+
+
+def each_release(versions: Sequence[str] = VERSIONS) -> list[Any]:
+    """Releases of etcd as parameters of a test. The older ones wait for `make soak`, except in `tests/formats`."""
+    return [pytest.param(each, marks=[pytest.mark.older_etcd] if is_older(each) else []) for each in versions]
+
+
 def peer(version: str) -> Peer:
     """The peer of a version; skips the running test when it is not here."""
+    require_permitted(version)
     found = find(version)
     if isinstance(found, str):
         pytest.skip(f"{NOT_FOUND}etcd {version}: {found}")
@@ -98,6 +123,7 @@ def peer(version: str) -> Peer:
 
 def tool(name: str) -> Tool:
     """The tool of a name; skips the running test when it is not here."""
+    require_permitted(name)
     found = find_tool(name)
     if isinstance(found, str):
         pytest.skip(f"{NOT_FOUND}{name}: {found}")
@@ -106,8 +132,8 @@ def tool(name: str) -> Tool:
 
 def newest() -> Peer:
     """The newest release that is here; skips the running test when there is none."""
-    for version in sorted(VERSIONS, key=lambda v: [int(part) for part in v.split(".")], reverse=True):
-        found = find(version)
+    for release in catalogue.newest_first(catalogue.wanted()):
+        found = find(release.version)
         if isinstance(found, Peer):
             return found
     pytest.skip(f"{NOT_FOUND}any etcd: `make peers` installs them")

@@ -1,11 +1,11 @@
-"""A part of a long proof for `make test`, the whole for `make soak`.
+"""A part of a long proof for its own suite, the whole for `make soak`.
 
     def test_every_flipped_byte_is_found(sample: Sample) -> None:
         for place in sample(range(len(data)), 5):              # every fifth byte, or every byte
 
     @pytest.mark.parametrize("seed", few(range(8), 2))         # two seeds, or eight
 
-A sample is the same in every run, so that a failure comes back.
+A sample is the same in every run, so that a failure comes back. Only generated cases are sampled: written ones all run.
 """
 
 from __future__ import annotations
@@ -35,5 +35,10 @@ def all_of(cases: Sequence[Case], count: int) -> Sequence[Case]:
 
 
 def few(values: Sequence[Any], count: int) -> list[Any]:
-    """Parameters of which `make test` runs the first `count`, and `make soak` the others."""
+    """Generated parameters, of which the test's own suite runs the first `count`, and `make soak` the others."""
     return [*values[:count], *(pytest.param(each, marks=pytest.mark.soak) for each in values[count:])]
+
+
+def also_in_integration(values: Sequence[Any], count: int) -> list[Any]:
+    """Parameters of a recovery or a lab. Its own suite runs all, and `make test-integration` also runs the first `count`."""
+    return [*(pytest.param(each, marks=pytest.mark.integration) for each in values[:count]), *values[count:]]

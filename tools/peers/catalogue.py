@@ -135,11 +135,12 @@ def cache_directory(environment: Mapping[str, str] = os.environ) -> Path:
     return Path(base).expanduser().absolute() / "backstay" / "peers"
 
 
-def newest(releases: tuple[PeerRelease, ...]) -> PeerRelease:
-    """The newest etcd of them."""
-    return max(
+def newest_first(releases: tuple[PeerRelease, ...]) -> list[PeerRelease]:
+    """The releases of etcd among them."""
+    return sorted(
         (release for release in releases if release.is_etcd),
         key=lambda release: [int(part) for part in release.version.split(".")],
+        reverse=True,
     )
 
 

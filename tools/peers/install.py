@@ -15,7 +15,7 @@ import shutil
 import sys
 import tempfile
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -31,14 +31,17 @@ EXPECTED = {
     "conda": "half a minute",
 }
 NEWEST = "newest"
+NOT_YET = "not asked for; `make peers` installs it"
 ON_DEMAND = "not asked for; `make peers-kubernetes` installs it"
 
 
 def main(arguments: list[str]) -> int:
-    """Install what is missing and print the table; the arguments, if any, name the only ones wanted, `newest` the newest etcd."""
+    """Install what is missing and print the table. The arguments, if any, name the only peers to install.
+
+    `newest` stands for the newest etcd that this machine can provide.
+    """
     releases = catalogue.wanted()
-    arguments = [catalogue.newest(releases).key if each == NEWEST else each for each in arguments]
-    unknown = set(arguments) - {release.key for release in releases}
+    unknown = set(arguments) - {NEWEST, *(release.key for release in releases)}
     if unknown:
         sys.stderr.write(f"peers: not in versions.toml: {', '.join(sorted(unknown))}\n")
         return 2
@@ -50,16 +53,15 @@ def main(arguments: list[str]) -> int:
         return 1
     with only_one(cache):
         earlier = catalogue.recorded_reasons(cache)
-        results = []
-        for release in releases:
-            if not is_wanted(release, arguments):
-                reason = catalogue.fault(release, catalogue.place(release, cache))
-                reason = reason and earlier.get(release.key, ON_DEMAND if release.is_on_demand else reason)
-                results.append(Installed(release.key, catalogue.place(release, cache), reason))
-            else:
-                results.append(install(release, cache))
-        catalogue.write_report(cache, results)
-    for release, result in zip(releases, results, strict=True):
+        results = {release.key: install(release, cache) for release in releases if is_wanted(release, arguments)}
+        for release in catalogue.newest_first(releases) if NEWEST in arguments else ():
+            results[release.key] = install(release, cache)
+            if results[release.key].ready:
+                break
+        others = [left_alone(release, cache, earlier) for release in releases if release.key not in results]
+        catalogue.write_report(cache, [*results.values(), *others])
+    for release in (release for release in releases if release.key in results):
+        result = results[release.key]
         state, detail = ("ready", str(result.path)) if result.ready else ("missing", result.reason)
         say(f"  {release.label:<16} {state:<8} {detail}")
     return 0
@@ -68,6 +70,15 @@ def main(arguments: list[str]) -> int:
 def is_wanted(release: PeerRelease, named: list[str]) -> bool:
     """Whether this run installs `release`: without names, all but the dear ones."""
     return release.key in named if named else not release.is_on_demand
+
+
+def left_alone(release: PeerRelease, cache: Path, earlier: Mapping[str, str]) -> Installed:
+    """The state of a release that this run does not install. `earlier` has the reasons of the last run."""
+    directory = catalogue.place(release, cache)
+    reason = catalogue.absence(release, directory)
+    return Installed(
+        release.key, directory, reason and earlier.get(release.key, ON_DEMAND if release.is_on_demand else NOT_YET)
+    )
 
 
 def install(release: PeerRelease, cache: Path) -> Installed:

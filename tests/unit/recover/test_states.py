@@ -1,6 +1,6 @@
 """A recovery stops nothing that could not start again, and is taken back from every state in which it can stop.
 
-Nothing runs here: what is looked at is the files. `tests/crash/test_recover_killed.py` does it with a real control plane.
+Nothing runs here: what is looked at is the files. `tests/recovery/test_recover_killed.py` does it with a real control plane.
 """
 
 from __future__ import annotations

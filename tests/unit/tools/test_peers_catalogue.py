@@ -149,7 +149,7 @@ def test_the_last_error_line_of_a_failed_program_is_the_reason(tmp_path: Path) -
 
 def test_the_newest_etcd_is_found_by_number_and_tools_do_not_count() -> None:
     releases = catalogue.wanted()
-    newest = catalogue.newest(releases)
+    newest = catalogue.newest_first(releases)[0]
     assert newest.is_etcd
     assert all(
         [int(n) for n in each.version.split(".")] <= [int(n) for n in newest.version.split(".")]

@@ -1,0 +1,119 @@
+"""docs/guide/upgrade.md: hosts go from a released version to this one, work with both at the same time, and go back."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from backstay import connect
+from backstay.cli.app import run
+from backstay.testing import Etcd
+from tests.support.released_program import RELEASES, ReleasedProgram
+
+CONFIGURATION = """
+state_dir = "{root}/{host}"
+
+[repositories.near]
+location = "{root}/near"
+
+[clusters.prod]
+endpoints = ["{endpoint}"]
+tier = "critical"
+repositories = ["near"]
+"""
+
+
+class Hosts:
+    """Two hosts that back up one cluster to one repository. `old` and `new` are the commands of both releases."""
+
+    def __init__(self, root: Path, old: ReleasedProgram, capsys: pytest.CaptureFixture[str]) -> None:
+        self.root, self.old, self._capsys = root, old, capsys
+        self.repository, self.identity, self._kit = root / "near", root / "operator.key", root / "kit"
+
+    def new(self, *words: object, status: int = 0) -> str:
+        found = run([str(each) for each in words], {"HOME": str(self.root), "TMPDIR": str(self.root)})
+        printed = self._capsys.readouterr()
+        assert found == status, printed.out + printed.err
+        return printed.out
+
+    def configuration(self, host: str, endpoint: str) -> Path:
+        path = self.root / f"{host}.toml"
+        path.write_text(CONFIGURATION.format(root=self.root, host=host, endpoint=endpoint))
+        return path
+
+    def found(self) -> None:
+        """Create the repository with the old release, and admit the second host."""
+        keys = ("--new-identity", self.identity, "--recovery-kit", self._kit)
+        self.old("init", self.repository, "--state-dir", self.root / "first", *keys)
+        self.old(
+            "admit", self.repository, "--state-dir", self.root / "second", "--root-key", self._kit, "--writer", "second"
+        )
+
+
+@pytest.fixture(params=RELEASES[:-1])
+def hosts(request: pytest.FixtureRequest, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> Iterator[Hosts]:
+    settings = {"HOME": str(tmp_path), "TMPDIR": str(tmp_path)}
+    with ReleasedProgram(request.param, tmp_path / "released", settings) as old:
+        yield Hosts(tmp_path, old, capsys)
+
+
+def test_hosts_of_both_releases_share_a_repository_and_any_host_goes_back(hosts: Hosts) -> None:
+    hosts.found()
+    with Etcd(in_process=True) as etcd, connect(etcd.endpoint) as client:
+        first, second = (hosts.configuration(host, etcd.endpoint) for host in ("first", "second"))
+
+        def backup(program: Any, configuration: Path, value: str) -> Any:
+            """Write a key, and back it up; the second backup of a host is small, because it remembers the first."""
+            client.put("a", value)
+            state = ("--state-dir", hosts.root / configuration.stem)
+            wish = ("--cluster", "prod", "--endpoints", etcd.endpoint)
+            return json.loads(program("backup", hosts.repository, *state, *wish, "-o", "json"))
+
+        assert json.loads(hosts.old("run", "--once", "--config", first, "-o", "json"))["copies"]
+        backup(hosts.old, second, "1")
+        # The first host is upgraded. It continues what the old release has begun, and so does the other one.
+        assert json.loads(hosts.new("run", "--once", "--config", first, "-o", "json"))["due"] == {}
+        made = [backup(hosts.new, first, "2"), backup(hosts.old, second, "3"), backup(hosts.new, first, "4")]
+        assert not any(each["base"] for each in made)
+        # Both releases maintain, in either order.
+        for program, configuration in ((hosts.new, first), (hosts.old, second), (hosts.new, first)):
+            program("run", "--once", "--config", configuration, "--identity", hosts.identity)
+        # The first host goes back to the old release.
+        assert json.loads(hosts.old("run", "--once", "--config", first, "-o", "json"))["due"] == {}
+        last = backup(hosts.old, first, "5")
+        assert not last["base"]
+    for program in (hosts.old, hosts.new):
+        program("verify", hosts.repository, "--all", "--level", "rebuilt", "--identity", hosts.identity)
+    restored = [
+        json.loads(program("restore", hosts.repository, "--to", hosts.root / name, "-i", hosts.identity, "-o", "json"))
+        for name, program in (("old.db", hosts.old), ("new.db", hosts.new))
+    ]
+    assert restored[0]["sha256"] == restored[1]["sha256"]
+
+
+def test_a_store_is_served_by_the_new_release_and_by_the_old_one_again(hosts: Hosts) -> None:
+    place = hosts.root / "store"
+
+    def write(endpoint: str, who: str) -> None:
+        """Whoever serves the store has every earlier write, and takes new ones."""
+        with connect(endpoint) as client:
+            assert {name: value.text for name, value in client.get(prefix="who/").items()} == written
+            client.put(f"who/{who}", who)
+            client.put("often", who)
+            client.delete("often")
+            written[f"who/{who}"] = who
+
+    written: dict[str, str] = {}
+    with hosts.old.store(place) as endpoint:
+        write(endpoint, "released")
+    with Etcd(place, in_process=True) as etcd:
+        write(etcd.endpoint, "upgraded")
+    with hosts.old.store(place) as endpoint:
+        write(endpoint, "returned")
+    with Etcd(place, in_process=True) as etcd:
+        write(etcd.endpoint, "again")
+    assert len({program("hashkv", place, "-w", "json") for program in (hosts.old, hosts.new)}) == 1

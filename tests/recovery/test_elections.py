@@ -1,0 +1,23 @@
+"""Several administrators recover one cluster at once. Their network is cut, and their commands are killed at any step."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from tests.support.elections import elect
+from tests.support.sampling import few
+
+pytestmark = pytest.mark.integration
+
+RUNS = 4
+"""So many runs follow each other on the same hosts."""
+
+
+@pytest.mark.parametrize(
+    "seeds", few([range(1, 2), *(range(first, first + RUNS) for first in range(2, 202, RUNS))], 1), ids=str
+)
+def test_one_cluster_is_left_and_has_every_acknowledged_write(seeds: range, tmp_path: Path) -> None:
+    counts = elect(tmp_path, runs=len(seeds), seed=seeds.start)
+    assert counts["runs"] == counts["founded"] + counts["nothing was lost"] == len(seeds)

@@ -1,0 +1,178 @@
+"""`doctor --hosts` and `recover --hosts` on three real members, while a client on each host notes every acknowledged write."""
+
+from __future__ import annotations
+
+import itertools
+import shlex
+import shutil
+from pathlib import Path
+
+import pytest
+
+from tests.support import peers
+from tests.support.kubelet import ControlPlane
+from tests.support.laptop import Laptop
+from tests.support.protected_host import ProtectedHost
+from tests.support.recoveries import break_database, fill, save
+from tests.support.three_hosts import Hosts, killed, recover, refused
+from tests.support.writing_hosts import EVERYBODY, hosts, laptop, missing, writing
+
+__all__ = ["hosts", "laptop"]
+
+RAISED = 10**9
+
+
+def halt(plane: ControlPlane) -> None:
+    plane.kubelet.pause()
+    plane.kubelet.kill_all()
+
+
+def test_one_damaged_member_joins_while_the_others_serve(hosts: Hosts, laptop: Laptop) -> None:
+    with writing(hosts) as ledger:
+        assert laptop.error("recover", "--yes")["code"] == "cluster-healthy"
+        halt(hosts["cp2"])
+        break_database(hosts["cp2"])
+        hosts.power_on("cp2")
+        report = laptop.json("recover", "--yes")
+    assert [host["action"] for host in report["hosts"]] == ["keep", "join", "keep"]
+    assert (hosts.voters(), missing(hosts["cp2"], ledger)) == (EVERYBODY, set())
+    assert laptop.error("recover", "--rollback", "--yes")["code"] == "rollback-refused"
+    assert laptop.json("recover", "--resume")["joined"] == report["joined"]
+
+
+def test_silent_hosts_are_gone_only_if_a_person_says_so(hosts: Hosts, laptop: Laptop) -> None:
+    with writing(hosts) as ledger:
+        pass
+    hosts.same_everywhere()
+    for name in ("cp2", "cp3"):
+        halt(hosts[name])
+        (hosts[name].root / "unreachable").touch()
+    assert laptop.error("recover", "--yes")["code"] == "host-unreachable"
+    laptop.hosts = "cp1"
+    assert laptop.error("recover", "--yes")["code"] == "members-unaccounted"
+    laptop.hosts = "cp1,cp2,cp3"
+    report = laptop.json("recover", "--yes", "--gone", "cp2", "--gone", "cp3")
+    assert not report["recovered"]["lost_nothing"], "the lost hosts may have had more"
+    assert (hosts.voters(), missing(hosts["cp1"], ledger)) == (["cp1"], set())
+
+
+def test_a_mass_deletion_is_a_choice_and_a_second_administrator_is_refused(hosts: Hosts, laptop: Laptop) -> None:
+    with hosts["cp1"].client() as client:
+        client.kv.put(b"/stays", b"1")
+        client.kv.delete_range(b"/registry/", range_end=b"/registry0")
+    question = laptop.error("recover", "--yes")
+    (before,) = (shlex.split(part)[4:] for part in question["next"].split("`") if "--at" in part)
+    with laptop.start("recover", *before, "--cluster-name", "cp1") as first:
+        assert any(line.startswith("Loses") for line in first.stderr)
+        assert "another command with --hosts" in laptop.error("recover", "--yes")["what"]
+        assert "another command with --hosts" in refused(hosts["cp2"], "--stand-by")
+        out, err = first.communicate("y\n")
+    assert (first.returncode, "deleted, now back: 20" in out) == (0, True), err + out
+
+
+def test_the_key_goes_to_one_host_and_onto_no_disk(hosts: Hosts, laptop: Laptop, tmp_path: Path) -> None:
+    safe = ProtectedHost(hosts["cp1"], tmp_path / "safe")
+    safe.configure()
+    assert safe.run("backup", "near") == 0
+    back = ("recover", "--yes", "--from", safe.near, "--at", "latest", "--identity", safe.key)
+    assert laptop.error(*back[:-2])["code"] == "key-unavailable"
+    assert laptop.error(*back)["code"] == "cluster-healthy"
+    assert laptop.json(*back, "--cluster-name", "cp2")["recovered"]["keys"] == 20
+    (hosts["cp1"].root / "unreachable").touch()
+    assert "etcd still runs on cp1" in laptop.error("recover", "--rollback", "--gone", "cp1", "--yes")["what"]
+    secret = next(word for word in safe.key.read_text().split() if word.startswith("AGE-SECRET-KEY"))
+    assert sum(secret in laptop.sent_to(name) for name in EVERYBODY) == 1
+    files = (
+        path for plane in hosts for path in plane.root.rglob("*") if path.is_file() and path.stat().st_size < 1 << 20
+    )
+    assert [path for path in files if secret.encode() in path.read_bytes()] == []
+
+
+def test_an_api_server_on_another_host_is_restarted(hosts: Hosts, laptop: Laptop, tmp_path: Path) -> None:
+    snapshot = save(hosts["cp1"], tmp_path / "etcd.db")
+    api = ControlPlane(tmp_path / "api", peers.newest(), name="api")
+    shutil.copytree(hosts["cp1"].path("/etc/kubernetes/pki"), api.path("/etc/kubernetes/pki"), dirs_exist_ok=True)
+    (api.manifests / "etcd.yaml").unlink()
+    shutil.rmtree(api.data, ignore_errors=True)
+    api.path("/etc/kubernetes/pki/etcd").rename(api.path("/etc/kubernetes/pki/external"))
+    manifest = api.manifests / "kube-apiserver.yaml"
+    manifest.write_text(
+        manifest.read_text().replace(api.endpoint, hosts["cp1"].endpoint).replace("pki/etcd", "pki/external")
+    )
+    laptop.hosts += ",api"
+    with api:
+        api.wait_ready()
+        before = api.kubelet.process("kube-apiserver").pid
+        report = laptop.json("recover", "--yes", "--from", snapshot, "--cluster-name", "cp1")
+        assert report["hosts"][-1]["action"] == "restart-api-server"
+        assert api.kubelet.process("kube-apiserver").pid != before
+
+
+def test_a_host_of_another_cluster_is_refused(hosts: Hosts, laptop: Laptop, tmp_path: Path) -> None:
+    snapshot = save(hosts["cp1"], tmp_path / "etcd.db")
+    laptop.hosts += ",other"
+    with ControlPlane(tmp_path / "other", peers.newest(), name="other") as other:
+        other.wait_ready()
+        fill(other, 3)
+        assert (
+            laptop.error("recover", "--plan", "--from", f"cp1:{snapshot}")["what"] == "other belongs to another cluster"
+        )
+
+
+def test_a_second_accident_during_a_join_takes_a_new_plan(hosts: Hosts, laptop: Laptop) -> None:
+    for name in ("cp2", "cp3"):
+        halt(hosts[name])
+        break_database(hosts[name])
+        hosts.power_on(name)
+        if name == "cp2":
+            killed(hosts[name], "--join", hosts["cp1"].endpoint, after='"step":"add"')
+    assert laptop.json("recover", "--yes")["recovered"]["keys"] == 20
+    assert hosts.voters() == EVERYBODY
+
+
+def test_a_removed_member_is_not_called_rolled_back(hosts: Hosts, laptop: Laptop) -> None:
+    halt(hosts["cp3"])
+    laptop.hosts = "cp1,cp2"
+    assert laptop.json("recover", "--yes", "--gone", "cp3")["removed"] == ["cp3"]
+    assert laptop.error("recover", "--yes", "--rollback")["code"] == "rollback-refused"
+
+
+def test_a_recovery_that_was_undone_by_hand_is_not_resumed(laptop: Laptop, tmp_path: Path) -> None:
+    laptop.hosts = "cp1"
+    with Hosts(tmp_path, peers.newest(), 1) as hosts:
+        hosts.wait_ready()
+        fill(hosts["cp1"], 20)
+        laptop.json("recover", "--yes", "--from", save(hosts["cp1"], tmp_path / "etcd.db"), "--cluster-name", "cp1")
+        recover(hosts["cp1"], "--rollback")
+        assert laptop.error("recover", "--resume")["code"] == "recovery-absent"
+
+
+STEPS = ("cp2:join", "cp1:bootstrap", "cp3:stand_by", "cp2:store_plan", "cp3:join", "cp1:back_up", "cp3:record_event")
+STEPS_BACK = ("cp2:restore_old_state", "cp1:stop_new_member", "cp3:record_event")
+INTERRUPTIONS = list(itertools.product(("CUT", "KILL"), STEPS, ("--rollback", "--resume")))
+
+
+@pytest.mark.parametrize("interruption", INTERRUPTIONS, ids=" ".join)
+def test_an_interrupted_recovery_ends_with_one_cluster(
+    interruption: tuple[str, str, str], hosts: Hosts, laptop: Laptop, tmp_path: Path
+) -> None:
+    fault, step, way_out = interruption
+    snapshot = save(hosts["cp1"], tmp_path / "etcd.db")
+    with writing(hosts) as ledger:
+        interrupted = laptop.run(
+            "recover", "--yes", "--from", f"cp1:{snapshot}", "--cluster-name", "cp1", **{fault: step}
+        )
+        assert interrupted.returncode == (12 if fault == "CUT" else -9), interrupted.stderr
+        if way_out == "--rollback" and "store_plan" not in step:
+            again = STEPS_BACK[STEPS.index(step) % len(STEPS_BACK)]
+            assert laptop.run("recover", "--yes", way_out, **{fault: again}).returncode == interrupted.returncode
+        if way_out == "--resume" and "store_plan" in step:
+            assert laptop.error("recover", "--yes", way_out)["code"] == "cluster-healthy", "it has taken writes since"
+        laptop.json("recover", "--yes", way_out, "--cluster-name", "cp1")
+        hosts.wait_ready()
+    old, new = ([write for write in ledger if (write.revision > RAISED) == is_new] for is_new in (False, True))
+    if new:
+        begin, end = min(write.answered for write in new), max(write.sent for write in new)
+        assert [write for write in old if begin < write.sent and write.answered < end] == []
+    assert (hosts.same_everywhere().revision > RAISED) == (way_out == "--resume")
+    assert (hosts.voters(), missing(hosts["cp3"], new if way_out == "--resume" else old)) == (EVERYBODY, set())

@@ -1,0 +1,146 @@
+"""A large backup is planned from its manifest, and read only after the confirmation."""
+
+from __future__ import annotations
+
+import os
+import shutil
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from backstay import errors
+from backstay.recover.host import control_plane
+from backstay.recover.sources import unread_backup
+from tests.support.kubelet import DATA, MEMBER_NAME, ControlPlane
+from tests.support.peers import Peer
+from tests.support.protected_host import ProtectedHost
+from tests.support.recoveries import fill
+
+CONFIRMED = ("recover", "--yes", "--cluster-name", MEMBER_NAME)
+
+
+@pytest.fixture
+def host(
+    newest_peer: Peer, tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> Iterator[ProtectedHost]:
+    monkeypatch.setattr(unread_backup, "READ_AT_ONCE_BYTES", 0)
+    with ControlPlane(tmp_path / "host", newest_peer) as plane:
+        host = ProtectedHost(plane, tmp_path / "keys", capsys)
+        host.environment["PATH"] = str(newest_peer.etcd.parent)
+        host.configure(archives=False)
+        plane.wait_ready()
+        fill(plane, 20)
+        assert host.run("backup", "near") == 0, host.err
+        yield host
+
+
+def served(plane: ControlPlane) -> dict[bytes, bytes]:
+    with plane.client() as client:
+        return {item.key: item.value for item in client.kv.range(b"/", range_end=b"0").items}
+
+
+def empty_the_disk(plane: ControlPlane, *flags: str) -> None:
+    plane.kubelet.pause()
+    plane.kubelet.kill_all()
+    shutil.rmtree(plane.data / "member")
+    plane.write_manifest("etcd", plane.etcd_command(*flags))
+    plane.kubelet.go_on()
+    plane.wait_ready()
+
+
+@pytest.mark.integration
+def test_the_plan_says_what_it_would_say_after_reading_the_backup(
+    host: ProtectedHost, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    before = served(host.plane)
+    assert host.run("drill", "near") == 0, host.err
+    empty_the_disk(host.plane)
+    (host.plane.manifests / "kube-apiserver.yaml").unlink()  # now only the keys show that this is Kubernetes
+    host.plane.wait_for(lambda: host.plane.kubelet.process("kube-apiserver") is None, "the API server does not end")
+    unread = host.plan()
+    assert unread["is_of_kubernetes"]
+    assert "reading runs" not in host.err
+    with monkeypatch.context() as patch:
+        patch.setattr(unread_backup, "READ_AT_ONCE_BYTES", 1 << 30)
+        read = host.plan()
+        assert "reading runs" in host.err
+    for field in (
+        "source",
+        "revision_before",
+        "revision_after",
+        "changes",
+        "lasting_keys",
+        "compared",
+        "why_incomplete",
+    ):
+        assert unread[field] == read[field]
+    assert unread["sources"][0] == read["sources"][0]
+    assert [notice for notice in unread["notices"] if "not verified yet" not in notice] == read["notices"]
+    assert unread["is_timed_by_drill"]
+
+    left = host.plane.data.with_name("etcd.source-20200101T000000Z")
+    left.mkdir()
+    report = host.json(*CONFIRMED)
+    assert [line.split()[-1] for line in report["reminders"] if "unencrypted copy" in line] == [str(left)]
+    assert (report["proof"], report["keys"], report["lost_nothing"]) == ("quarantine", 20, False)
+    assert served(host.plane) == before
+    assert host.json("hold", "list", "near") == []
+
+
+@pytest.mark.integration
+def test_damage_that_shows_after_the_confirmation_leads_to_a_new_plan(host: ProtectedHost) -> None:
+    before = served(host.plane)
+    with host.plane.client() as client:
+        for number in range(12):
+            client.kv.put(b"/registry/secrets/default/%d" % number, os.urandom(1 << 20))
+    assert host.run("backup", "near") == 0, host.err
+    largest = max(host.near.rglob("*"), key=lambda path: path.stat().st_size)
+    largest.chmod(0o600)
+    with largest.open("r+b") as file:
+        file.seek(6 << 20)
+        file.write(bytes(100))
+    empty_the_disk(host.plane)
+
+    assert host.run(*CONFIRMED) == 0, host.err
+    assert "nothing was changed, and backstay plans again" in host.err
+    assert "has newer data" in host.err
+    assert served(host.plane) == before
+
+
+@pytest.mark.parametrize("flags", [(f"--wal-dir={DATA}/log",), ()], ids=len)
+def test_a_resume_needs_no_repository(
+    host: ProtectedHost, monkeypatch: pytest.MonkeyPatch, flags: tuple[str, ...]
+) -> None:
+    def fail(*_: Any) -> None:
+        raise errors.INPUT_OUTPUT.error("the disk has failed")
+
+    before = served(host.plane)
+    empty_the_disk(host.plane, *flags)
+    assert host.plan()["is_built"]
+    with monkeypatch.context() as patch:
+        patch.setattr(control_plane, "give_to_owner", fail)
+        assert host.run(*CONFIRMED) == errors.INPUT_OUTPUT.exit_status
+    shutil.rmtree(host.near)
+
+    assert host.run("recover", "--resume") == 0, host.err
+    assert served(host.plane) == before
+
+
+@pytest.mark.integration
+def test_a_backup_is_read_if_the_member_has_later_writes(host: ProtectedHost) -> None:
+    with host.plane.client() as client:
+        client.kv.delete_range(b"/", range_end=b"0")
+    plan = host.plan("--from", "near")
+    assert not plan["is_built"]
+    assert plan["sources"][0]["lost_revisions"] == 1
+
+
+@pytest.mark.integration
+def test_a_database_without_a_log_is_not_taken_for_empty(host: ProtectedHost) -> None:
+    fill(host.plane, 30)
+    host.plane.kubelet.pause()
+    host.plane.kubelet.stop_all()
+    shutil.rmtree(host.plane.data / "member/wal")
+    assert not host.plan("--from", "near")["is_built"]

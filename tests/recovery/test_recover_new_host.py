@@ -1,0 +1,103 @@
+"""The host is lost. One command on a machine with only a kubelet brings back certificates, manifests and data."""
+
+from __future__ import annotations
+
+import shutil
+from datetime import UTC, datetime
+from pathlib import Path
+
+import pytest
+import trustme
+from cryptography import x509
+
+from backstay import errors
+from backstay.cluster.certificates.generate import is_issued_by
+from backstay.host import LocalHost
+from backstay.recover.journal import RecoveryJournal
+from tests.support.kubelet import MEMBER_NAME, PKI, ControlPlane
+from tests.support.peers import Peer
+from tests.support.protected_host import ProtectedHost
+from tests.support.recoveries import fill
+
+pytestmark = pytest.mark.integration
+
+KEYS = 30
+CURRENT = "/var/lib/kubelet/pki/kubelet-client-current.pem"
+SETTINGS = "/var/lib/kubelet/kubeadm-flags.env"
+
+
+def files_of(plane: ControlPlane) -> dict[Path, tuple[bytes, int]]:
+    found = (path for top in ("/etc/kubernetes", "/var/lib/kubelet") for path in plane.path(top).rglob("*"))
+    return {
+        path: (path.read_bytes(), path.stat().st_mode) for path in found if path.is_file() and not path.is_symlink()
+    }
+
+
+def test_the_kit_and_the_address_bring_a_lost_host_back(
+    newest_peer: Peer, tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    authority = trustme.CA()
+    with ControlPlane(tmp_path / "host", newest_peer, authority=authority) as plane:
+        authority.private_key_pem.write_to_path(str(plane.path(PKI) / "ca.key"))
+        plane.path("/etc/kubernetes/kubelet.conf").write_text(f"users:\n- user:\n    client-certificate: {CURRENT}\n")
+        plane.path(SETTINGS).parent.mkdir(parents=True)
+        plane.path(SETTINGS).write_text('KUBELET_KUBEADM_ARGS="--node-ip=127.0.0.1"\n')
+        host = ProtectedHost(plane, tmp_path / "keys", capsys)
+        host.configure()
+        plane.wait_ready()
+        fill(plane, KEYS)
+        assert host.run("backup", "near", "--with-companions", "kubeadm") == 0, host.err
+        lost = files_of(plane)
+        plane.kubelet.pause()
+        plane.kubelet.kill_all()
+        for gone in (plane.path("/etc"), plane.path("/var/lib"), host.place / "state"):
+            shutil.rmtree(gone)
+        host.key.unlink()
+        host.environment = {**host.environment, "BACKSTAY_CONFIG": "", "BACKSTAY_STATE_DIR": str(tmp_path / "new")}
+        plane.path(SETTINGS).parent.mkdir(parents=True)
+        plane.path(SETTINGS).write_text("# from the package\n")
+        plane.kubelet.go_on()
+        bare, command = files_of(plane), ("recover", "--from", host.near, "--identity", host.kit, "--yes")
+
+        assert host.run(*command[:3], "--yes") == errors.KEY_UNAVAILABLE.exit_status
+        forged = tmp_path / "forged.txt"
+        forged.write_text(host.kit.read_text()[:-9] + "00000000\n")
+        assert host.run(*command[:4], forged, "--yes") == errors.REPOSITORY_ROLLED_BACK.exit_status
+        with monkeypatch.context() as elsewhere:
+            elsewhere.setattr("backstay.recover.host.new_host._listen_addresses", lambda etcd: ["192.0.2.7"])
+            elsewhere.setattr(LocalHost, "addresses", lambda host: frozenset({"127.0.0.1"}))
+            assert host.run(*command) == errors.START_PREVENTED.exit_status
+            assert "etcd listens on 192.0.2.7, and this host has no such address" in host.err
+        assert host.run(*command, "--plan") == 0, host.err
+        assert f"replaced by those of the backup, and kept beside the journal: {SETTINGS}" in host.out
+        assert files_of(plane) == bare
+        assert sorted(path.name for path in plane.path("/var/lib").iterdir()) == ["backstay", "kubelet"]
+        assert [path.name for path in plane.path("/var/lib/backstay").iterdir()] == ["log"]
+
+        add = RecoveryJournal.add
+
+        def interrupted(journal: RecoveryJournal, kind: str, **fields: object) -> None:
+            if (kind, fields.get("step")) == ("done", "files"):
+                raise KeyboardInterrupt
+            add(journal, kind, **fields)
+
+        with monkeypatch.context() as power_cut:
+            power_cut.setattr(RecoveryJournal, "add", interrupted)
+            assert host.run(*command) == errors.INTERRUPTED.exit_status, host.err
+        host.near.rename(tmp_path / "unreachable")
+        report = host.json("recover", "--resume")
+
+        plane.wait_ready()
+        assert (report["keys"], report["lost_nothing"]) == (KEYS, False)
+        assert lost.items() <= files_of(plane).items()
+        assert not list(plane.path("/var/lib").glob("etcd.*"))
+        issued = x509.load_pem_x509_certificate(plane.path(str(plane.path(CURRENT).readlink())).read_bytes())
+        assert issued.subject.rfc4514_string() == f"CN=system:node:{MEMBER_NAME},O=system:nodes"
+        assert is_issued_by(issued, x509.load_pem_x509_certificate(authority.cert_pem.bytes()))
+        assert issued.not_valid_after_utc > datetime.now(UTC)
+
+        assert host.run("recover", "--rollback", "--yes") == 0, host.err
+        assert files_of(plane) == bare
+        assert plane.kubelet.process("etcd") is None
+        (tmp_path / "unreachable").rename(host.near)
+        assert host.run(*command, "--plan") == 0, host.err

@@ -1,0 +1,76 @@
+"""A cluster with passwords loses its quorum and comes back. Every step runs twice, as after a kill before its line `done`."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from backstay.host.control_plane import API_SERVER, CONTROLLERS
+from backstay.recover.step_context import Act, Result, Work
+from backstay.recover.tasks import PROCEDURES
+from tests.support import peers
+from tests.support.recoveries import fill
+from tests.support.three_hosts import Hosts, command, joining, recover, refused
+
+pytestmark = pytest.mark.integration
+
+KEYS = 20
+PASSWORD = "canary-of-root"
+ROOT = ("--user", f"root:{PASSWORD}")
+OF_KUBEADM = [version for version in reversed(peers.VERSIONS) if version not in ("3.5.1", "3.4.23")]
+
+
+def twice(act: Act) -> Act:
+    def repeat(work: Work[Any]) -> Result:
+        first = act(work)
+        assert act(work) == first
+        return first
+
+    return repeat
+
+
+@pytest.mark.parametrize("version", peers.each_release(OF_KUBEADM))
+def test_a_cluster_with_passwords_comes_back(version: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    for procedure in PROCEDURES.values():
+        for name, act in procedure.acts.items():
+            monkeypatch.setitem(procedure.acts, name, twice(act))
+    peer = peers.peer(version)
+    with Hosts(tmp_path, peer, 2) as hosts:
+        first, second = hosts
+        hosts.wait_ready()
+        fill(first, KEYS)
+        for plane in hosts:
+            for name in (API_SERVER, *CONTROLLERS):  # they have no password
+                (plane.manifests / f"{name}.yaml").unlink()
+        with first.client() as client:
+            client.auth.add_user("root", PASSWORD)
+            client.auth.grant_role("root", "root")
+            client.auth.enable()
+        snapshot = tmp_path / "etcd.db"
+        assert command(first, "snapshot", "save", snapshot, *ROOT)[0] == 0
+        assert "cluster-healthy" in refused(first)
+
+        vote = recover(second, "--stand-by", "--for", "cp1")["survivor"]
+        report = recover(first, "--from", snapshot, "--seen", vote, *ROOT, etcd=peer.etcd)
+        assert (report["keys"], report["proof"]) == (KEYS, "quarantine")
+        assert report["comparisons"]
+
+        # The second host has the password where `config init` and `deploy systemd` leave it.
+        settings = second.path("/etc/backstay")
+        settings.mkdir()
+        (settings / "backstay-eu.env").write_text(f"BACKSTAY_PASSWORD={PASSWORD}\n")
+        (settings / "backstay.toml").write_text(
+            f'[repositories.near]\nlocation = "{tmp_path}/near"\n'
+            f'[clusters.eu]\nendpoints = ["{second.endpoint}"]\nuser = "root"\ntier = "critical"\nrepositories = ["near"]\n'
+        )
+        joined = recover(second, *joining(report), "--config", settings / "backstay.toml")
+        assert [member["role"] for member in joined["members"]] == ["voter", "voter"]
+        assert joined["hash"] is not None
+        assert "log: " in refused(first, "--rollback")
+
+        for plane in hosts:
+            state = plane.path("/var/lib/backstay")
+            assert "RUNNING -> FINISHED" in (state / "log/recover.log").read_text()
+            assert not any(PASSWORD.encode() in file.read_bytes() for file in state.rglob("*") if file.is_file())

@@ -1,0 +1,210 @@
+"""`doctor` and `recover --statefulset` with real etcds under a simulated Kubernetes."""
+
+from __future__ import annotations
+
+import shutil
+import signal
+from collections.abc import Iterator
+from contextlib import suppress
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from backstay.cli.app import run
+from backstay.errors import BackstayError
+from backstay.errors.findings import Severity
+from backstay.kube.api_server.client import ApiServer
+from backstay.kube.api_server.kubeconfig import read_access
+from backstay.remote.diagnosis import DOWN, SERVES, HostDiagnosis
+from backstay.remote.statefulset.diagnosis import with_removal
+from backstay.remote.statefulset.workload import StatefulSet
+from tests.support import peers
+from tests.support.simulated_statefulset import SimulatedStatefulSet
+
+KILLS = (
+    'etcd-1:steps.stand_by"',
+    'etcd-2:"request": "stop"',
+    'etcd-0:steps.bootstrap"',
+    "etcd-0:drill with",
+    "etcd-0:asking the other hosts",
+    'etcd-0:"request": "start"',
+    'etcd-1:steps.join"',
+    "etcd-1:adding this member",
+    'etcd-1:"request": "start"',
+    "etcd-2:comparing the members",
+    'etcd-1:journal.record_event"',
+)
+
+
+@pytest.fixture
+def pods(tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[SimulatedStatefulSet]:
+    """It has the keys `saved` and `later`; backup.db has only the first."""
+    with SimulatedStatefulSet(tmp_path, peers.newest(), **getattr(request, "param", {})) as pods:
+        pods.write("saved")
+        assert run(["snapshot", "save", str(tmp_path / "backup.db"), "--endpoints", pods.url(0)], {}) == 0
+        pods.write("later")
+        assert_whole(pods, "saved", "later")
+        yield pods
+
+
+def assert_whole(pods: SimulatedStatefulSet, *keys: str) -> None:
+    assert (pods.spec["replicas"], pods.metadata["annotations"], pods.moved) == (pods.size, {}, set())
+    for index in range(pods.size):
+        assert pods.keys(index) == set(keys)
+        members = pods.ask(index, lambda client: client.cluster.members().members)
+        assert [member.is_learner for member in members] == [False] * pods.size
+    assert not list(pods.place.glob("*/volume/*/proxy"))
+
+
+def damage(pods: SimulatedStatefulSet, index: int) -> None:
+    (pods.data(index) / "member/snap/db").write_bytes(b"x" * 65536)
+
+
+@pytest.mark.integration
+@pytest.mark.parametrize("pods", [{"replicas": 1}], indirect=True)
+def test_a_single_pod_is_recovered_once_nothing_interferes(pods: SimulatedStatefulSet) -> None:
+    with pods.crashed():
+        damage(pods, 0)
+    pods.metadata |= {
+        "ownerReferences": [{"kind": "Milvus", "name": "m"}],
+        "labels": {"argocd.argoproj.io/instance": "a"},
+    }
+    pods.spec["persistentVolumeClaimRetentionPolicy"] = {"whenScaled": "Delete"}
+    pods.container["env"].append({"name": "ETCD_DISASTER_RECOVERY", "value": "yes"})
+    pods.container["lifecycle"] = {"preStop": {"exec": {"command": ["sh", "-c", "rm -rf /volume/data/*"]}}}
+    _, error = pods.run("recover", "--yes")
+    assert all(
+        word in error["why"] for word in ("Milvus", "Argo CD", "ETCD_DISASTER_RECOVERY", "delete the claims", "preStop")
+    )
+    assert (pods.changes, pods.jobs) == ([], set())
+
+    del pods.spec["persistentVolumeClaimRetentionPolicy"], pods.container["env"][-1], pods.container["lifecycle"]
+    status, report = pods.run("recover", "--yes", "--skip-preflight")
+    assert status == 0
+    assert report["recovered"]["lost_nothing"]
+    assert_whole(pods, "saved", "later")
+
+
+@pytest.mark.parametrize("pods", [{"replicas": 1}], indirect=True)
+@pytest.mark.parametrize("script", ["exec etcd --name $(hostname)", "exec etcd --data-dir /tmp/data"])
+def test_settings_that_the_template_does_not_show_are_refused(pods: SimulatedStatefulSet, script: str) -> None:
+    pods.container["command"] = ["sh", "-c", script]
+    assert pods.run("recover", "--yes")[1]["code"] == "layout-unsupported"
+
+
+@pytest.mark.parametrize("kill", ["", "etcd-1:adding this member"])
+def test_one_bad_member_joins_while_the_others_serve(pods: SimulatedStatefulSet, kill: str) -> None:
+    with pods.crashed():
+        damage(pods, 1)
+    pods.write("meanwhile")
+    status, diagnosis = pods.run("doctor")
+    assert (status, diagnosis["next_command"]) == (4, "backstay recover --statefulset shop/etcd --image backstay")
+    assert not any(word in str(diagnosis) for word in ("ssh", "sudo", "kubelet"))
+    assert pods.run("recover", "--yes", kill=kill)[0] == (-signal.SIGKILL if kill else 0)
+    if kill:
+        assert pods.run("doctor")[1]["next_command"].endswith("--resume")
+        assert pods.run("recover", "--yes", "--resume")[0] == 0
+    assert_whole(pods, "saved", "later", "meanwhile")
+    assert {change for change in pods.changes if " pods/" in change} == {"PATCH pods/etcd-1", "DELETE pods/etcd-1"}
+
+
+@pytest.mark.parametrize("pods", [{"policy": "OrderedReady"}], indirect=True)
+def test_the_last_pod_has_the_only_data_and_the_first_is_never_ready(pods: SimulatedStatefulSet) -> None:
+    with pods.crashed():
+        for index in (0, 1):
+            damage(pods, index)
+            shutil.rmtree(pods.data(index) / "member/wal")
+    status, report = pods.run("recover", "--yes")
+    assert status == 0
+    assert (report["recovered"]["cluster_name"], report["recovered"]["lost_nothing"]) == ("etcd-2", False)
+    assert_whole(pods, "saved", "later")
+
+
+@pytest.mark.parametrize("way_out", ["--resume", "--rollback"])
+@pytest.mark.parametrize("kill", KILLS, ids=range(len(KILLS)))
+def test_a_killed_recovery_ends_although_pods_start_meanwhile(
+    pods: SimulatedStatefulSet, kill: str, way_out: str
+) -> None:
+    confirmed = ("recover", "--yes", "--cluster-name", "etcd-1")
+    assert pods.run(*confirmed, "--from", "backup.db", kill=kill)[0] == -signal.SIGKILL
+    pods.scale_up()
+    assert pods.run(*confirmed, way_out)[0] == 0
+    assert_whole(pods, "saved", *(["later"] if way_out == "--rollback" else []))
+
+
+@pytest.mark.integration
+def test_the_pods_that_serve_show_that_a_silent_one_was_removed() -> None:
+    silent = HostDiagnosis(
+        host="b", member="b", state=DOWN, cause="member-unreachable", sentence="", severity=Severity.ERROR
+    )
+    for listed, cause in ((("a",), "member-removed"), (("a", "b"), "member-unreachable")):
+        serving = replace(silent, host="a", member="a", state=SERVES, members=listed)
+        assert with_removal(silent, [serving, silent]).cause == cause
+
+
+@pytest.mark.integration
+def test_checks_that_do_not_apply_to_pods_are_refused() -> None:
+    assert run(["doctor", "--statefulset", "shop/etcd", "--only", "kubelet"], {}) == 2
+
+
+@pytest.mark.integration
+@pytest.mark.parametrize("pods", [{"replicas": 1}], indirect=True)
+def test_replicas_that_somebody_has_added_meanwhile_stay(pods: SimulatedStatefulSet) -> None:
+    with ApiServer(read_access({}, file=pods.place / "kubeconfig"), {}) as api:
+        statefulset = StatefulSet(api, "shop", "etcd")
+        statefulset.scale(0)
+        pods.spec["replicas"] = 5
+        statefulset.restore_replicas()
+    assert (pods.spec["replicas"], pods.metadata["annotations"]) == (5, {})
+
+
+def test_the_volumes_of_pods_that_were_scaled_away_are_not_given_up(pods: SimulatedStatefulSet) -> None:
+    with pods.crashed():
+        pods.spec["replicas"] = 1
+    assert "scale the StatefulSet up" in str(pods.run("recover", "--yes")[1])
+    assert "data-etcd-1" in pods.run("recover", "--yes", "--gone", "etcd-1", "--gone", "etcd-2")[1]["what"]
+    assert pods.changes == []
+
+
+def test_pods_that_each_serve_their_own_cluster_are_an_error(tmp_path: Path) -> None:
+    pods = SimulatedStatefulSet(tmp_path, peers.newest(), replicas=2)
+    pods.container["env"].append({"name": "ETCD_INITIAL_CLUSTER", "value": "$(ETCD_NAME)=$(ETCD_LISTEN_PEER_URLS)"})
+    with pods:
+        assert pods.keys(0) == pods.keys(1) == set()
+        status, diagnosis = pods.run("doctor")
+    assert (status, diagnosis["cause"]) == (4, "two-clusters")
+
+
+@pytest.mark.parametrize("pods", [{"replicas": 1}], indirect=True)
+def test_the_plan_names_a_claim_with_backups_that_no_job_can_mount(pods: SimulatedStatefulSet) -> None:
+    container = {"image": "backstay", "command": ["--cluster", "shop"], "env": [], "volumeMounts": []}
+    volume = {"name": "backups", "persistentVolumeClaim": {"claimName": "backups-0"}}
+    labels = {"app.kubernetes.io/name": "backstay", "app.kubernetes.io/component": "agent"}
+    job = {"spec": {"template": {"spec": {"containers": [container], "volumes": [volume]}}}}
+    pods.others = {
+        "cronjobs": {"items": [{"metadata": {"name": "backstay", "labels": labels}, "spec": {"jobTemplate": job}}]},
+        "configmaps": {"data": {"backstay.toml": 'clusters.shop.endpoints = ["http://etcd-0.etcd.shop.svc:2379"]'}},
+    }
+    with pods.crashed():
+        damage(pods, 0)
+    assert "backups-0 were not read" in str(pods.run("recover", "--dry-run")[1])
+
+
+def test_a_join_that_fills_the_quota_again_clears_its_alarm(tmp_path: Path) -> None:
+    pods = SimulatedStatefulSet(tmp_path, peers.newest())
+    pods.container["env"].append({"name": "ETCD_QUOTA_BACKEND_BYTES", "value": str(4 << 20)})
+    with pods, pods.client(0) as client:
+        pods.write("saved")
+        with suppress(BackstayError):
+            while True:
+                client.kv.put(b"large", bytes(900_000))
+        client.kv.delete_range(b"large")
+        pods.run("doctor", "--fix", "--yes")
+        pods.write("later")
+        with pods.crashed():
+            damage(pods, 1)
+        pods.write("meanwhile")
+        assert "NOSPACE" not in str(pods.run("recover", "--yes")[1]["joined"][0]["notes"])
+        pods.write("last")
+        assert not client.maintenance.alarms()

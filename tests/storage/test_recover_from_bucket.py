@@ -1,0 +1,37 @@
+"""`recover` finds its source on a real S3 server."""
+
+from __future__ import annotations
+
+import shlex
+from contextlib import closing
+from pathlib import Path
+
+import pyrage
+
+from backstay.blobs import open_store, parse_location
+from backstay.deploy.environment import environment_file
+from tests.support import peers
+from tests.support.blob_servers import S3Server
+from tests.support.past_host import Host, host, past, problems
+
+__all__ = ["host", "past"]
+
+
+def test_plain_copies_in_a_bucket_are_read_with_the_credentials_of_the_units(host: Host, tmp_path: Path) -> None:
+    host.has_directory("crashed", is_damaged=True)
+    (tmp_path / "s3").mkdir()
+    with S3Server(peers.tool("versitygw"), tmp_path / "s3") as server:
+        with closing(open_store(parse_location(server.location()), server.environment)) as store:
+            store.put("etcd-backup-20231114-200000.db", (host.past.place / "first.db").read_bytes())
+            store.put("etcd-backup-20231114-210000.db.zst.age", b"only its key opens it")
+        settings = host.plane.path("/etc/backstay")
+        settings.mkdir()
+        recipient = pyrage.x25519.Identity.generate().to_public()
+        (settings / "backstay.toml").write_text(
+            f'[repositories.far]\nlocation = "{server.location()}"\nform = "plain"\nrecipients = ["{recipient}"]\n'
+        )
+        (settings / "backstay.env").write_text(environment_file(server.environment))
+        plan = host.plan()
+        assert plan["source"].endswith(f"/etcd-backup-20231114-200000.db + the log of {host.data}")
+        assert "not checked, because it needs a key" in problems(plan).values()
+        assert host.plan(*shlex.split(plan["sources"][0]["options"]))["why_incomplete"].endswith("it needs a key")

@@ -1,0 +1,111 @@
+"""Every test is in a suite, each suite has its command, and the soak ends when its time is over."""
+
+from __future__ import annotations
+
+import re
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from tools.run_tests import SCHEDULING
+from tools.suites import BY_FOLDER, INTEGRATION, LABS, RECOVERY, SOAK, SUITES, TEST, Suite, folders_to_search, suites_of
+
+ROOT = Path(__file__).parents[3]
+CONTRIBUTING = (ROOT / "CONTRIBUTING.md").read_text(encoding="utf-8")
+CONFIGURATION = """\
+[pytest]
+addopts = -p tests.support.suite_selection -p no:backstay -p no:cacheprovider --import-mode=importlib
+"""
+TWENTY_CASES = """
+import pytest
+
+@pytest.mark.parametrize("case", range(20))
+def test_case(case):
+    pass
+"""
+
+
+def test_every_folder_with_tests_is_in_a_suite_and_in_contributing() -> None:
+    with_tests = {path.relative_to(ROOT / "tests").parts[0] for path in (ROOT / "tests").rglob("test_*.py")}
+    assert with_tests == BY_FOLDER.keys()
+    documented = dict(re.findall(r"^\| `tests/(\w+)` \| `([\w-]+)` \|", CONTRIBUTING, re.MULTILINE))
+    assert documented == {folder: suite.name for folder, suite in BY_FOLDER.items()}
+
+
+@pytest.mark.parametrize("suite", SUITES.values(), ids=SUITES)
+def test_a_suite_has_its_command_and_something_runs_it(suite: Suite) -> None:
+    assert suite in SCHEDULING
+    recipe = subprocess.run(["make", "--dry-run", suite.name], cwd=ROOT, capture_output=True, text=True, check=True)
+    assert f"tools.run_tests {suite.name} --" in recipe.stdout
+    callers = "".join(path.read_text() for path in (ROOT / ".ci/run", *ROOT.glob(".github/workflows/*.yml")))
+    assert re.search(rf"^[^#\n]*(make |target: (\[.*)?){suite.name}(?![\w-])", callers, re.MULTILINE)
+    if suite.budget_minutes is not None:
+        assert re.search(rf"^\| `{suite.command}` \|.*\| {suite.budget_minutes} \|$", CONTRIBUTING, re.MULTILINE)
+
+
+@pytest.mark.parametrize(
+    ("folder", "markers", "suites"),
+    [
+        ("unit", set(), (TEST,)),
+        ("unit", {"soak"}, (SOAK,)),
+        ("compat", {"older_etcd"}, (SOAK,)),
+        ("formats", {"older_etcd"}, (INTEGRATION,)),
+        ("formats", {"soak"}, (SOAK,)),
+        ("recovery", set(), (RECOVERY,)),
+        ("recovery", {"integration"}, (RECOVERY, INTEGRATION)),
+        ("recovery", {"integration", "older_etcd"}, (SOAK,)),
+        ("labs", {"older_etcd"}, (LABS,)),
+        ("labs", {"integration"}, (LABS, INTEGRATION)),
+    ],
+)
+def test_the_folder_and_the_markers_decide_the_suite(folder: str, markers: set[str], suites: tuple[Suite, ...]) -> None:
+    assert suites_of(folder, markers) == suites
+    assert all(folder in folders_to_search(suite) for suite in suites)
+
+
+def run_pytest(project: Path, files: dict[str, str], *options: str) -> subprocess.CompletedProcess[str]:
+    """Run pytest with our plugin on a project that has only these files."""
+    shutil.rmtree(project / "tests", ignore_errors=True)
+    for name, text in {"pytest.ini": CONFIGURATION, **files}.items():
+        (project / name).parent.mkdir(parents=True, exist_ok=True)
+        (project / name).write_text(text)
+    command = [sys.executable, "-m", "pytest", "-v", "-c", project / "pytest.ini", project / "tests", *options]
+    return subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
+
+
+def test_the_seed_decides_where_the_soak_begins(tmp_path: Path) -> None:
+    def order(seed: int) -> list[int]:
+        done = run_pytest(tmp_path, {"tests/soak/test_cases.py": TWENTY_CASES}, "--suite=soak", f"--seed={seed}")
+        return [int(case) for case in re.findall(r"test_case\[(\d+)\] PASSED", done.stdout)]
+
+    first = order(1)
+    assert sorted(first) == list(range(20))
+    assert order(1) == first != order(2)
+
+
+def test_the_soak_starts_no_test_after_its_time(tmp_path: Path) -> None:
+    done = run_pytest(tmp_path, {"tests/soak/test_cases.py": TWENTY_CASES}, "--suite=soak", "--minutes=0")
+    assert "the time allowed 0 of 20 tests" in done.stdout
+    assert "PASSED" not in done.stdout
+
+
+@pytest.mark.parametrize(
+    ("name", "text", "refusal"),
+    [
+        ("tests/other/test_it.py", "def test_it(): pass", "is in no suite"),
+        ("tests/unit/test_it.py", "import pytest\n@pytest.mark.timeout(0)\ndef test_it(): pass", "has no time limit"),
+        (
+            "tests/unit/test_it.py",
+            "from tests.support import peers\ndef test_it(): peers.tool('minio')",
+            "does not install minio",
+        ),
+    ],
+    ids=["no suite", "no limit", "another peer"],
+)
+def test_a_test_that_would_escape_its_suite_fails(name: str, text: str, refusal: str, tmp_path: Path) -> None:
+    done = run_pytest(tmp_path, {name: text}, "--suite=test")
+    assert done.returncode != 0
+    assert refusal in done.stdout + done.stderr
