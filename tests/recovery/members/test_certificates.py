@@ -7,6 +7,7 @@ import time
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
+from backstay.recover.journal import DIRECTORY
 from tests.support.kubelet import ControlPlane
 from tests.support.member_soak import Report
 from tests.support.three_hosts import Hosts, accepts, command, quickly, refused
@@ -52,5 +53,6 @@ def assert_named(plane: ControlPlane, backup: Path) -> None:
 
 
 def state(plane: ControlPlane) -> tuple[list[str], list[str]]:
-    """Manifests, and what lies beside the data: both are moved by whatever restores."""
-    return sorted(map(str, plane.manifests.iterdir())), sorted(map(str, plane.data.parent.iterdir()))
+    """Manifests, the data with its copies, and journals: whatever restores changes them. A refusal only writes its log."""
+    data = (*plane.data.parent.glob(f"*{plane.data.name}*"), *plane.path(DIRECTORY).glob("*/journal.jsonl"))
+    return sorted(map(str, plane.manifests.iterdir())), sorted(map(str, data))

@@ -15,6 +15,7 @@ from backstay import errors
 from backstay.defragment import online
 from backstay.errors import BackstayError
 from backstay.etcd.connection_options import Endpoint
+from backstay.etcd.services.maintenance import Maintenance
 from backstay.runtime.clock import SystemClock
 from tests.support.acknowledged import writing
 from tests.support.kubelet import ControlPlane
@@ -57,7 +58,13 @@ def test_a_member_that_takes_longer_than_the_client_waits_stops_the_round(
     slow = hosts[planned.turns[0].name]
     process = slow.kubelet.process("etcd")
     assert process is not None
-    process.send_signal(signal.SIGSTOP)
+    defragment = Maintenance.defragment
+
+    def stall(maintenance: Maintenance, *, timeout_seconds: float) -> object:
+        process.send_signal(signal.SIGSTOP)
+        return defragment(maintenance, timeout_seconds=timeout_seconds)
+
+    monkeypatch.setattr(Maintenance, "defragment", stall)
     try:
         with pytest.raises(BackstayError) as stopped:
             online.run_round(options, planned, clock, compacts=False, report=lambda member: None)
