@@ -49,8 +49,9 @@ def test_unsafe_recoveries_are_refused_and_change_nothing(hosts: Hosts, backup: 
 
 
 def files(plane: ControlPlane) -> dict[str, bytes]:
-    """Everything of the host but what its programs write."""
-    found = {}
+    """Everything of the host but what its programs write, and the diagnostic log, which also notes a refusal."""
+    found, log = {}, plane.path("/var/lib/backstay/log")
     for place in ("/etc/kubernetes", "/var/lib/backstay"):
-        found |= {str(path): path.read_bytes() for path in plane.path(place).rglob("*") if path.is_file()}
+        paths = (path for path in plane.path(place).rglob("*") if path.is_file() and log not in path.parents)
+        found |= {str(path): path.read_bytes() for path in paths}
     return found | {str(path): b"" for path in plane.data.parent.iterdir()}
