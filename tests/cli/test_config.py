@@ -80,7 +80,9 @@ def test_the_json_of_a_valid_configuration_has_its_guarantees(file: Path, capsys
     assert run(["config", "explain", "-o", "yaml"], {}) == 0
     assert [each["cluster"] for each in yaml.safe_load(capsys.readouterr().out)] == ["eu", "test"]
     assert run(["config", "explain", "eu"], {}) == 0
-    assert "12m30s after the last start, which leaves time to finish within the RPO of 15m" in capsys.readouterr().out
+    assert (
+        "12 min 30 s after the last start, which leaves time to finish within the RPO of 15m" in capsys.readouterr().out
+    )
 
 
 def test_a_cluster_that_is_not_there(file: Path, capsys: pytest.CaptureFixture[str]) -> None:

@@ -17,6 +17,7 @@ A time without an offset is in UTC.
     yesterday, friday                     the whole day; `last friday` if today is a Friday
     yesterday 07:05, friday at 6 pm       that moment
     18:00                                 the last time that a clock showed it
+    29 Dec, 29 Dec 02:00 UTC              as the commands print it: that day or minute, in the last year that had it
     before 2026-10-01, before friday      the moment before this day
 """
 
@@ -31,6 +32,7 @@ from backstay.formats.date_formats import with_24_hours, with_iso_date
 _DAYS = {"today": 0, "yesterday": 1}
 _WEEKDAYS = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday")
 _CLOCK = re.compile(r"(?:at )?(\d{1,2}):(\d\d)")
+_WITHOUT_YEAR = re.compile(r"(\d\d? [a-z]{3,9})((?: \d\d?:\d\d(?::\d\d)?(?: utc)?)?)")
 _SAME = re.compile(r"(?:as of|at|on|from) ")
 """Words before a time that do not change its meaning."""
 _INSTANT = timedelta(microseconds=1)
@@ -97,6 +99,8 @@ def read_relative(text: str, now: datetime) -> Span | None:
     if clock := _CLOCK.fullmatch(plain):
         today = _at_clock(_midnight(now), clock)
         return Span(today if today <= now else today - timedelta(days=1), timedelta(0))
+    if (date := _WITHOUT_YEAR.fullmatch(plain)) and (span := read_time(f"{date[1]} {now.year}{date[2]}")):
+        return span if span.begin.date() <= now.date() else read_time(f"{date[1]} {now.year - 1}{date[2]}")
     word, _, rest = plain.removeprefix("last ").partition(" ")
     if (days := _days_ago(word, now, is_last=plain.startswith("last "))) is not None:
         midnight = _midnight(now) - timedelta(days=days)

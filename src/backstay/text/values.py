@@ -69,15 +69,21 @@ def duration_seconds(text: str) -> float:
     return seconds
 
 
-def span_text(length: timedelta) -> str:
-    """A duration for people: `12m30s`, `23h49m`, `0.4s`; whole seconds from one second on, largest unit first."""
+def span_text(length: timedelta, *, units: int = 2) -> str:
+    """A duration for people, rounded down to its largest `units`: `0.4 s`, `12 min 30 s`, `24 h`, `9 days 14 h`.
+
+    Days begin at 48 hours.
+    """
     seconds = length.total_seconds()
-    if 0 < abs(seconds) < 1:
-        return f"{seconds:.1g}s"
+    if abs(seconds) < 1:
+        return f"{seconds:.1g} s"
+    minutes, rest = divmod(int(abs(seconds)), 60)
+    hours, minutes = divmod(minutes, 60)
+    days, hours = divmod(hours, 24) if hours >= 48 else (0, hours)
+    parts = [(days, "days"), (hours, "h"), (minutes, "min"), (rest, "s")]
+    first = next(index for index, (count, _) in enumerate(parts) if count)
     sign = "-" if seconds < 0 else ""
-    hours, rest = divmod(int(abs(seconds)), 3600)
-    parts = ((hours, "h"), (rest // 60, "m"), (rest % 60, "s"))
-    return sign + ("".join(f"{count}{unit}" for count, unit in parts if count) or "0s")
+    return sign + " ".join(f"{count} {unit}" for count, unit in parts[first : first + units] if count)
 
 
 def after_prefix(prefix: bytes) -> bytes:
