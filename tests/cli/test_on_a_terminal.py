@@ -28,7 +28,7 @@ def damaged(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 def test_a_table_fits_the_terminal_and_errors_have_a_colour(damaged: Path) -> None:
     _, said = on_a_terminal("snapshot", "verify", str(damaged), environment={})
-    assert "\x1b[31m\x1b[1mERROR\x1b[0m" in said
+    assert "\x1b[31m\x1b[1mERROR:\x1b[0m" in said
     plain = COLOUR.sub("", said)
     assert "DAMAGED" in plain
     # A path or a command is never broken: people copy it.

@@ -5,7 +5,7 @@ from __future__ import annotations
 import io
 import json
 from dataclasses import dataclass
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import pytest
@@ -16,9 +16,12 @@ from backstay.cli.output.json_yaml import json_text, yaml_text
 from backstay.cli.output.line_wrap import fitted
 from backstay.cli.output.progress_bar import BarProgress
 from backstay.cli.output.reporter import JsonProgress, ProgressMode, Reporting
-from backstay.cli.output.tables import columns, pairs, printable
+from backstay.cli.output.tables import Cell, columns, pairs, printable
 from backstay.errors.findings import Finding, Severity
+from backstay.formats.times import read_relative, read_time
 from backstay.telemetry.progress import SilentProgress
+from backstay.text.times import age_text, moment_text
+from backstay.text.values import span_text
 
 NOTE = Finding("some-note", Severity.NOTE, "the file", "it is old", "")
 WARNING = Finding("some-warning", Severity.WARNING, "page 2", "odd", "look at it", 8192)
@@ -71,7 +74,7 @@ class Terminal(io.StringIO):
         return True
 
 
-def test_a_table_fits_the_terminal_and_names_paths_as_they_are_typed_here(
+def test_a_table_on_a_terminal_names_paths_as_they_are_typed_here(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(tmp_path)
@@ -80,9 +83,87 @@ def test_a_table_fits_the_terminal_and_names_paths_as_they_are_typed_here(
     with fitted(Terminal(), {"BACKSTAY_HOST_ROOT": str(tmp_path)}):
         lines = columns(("WHAT", "WHERE"), rows).splitlines()
     assert lines[1] == "data  var/lib/etcd"
-    assert len(lines) > 3 and max(map(len, lines)) <= 60
+    assert lines[2:] == [f"copy  {rows[1][1]}"], "a path is never broken"
     with fitted(io.StringIO(), {"BACKSTAY_HOST_ROOT": str(tmp_path)}):
         assert rows[0][1] in columns(("WHAT", "WHERE"), rows)
+
+
+BACKUPS = (
+    ("ID", Cell("TIME", "WHEN"), "STATE", "REVISION", "SIZE", "TAGS"),
+    [
+        ("0b75a26ef298fc3e-13", Cell("2026-12-28T02:00:00Z", "28 Dec 02:00"), "verified", 120431, "270 kB", ""),
+        ("0b75a26ef298fc3e-14", Cell("2026-12-29T02:00:00Z", "29 Dec 02:00"), "verified", 131007, "274 kB", ""),
+    ],
+)
+
+
+@pytest.mark.parametrize(
+    ("width", "headings", "below"),
+    [
+        (80, "ID WHEN STATE REVISION SIZE TAGS", []),
+        (61, "ID WHEN STATE REVISION SIZE", []),
+        (60, "ID WHEN REVISION SIZE", ["STATE in all rows: verified"]),
+        (50, "ID WHEN SIZE", ["STATE in all rows: verified"]),
+        (40, "ID WHEN", ["STATE in all rows: verified"]),
+    ],
+)
+def test_a_narrow_terminal_loses_empty_columns_then_equal_ones_then_the_least_important(
+    width: int, headings: str, below: list[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("COLUMNS", str(width))
+    with fitted(Terminal(), {}):
+        lines = columns(*BACKUPS, optional=("REVISION", "SIZE")).splitlines()
+    assert lines[0].split() == headings.split()
+    assert lines[2].startswith("0b75a26ef298fc3e-14  29 Dec 02:00")
+    assert lines[3:] == below
+    assert max(map(len, lines)) <= width
+
+
+def test_a_pipe_gets_every_column_in_its_whole_form(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("COLUMNS", "40")
+    with fitted(io.StringIO(), {}):
+        assert columns(*BACKUPS, optional=("REVISION", "SIZE")).splitlines()[:2] == [
+            "ID                   TIME                  STATE     REVISION  SIZE    TAGS",
+            "0b75a26ef298fc3e-13  2026-12-28T02:00:00Z  verified    120431  270 kB",
+        ]
+
+
+@pytest.mark.parametrize("width", range(40, 70, 3))
+def test_no_width_breaks_a_command_a_time_or_a_size(width: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("COLUMNS", str(width))
+    whole = ("--from far --at 0b75a26ef298fc3e-13", "926 B", "29 Dec 02:00 UTC", "3.2 MB", "`backstay run --now`")
+    rows = [(*whole[:2], "the backup of {} has lost {}, so run {} again".format(*whole[2:]))]
+    with fitted(Terminal(), {}):
+        table = columns(("OPTIONS", "SIZE", "WHY"), rows)
+    assert [part for part in whole if part not in table] == []
+
+
+@pytest.mark.parametrize(
+    ("seconds", "span", "age"),
+    [
+        (0, "0 s", "0 s"),
+        (0.42, "0.4 s", "0.4 s"),
+        (750, "12 min 30 s", "12 min"),
+        (14 * 3600 + 3, "14 h", "14 h"),
+        (86400 + 600, "24 h 10 min", "24 h"),
+        (216 * 3600 + 114, "9 days", "9 days"),
+        (230 * 3600, "9 days 14 h", "9 days"),
+        (-90, "-1 min 30 s", "-1 min"),
+    ],
+)
+def test_durations_are_written_as_people_say_them(seconds: float, span: str, age: str) -> None:
+    assert (span_text(timedelta(seconds=seconds)), age_text(timedelta(seconds=seconds))) == (span, age)
+
+
+@pytest.mark.parametrize(
+    ("day", "text"),
+    [((2027, 1, 3), "3 Jan 02:00"), ((2026, 12, 29), "29 Dec 2026 02:00"), ((2026, 12, 29), "29 Dec 02:00")],
+)
+def test_a_time_on_the_screen_can_be_given_to_at(day: tuple[int, int, int], text: str) -> None:
+    time, now = datetime(*day, 2, 0, tzinfo=UTC), datetime(2027, 1, 4, tzinfo=UTC)
+    assert text in (moment_text(time, now), moment_text(time, time))
+    for typed in (text, f"{text} UTC"):
+        assert (read_time(typed) or read_relative(typed, now)) == (time, timedelta(minutes=1))
 
 
 def test_cursor_control_characters_are_escaped() -> None:

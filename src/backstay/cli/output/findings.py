@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from backstay.cli.output.json_yaml import Plain
-from backstay.cli.output.line_wrap import paragraph
+from backstay.cli.output.line_wrap import is_screen, paragraph
 from backstay.cli.output.tables import columns, printable
 from backstay.errors import ExitStatus
 from backstay.errors.findings import Finding, Severity, worst
@@ -18,13 +18,20 @@ HEADER = ("SEVERITY", "CODE", "SUBJECT", "EVIDENCE")
 
 
 def findings_table(findings: Iterable[Finding]) -> str:
-    """A table of the findings, with the remedy for each code below it; an empty text without findings."""
+    """A table of the findings, with the remedy for each code below it; an empty text without findings.
+
+    Evidence is too long for a row on a terminal, so each finding is a paragraph there.
+    """
     ordered = sorted(findings, key=lambda finding: -finding.severity)
     if not ordered:
         return ""
     rows = [(str(finding.severity).upper(), finding.code, _subject(finding), finding.evidence) for finding in ordered]
     remedies = dict.fromkeys((finding.code, finding.remedy) for finding in ordered if finding.remedy)
-    lines = [columns(HEADER, rows), ""]
+    if is_screen():
+        sentences = (f"{severity}: {subject}: {evidence} [{code}]" for severity, code, subject, evidence in rows)
+        lines = [*(paragraph(printable(sentence)) for sentence in sentences), ""]
+    else:
+        lines = [columns(HEADER, rows), ""]
     lines += [paragraph(f"{code}: {printable(remedy)}") for code, remedy in remedies]
     return "\n".join(lines).rstrip("\n")
 

@@ -1,4 +1,4 @@
-"""Wraps text to the width of a terminal, but never inside a command that people copy.
+"""Wraps text to the width of a terminal, but never inside a command that people copy, a time, or a number with its unit.
 
 Inside `fitted()`, tables, pairs and sentences keep to the width of the terminal. If BACKSTAY_HOST_ROOT is the current
 directory, as in a lab, paths in this directory are printed as relative paths. Output to files and pipes has whole lines and paths.
@@ -9,17 +9,24 @@ from __future__ import annotations
 import os
 import re
 import textwrap
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from contextvars import ContextVar
 from typing import TextIO
+
+from backstay.text.times import MONTHS
 
 NARROWEST = 40
 """On a narrower terminal, text is not wrapped, because lines of single words are hard to read."""
 
 _width: ContextVar[int | None] = ContextVar("width", default=None)
 _here: ContextVar[str] = ContextVar("here", default="")
-_COMMAND = re.compile(r"`[^`\n]*`")
+_UNBROKEN = re.compile(
+    r"`[^`\n]*`"
+    rf"|\b\d\d? (?:{'|'.join(MONTHS)})\b(?: \d{{4}}\b)?(?: \d\d:[\d:]+)?(?: UTC)?"
+    r"|\b\d{4}-\d\d-\d\d \d\d:[\d:]+(?: UTC)?"
+    r"|\d (?:[kMGT]?B|s|min|h|days)\b"
+)
 _GLUE = "\x00"
 
 
@@ -49,6 +56,11 @@ def width() -> int | None:
     return _width.get()
 
 
+def is_screen() -> bool:
+    """Whether the text goes to a terminal with a known width, and not to a file or a pipe."""
+    return _width.get() is not None
+
+
 def from_here(text: str) -> str:
     """`text` with paths relative to the current directory."""
     return text.replace(_here.get(), "") if _here.get() else text
@@ -56,7 +68,7 @@ def from_here(text: str) -> str:
 
 def wrapped(text: str, room: int, *, indent: str = "") -> list[str]:
     """`text` in lines of at most `room` cells. A longer word or command in backticks gets its own line."""
-    glued = _COMMAND.sub(lambda found: found[0].replace(" ", _GLUE), text)
+    glued = _UNBROKEN.sub(lambda found: found[0].replace(" ", _GLUE), text)
     lines = textwrap.wrap(glued, max(room, 1), subsequent_indent=indent, break_long_words=False, break_on_hyphens=False)
     return [line.replace(_GLUE, " ") for line in lines] or [""]
 
@@ -70,23 +82,3 @@ def paragraph(text: str, *, indent: str = "  ") -> str:
 def wrapped_lines(text: str) -> str:
     """Wrap each line of `text` by itself, and indent its further parts more than its beginning."""
     return "\n".join(paragraph(line, indent=" " * (len(line) - len(line.lstrip()) + 2)) for line in text.split("\n"))
-
-
-def column_widths(natural: Sequence[int], least: Sequence[int], room: int) -> list[int]:
-    """Reduce the widths to a sum of at most `room`: the widest columns first, and none below its `least`."""
-    widths = list(natural)
-    while sum(widths) > room:
-        able = [index for index, column_width in enumerate(widths) if column_width > least[index]]
-        if not able:
-            break
-        widths[max(able, key=widths.__getitem__)] -= 1
-    return widths
-
-
-def chopped(text: str, room: int) -> Iterator[str]:
-    """Break a long word into parts of at most `room` cells, after a slash if possible."""
-    while len(text) > room:
-        end = text.rfind("/", 1, room) + 1 or room
-        yield text[:end]
-        text = text[end:]
-    yield text

@@ -1,7 +1,7 @@
 """Tables, pairs, lists and trees for people: values in, text out, without the last line break.
 
-Widths count terminal cells, so East Asian names stay aligned. On a terminal (`line_wrap.fitted`) long cells break between words.
-`etcd_tables.py` draws etcd's own tables.
+A file or a pipe gets the whole table. On a terminal (`line_wrap.fitted`), cells have their short forms, and a table that is too
+wide loses columns. Widths count terminal cells, so East Asian names stay aligned. `etcd_tables.py` draws etcd's own tables.
 """
 
 from __future__ import annotations
@@ -17,8 +17,9 @@ from backstay.cli.output import line_wrap
 GAP = "  "
 _WIDEST = 1024
 """The largest width of a column. A longer cell does not widen the column: it only shifts the rest of its own row."""
-_SHORTEST = 20
-"""Words up to this width are never broken."""
+_SENTENCE_WORDS = 6
+_SENTENCE_WIDTH = 20
+"""Sentences are not wrapped in a narrower column."""
 
 
 class Align(Enum):
@@ -28,24 +29,96 @@ class Align(Enum):
     RIGHT = "right"
 
 
-def columns(header: Sequence[str], rows: Sequence[Sequence[object]], *, aligns: Sequence[Align] | None = None) -> str:
-    """Rows under a header. Numbers are right-aligned, unless `aligns` is given. No line ends with spaces."""
-    texts = [[printable(cell) for cell in row] for row in rows]
-    if aligns is None:
-        aligns = [_natural(rows, index) for index in range(len(header))]
-    lines = [[printable(cell) for cell in header], *texts]
-    widths = [min(max(cell_width(line[index]) for line in lines), _WIDEST) for index in range(len(header))]
+class Cell(NamedTuple):
+    """A cell or a heading with two forms: `whole` for files and pipes, and `short` for a terminal."""
+
+    whole: object
+    short: object
+
+
+class _Column(NamedTuple):
+    heading: str
+    cells: list[str]
+    align: Align
+    width: int
+
+
+def columns(
+    header: Sequence[str | Cell],
+    rows: Sequence[Sequence[object]],
+    *,
+    aligns: Sequence[Align] | None = None,
+    optional: Sequence[str] = (),
+) -> str:
+    """Rows under a header. Numbers are right-aligned, unless `aligns` is given. No line ends with spaces.
+
+    `optional` has the headings of the columns that a narrow terminal may lose, the least important first.
+    """
+    table = []
+    for index, heading in enumerate(header):
+        values = [_form(row[index]) for row in rows]
+        title, cells = printable(_form(heading)), [printable(value) for value in values]
+        width = min(max(map(cell_width, (title, *cells))), _WIDEST)
+        table.append(_Column(title, cells, _natural(values) if aligns is None else aligns[index], width))
     limit = line_wrap.width()
-    if limit is not None and (room := limit - len(GAP) * (len(header) - 1)) < sum(widths):
-        least = [max(_longest_word(line[index]) for line in lines) for index in range(len(header))]
-        if sum(least) > room:
-            least = [min(width, _SHORTEST) for width in least]
-        widths = line_wrap.column_widths(widths, least, room)
-        lines = [part for line in lines for part in _broken(line, widths)]
-    return "\n".join(
-        GAP.join(pad(cell, width, align) for cell, width, align in zip(line, widths, aligns, strict=True)).rstrip()
-        for line in lines
-    )
+    return "\n".join(_lines(table) if limit is None else _lines_within(table, limit, optional))
+
+
+def _form(value: object) -> object:
+    if isinstance(value, Cell):
+        return value.short if line_wrap.is_screen() else value.whole
+    return value
+
+
+def _lines(table: Sequence[_Column]) -> Iterator[str]:
+    for row in zip(*([column.heading, *column.cells] for column in table), strict=True):
+        for line in zip_longest(*(cell.split("\n") for cell in row), fillvalue=""):
+            cells = (pad(cell, column.width, column.align) for cell, column in zip(line, table, strict=True))
+            yield GAP.join(cells).rstrip()
+
+
+def _lines_within(table: Sequence[_Column], limit: int, optional: Sequence[str]) -> list[str]:
+    """Leave out columns until the table fits: empty ones, those that are equal in all rows, and then the optional ones.
+
+    Only an optional column disappears without a trace: the common value of another one is printed below the table.
+    """
+    kept, common = list(table), []
+
+    def excess() -> int:
+        return sum(column.width for column in kept) + len(GAP) * (len(kept) - 1) - limit
+
+    if excess() > 0:
+        kept[1:] = [column for column in kept[1:] if any(column.cells)]
+    spare = [column for heading in optional for column in kept if column.heading == heading]
+    needed = [column for column in reversed(kept[1:]) if column.heading and column not in spare]
+    for column in (*filter(_is_uniform, spare), *filter(_is_uniform, needed), *spare):
+        if excess() > 0 and column in kept:
+            kept.remove(column)
+            if column in needed:
+                common.append(line_wrap.paragraph(f"{column.heading} in all rows: {column.cells[0]}"))
+    if excess() > 0:
+        widest = max([column for column in kept if _has_sentences(column)] or kept, key=lambda column: column.width)
+        kept[kept.index(widest)] = _narrowed(widest, widest.width - excess())
+    return [*_lines(kept), *reversed(common)]
+
+
+def _is_uniform(column: _Column) -> bool:
+    return len(column.cells) > 1 and len(set(column.cells)) == 1
+
+
+def _has_sentences(column: _Column) -> bool:
+    """Whether the column explains something in words. Options and commands, which people copy, do not count."""
+    is_typed = any(cell.startswith(("-", "backstay ", "sudo ")) and " " in cell for cell in column.cells)
+    return not is_typed and any(len(cell.split()) >= _SENTENCE_WORDS for cell in column.cells)
+
+
+def _narrowed(column: _Column, width: int) -> _Column:
+    """The last resort, which loses nothing: sentences continue below, and any other long cell shifts the rest of its row."""
+    if _has_sentences(column):
+        width = max(width, _SENTENCE_WIDTH)
+        return column._replace(cells=["\n".join(line_wrap.wrapped(cell, width)) for cell in column.cells], width=width)
+    fitting = [length for length in map(cell_width, column.cells) if length <= width]
+    return column._replace(width=max(cell_width(column.heading), *fitting)) if fitting else column
 
 
 def pairs(rows: Sequence[tuple[str, object]], *, indent: str = "") -> str:
@@ -53,7 +126,7 @@ def pairs(rows: Sequence[tuple[str, object]], *, indent: str = "") -> str:
     width = max((cell_width(label) for label, _ in rows), default=0) + 1
     lines = []
     for label, value in rows:
-        first, *more = _fitting(printable(value), len(indent) + width + 1)
+        first, *more = _fitting(printable(_form(value)), len(indent) + width + 1)
         lines.append(f"{indent}{pad(label + ':', width, Align.LEFT)} {first}".rstrip())
         lines += [f"{indent}{'':{width}} {line}" for line in more]
     return "\n".join(lines)
@@ -95,23 +168,7 @@ def _fitting(text: str, before: int) -> list[str]:
     return line_wrap.wrapped(text, limit - before)
 
 
-def _broken(line: Sequence[str], widths: Sequence[int]) -> list[list[str]]:
-    """One row as several lines, if a cell is long."""
-    cells = (
-        [text]
-        if cell_width(text) <= width
-        else [part for segment in line_wrap.wrapped(text, width) for part in line_wrap.chopped(segment, width)]
-        for text, width in zip(line, widths, strict=True)
-    )
-    return [list(part) for part in zip_longest(*cells, fillvalue="")]
-
-
-def _longest_word(text: str) -> int:
-    return max(map(cell_width, text.split()), default=0)
-
-
-def _natural(rows: Sequence[Sequence[object]], index: int) -> Align:
-    cells = [row[index] for row in rows]
+def _natural(cells: Sequence[object]) -> Align:
     numbers = bool(cells) and all(isinstance(cell, int | float) and not isinstance(cell, bool) for cell in cells)
     return Align.RIGHT if numbers else Align.LEFT
 
