@@ -136,8 +136,10 @@ def test_no_secret_and_no_value_reaches_the_log(host: Host, etcd: Etcd) -> None:
 
 
 def test_each_v_shows_more_and_a_dry_run_keeps_no_log(host: Host) -> None:
-    for options, levels in (((), set()), (("-v",), {"info"}), (("-vv",), {"info", "debug"})):
+    for options, levels in (((), set()), (("-v",), set()), (("-vv",), {"info", "debug"})):
         assert host.run("list", "near", *options) == 0
         assert set(re.findall(r"Z \[\d+\] (\w+) ", host.err)) == levels
+    assert host.run("list", "near", "--log-format", "json", "-v") == 0
+    assert {json.loads(line)["level"] for line in host.err.splitlines()} == {"info"}
     host.run("run", "--dry-run")
     assert not host.log.exists()

@@ -59,7 +59,9 @@ def test_the_commands_read_the_etcd_that_a_unit_of_this_host_describes(
     assert run(["keys", "live", "-o", "json"], environment) == 0
     captured = capsys.readouterr()
     assert [each["key"] for each in json.loads(captured.out)] == ["/registry/namespaces/default"]
-    assert f"found systemd unit ({unit}) at {etcd.endpoint}" in captured.err
+    assert "found systemd unit" not in captured.err
+    assert run(["keys", "live", "-v"], environment) == 0
+    assert f"found systemd unit ({unit}) at {etcd.endpoint}, data in " in capsys.readouterr().err
     assert run(["get", "live", "/registry/namespaces/default", "-o", "json", "--quiet"], environment) == 0
     captured = capsys.readouterr()
     assert (json.loads(captured.out)["text"], captured.err) == ("value", "")

@@ -1,4 +1,4 @@
-"""Sends the diagnostic log of one command to stderr (-v, -vv) and to a file. `telemetry/log.py` explains how to write to it."""
+"""Sends the diagnostic log of one command to stderr and to a file. `telemetry/log.py` explains how to write to it."""
 
 from __future__ import annotations
 
@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 import backstay
+from backstay.telemetry.details import details_log
 
 if TYPE_CHECKING:
     from backstay.telemetry.log_handlers import BoundedFileHandler
@@ -41,7 +42,7 @@ class DiagnosticLog:
         return self._file.path
 
     def start(self, command: str, environment: Mapping[str, str], *, verbosity: int, as_json: bool) -> None:
-        """Begin the log of `command`. With a `verbosity` of 1 or 2, show it on stderr."""
+        """Begin the log of `command`. A `verbosity` of 1 shows the details (as JSON: the level info), and 2 shows all."""
         if self._command:  # one command hands over to another
             return
         self._command = command
@@ -52,8 +53,12 @@ class DiagnosticLog:
         from backstay.telemetry.log_handlers import RedactingFormatter
 
         handler = logging.StreamHandler(sys.stderr)
-        handler.setFormatter(RedactingFormatter(as_json=as_json))
-        handler.addFilter(lambda record: record.name != printed_log.name)
+        if verbosity == 1 and not as_json:
+            handler.setFormatter(_DetailFormatter())
+            handler.addFilter(logging.Filter(details_log.name))
+        else:
+            handler.setFormatter(RedactingFormatter(as_json=as_json))
+            handler.addFilter(lambda record: record.name != printed_log.name)
         self._attach(handler, logging.INFO if verbosity == 1 else logging.DEBUG)
         _log.info("%s (version %s)", command, backstay.__version__)
 
@@ -87,6 +92,18 @@ class DiagnosticLog:
         self._cleanup.callback(_package_log.removeHandler, handler)
         _package_log.setLevel(min(level, _package_log.getEffectiveLevel()))
         _package_log.addHandler(handler)
+
+
+class _DetailFormatter(logging.Formatter):
+    """Formats a detail as its sentence alone, without secrets."""
+
+    def format(self, record: logging.LogRecord) -> str:
+        from backstay.cli.output.line_wrap import fitted, paragraph
+        from backstay.cli.output.tables import printable
+        from backstay.telemetry.redaction import redact
+
+        with fitted(sys.stderr, {}):
+            return paragraph(printable(redact(record.getMessage())), indent="    ")
 
 
 def _is_worth_keeping(record: logging.LogRecord) -> bool:

@@ -23,6 +23,7 @@ from backstay.etcd.connection_options import CONTAINER_DOMAIN, ConnectionOptions
 from backstay.resolve.connection_options import ConnectionSettings
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.telemetry import Reporter
+from backstay.telemetry.details import tell_detail
 
 if TYPE_CHECKING:  # loaded when needed: most sources are files
     from backstay.host.discovery import Discovery, Installation
@@ -46,6 +47,16 @@ class Reached:
     reasons: tuple[str, ...]
     installation: Installation | None = None
     container_urls: tuple[str, ...] = ()
+    is_doubtful: bool = False
+    """Whether this host has another etcd, or a description of one that could not be read."""
+
+    def report(self, reporter: Reporter) -> None:
+        """Tell the reasons: as notes if the user may have meant another etcd, else as details."""
+        for reason in self.reasons:
+            if self.is_doubtful or reason == _UNVERIFIED:
+                reporter.note(reason)
+            else:
+                tell_detail(reason)
 
     @property
     def lasting_urls(self) -> list[str]:
@@ -70,15 +81,11 @@ def listens(endpoint: Endpoint) -> bool:
 
 
 def reach_and_report(connection: ConnectionSettings, reporter: Reporter, *, root: Path = Path("/")) -> Reached:
-    """Like `reach`, but also report which options come from this host and not from the user."""
+    """Like `reach`, but also report where the options come from."""
     for remark in connection.remarks:
         reporter.warn(remark)
     reached = reach(connection, root=root)
-    if reached.installation is not None or connection.endpoints is None:
-        for reason in reached.reasons:
-            reporter.note(reason)
-    elif connection.insecure_skip_tls_verify:
-        reporter.note(_UNVERIFIED)
+    reached.report(reporter)
     return reached
 
 
@@ -115,7 +122,8 @@ def _choose(connection: ConnectionSettings, root: Path, listens: Callable[[Endpo
         raise installation.problem
     endpoints = installation.client_urls if installation.data_dir is None else (installation.endpoint,)
     named = (installation.lasting_url,) if installation.lasting_url else ()
-    return Reached(_options(endpoints, credentials, connection), discovery.reasons, installation, named)
+    is_doubtful = len(discovery.found) > 1 or bool(discovery.findings)
+    return Reached(_options(endpoints, credentials, connection), discovery.reasons, installation, named, is_doubtful)
 
 
 def _found_in_dns(connection: ConnectionSettings, domain: str) -> ConnectionSettings:
@@ -173,7 +181,8 @@ def _use_default_endpoint(
     options = _options((DEFAULT_ENDPOINT,), credentials, connection)
     if listens(options.endpoints[0]):
         reason = f"etcd: {options.endpoints[0]} (etcd's usual address; a server answers there)"
-        return Reached(options, (*discovery.reasons[1:], reason))  # the first reason is "no etcd was found"
+        reasons = (*discovery.reasons[1:], reason)  # the first reason is "no etcd was found"
+        return Reached(options, reasons, is_doubtful=bool(discovery.findings))
     from backstay.host.discovery.listen_addresses import addresses_with_server
 
     passed_over = "; ".join(str(finding) for finding in discovery.findings)

@@ -1,4 +1,4 @@
-"""Feedback from long work: progress, notes and warnings; the diagnostic log (`log`, `log_handlers`, `redaction`)."""
+"""Feedback from long work: progress, notes, warnings and `details`; the diagnostic log (`log`, `log_handlers`, `redaction`)."""
 
 from backstay.telemetry.progress import Progress, SilentProgress
 from backstay.telemetry.reporter import Reporter, SilentReporter

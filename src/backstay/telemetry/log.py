@@ -1,9 +1,10 @@
 """How code writes to the diagnostic log. Each module has its own `logging.getLogger(__name__)`, and the main program adds handlers.
 
-    info     a phase, or a decision with its reason; shown by -v
-    debug    a request, a retry, or a command on the host; shown by -vv
+    info     a decision with its reason, or a request that was slow or has failed
+    debug    another request, a retry, or a command on the host
 
-Only servers use the higher levels, which Python prints even without a handler. A warning for the user goes to a `Reporter`.
+-vv shows both levels. Only servers use the higher ones, which Python prints even without a handler. A warning for the user goes
+to a `Reporter`, and a sentence for -v to `details.py`.
 Never log a value of etcd, the body of a request, or a secret.
 """
 
@@ -75,7 +76,7 @@ def log_request(
 def log_result(
     log: logging.Logger, request: str, seconds: float, result: str = "ok", *, is_failure: bool = False
 ) -> None:
-    """Log a request that has ended. If it was slow or has failed, -v shows it too."""
+    """Log a request that has ended. If it was slow or has failed, it gets the level info."""
     if is_failure:
         log.info("%s failed after %.3f s: %s", request, seconds, result)
     elif seconds >= SLOW_SECONDS:

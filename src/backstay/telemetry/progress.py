@@ -6,7 +6,22 @@ import logging
 import time
 from typing import Protocol
 
+from backstay.telemetry.details import tell_detail
+
 _log = logging.getLogger(__name__)
+
+_PLAIN_WORDS = {
+    "building the file": "building the database file",
+    "checking": "checking the database",
+    "computing the file": "computing the checksum that a restore must give",
+    "hashing": "computing the checksums",
+    "proving": "comparing the result with the stored checksums",
+    "reading runs": "reading the backup",
+    "reading the tree": "reading the structure of the database",
+    "receiving": "receiving the snapshot",
+    "sealing": "encrypting",
+}
+"""Sentences for phases whose names are too short to explain them. The names themselves appear in JSON, and must stay."""
 
 
 class Progress(Protocol):
@@ -43,7 +58,7 @@ class SilentProgress:
 
 
 class LoggedProgress:
-    """Passes progress on to `inner`, and logs when each phase begins and how long it took."""
+    """Passes progress on to `inner`, tells each phase as a detail, and logs how long it took."""
 
     def __init__(self, inner: Progress) -> None:
         self._inner = inner
@@ -53,7 +68,7 @@ class LoggedProgress:
 
     def begin(self, phase: str, total_bytes: int | None) -> None:
         self._end_phase()
-        _log.info("%s", phase)
+        tell_detail(f"{_PLAIN_WORDS.get(phase, phase)} ...")
         self._phase = phase
         self._started = time.monotonic()
         self._done_bytes = 0

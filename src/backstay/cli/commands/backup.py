@@ -327,8 +327,7 @@ def opened_source(
         reporting.note(member.why, endpoint=str(member.endpoint))
 
     reached = reach(ask_password(connection), root=host_root(invocation.current().environment))
-    for reason in reached.reasons:
-        reporting.note(reason)
+    reached.report(reporting)
     with (
         saved_cluster(
             reached.options, scratch_dir,

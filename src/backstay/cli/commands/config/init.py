@@ -166,8 +166,7 @@ def command(
     environment = call.environment
     changes = _changes(schedule, timezone, archive, counts, environment)
     reached = reach(connection, root=host_root(environment))
-    for reason in reached.reasons:
-        call.reporting.note(reason)
+    reached.report(call.reporting)
     if not places:
         places, cluster, tier, alert = _asked(cluster, tier or (_TIER if changes else ""), alert)
     repositories = named_locations(places)

@@ -114,7 +114,7 @@ class Ctl:
         texts = self.connection.endpoints or tuple(str(endpoint) for endpoint in options.endpoints)
         endpoints = options.endpoints
         if of_cluster:
-            texts = tuple(self._cluster_urls())
+            texts = tuple(self._cluster_urls(options))
             endpoints = ConnectionOptions.of(texts, options.credentials).endpoints
         with contextlib.ExitStack() as stack:
             yield [
@@ -166,8 +166,9 @@ class Ctl:
         root = host_root(invocation.current().environment)
         return reach_and_report(ask_password(self.connection), self.reporting, root=root).options
 
-    def _cluster_urls(self) -> list[str]:
-        with self.client() as client:
+    def _cluster_urls(self, options: ConnectionOptions) -> list[str]:
+        with Client(options) as client:
+            log_in(client)
             try:
                 response = client.exchange(MEMBER_LIST, rpc.MemberListRequest(linearizable=True))
             except errors.BackstayError as problem:

@@ -127,8 +127,7 @@ def command(
             call.show(plan, lambda: "\n".join(_plan_line(destination, cleanup) for destination, cleanup in cleanups))
             return ExitStatus.OK
         reached = reach(ask_password(connection), root=host_root(environment))
-        for reason in reached.reasons:
-            call.reporting.note(reason)
+        reached.report(call.reporting)
         local = [
             destination.directory
             for destination in destinations

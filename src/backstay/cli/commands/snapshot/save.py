@@ -114,8 +114,7 @@ def command(
         _save_stored(source, path, unpacking, skip_hash_check, replaces, dry_run, output, reporting)
         return
     reached = reach(ask_password(connection), root=host_root(invocation.current().environment))
-    for reason in reached.reasons:
-        reporting.note(reason)
+    reached.report(reporting)
     options = reached.options
     if stream_timeout is not None:
         options = replace(options, idle_timeout_seconds=duration_seconds(stream_timeout))
