@@ -21,7 +21,9 @@ def plain(value: object) -> Plain:
     """Convert `value` to dictionaries, lists, text, numbers, booleans and None."""
     if isinstance(value, Enum):
         return str(value) if not isinstance(value.value, str) else value.value
-    if value is None or isinstance(value, bool | int | float | str):
+    if isinstance(value, str):
+        return str(value)  # YAML refuses a subclass of str
+    if value is None or isinstance(value, bool | int | float):
         return value
     if is_dataclass(value) and not isinstance(value, type):
         return {field.name: plain(getattr(value, field.name)) for field in fields(value)}
