@@ -13,13 +13,16 @@ from unittest import mock
 
 import pytest
 
+from backstay.backup.host_state import WriterState
 from backstay.blobs.local import LocalStore
 from backstay.cli.app import run
+from backstay.durable import LocalDisk
 from backstay.etcd import Client, ConnectionOptions
 from backstay.resolve import last_whole_state
 from tests.support import peers
 from tests.support.etcd_process import EtcdProcess
 from tests.support.followed_cluster import BatchWriter
+from tests.support.repository_cli import forget_daily_keys
 from tests.support.sample_repository import Cluster, SampleRepository
 from tests.support.small_api_server import small_api_server
 
@@ -28,15 +31,24 @@ class Unclear(Exception):
     """The command has asked for one of the states in `args`."""
 
 
-class History:
-    """A cluster with its repository. The ConfigMap `old` was deleted on purpose, a day before the present."""
+class KeyNeeded(Exception):
+    """The command has asked for a secret key. `args` has the state that it offers instead, if there is one."""
 
-    def __init__(self, directory: Path, etcd: EtcdProcess, capsys: pytest.CaptureFixture[str]) -> None:
+
+class History:
+    """A cluster with its repository. The ConfigMap `old` was deleted on purpose, a day before the present.
+
+    If the repository `is_encrypted`, commands have only the daily key of the last backup.
+    """
+
+    def __init__(
+        self, directory: Path, etcd: EtcdProcess, capsys: pytest.CaptureFixture[str], *, is_encrypted: bool = False
+    ) -> None:
         self._directory, self._etcd, self._capsys = directory, etcd, capsys
         (directory / "near").mkdir()
         self.cluster, self._repo = (
             Cluster(),
-            SampleRepository(LocalStore(directory / "near"), plaintext=True, spill=directory),
+            SampleRepository(LocalStore(directory / "near"), plaintext=not is_encrypted, spill=directory),
         )
         self._seconds: list[tuple[int, int]] = []
         for name in ("kube-system", "shop", "other", "shop/old", "shop/a", "shop/b", "other/c"):
@@ -80,6 +92,12 @@ class History:
     def back_up(self, *, compacts: bool = True) -> None:
         if compacts:
             self.cluster.compact(self.cluster.revision)
+        if self._repo.epoch is not None:
+            (self._directory / "state").mkdir(exist_ok=True)
+            forget_daily_keys(self._directory / "state")
+            repository = self._repo.repository()
+            state = WriterState(self._directory / "state", repository.id, LocalDisk())
+            self._repo.epoch = state.epoch(repository, self._repo.now, self._repo.entropy)
         self._batches, self._seconds = BatchWriter(self._repo, self._repo.back_up(self.cluster)), []
 
     def archive(self) -> None:
@@ -108,6 +126,8 @@ class History:
         out, self.said = self._capsys.readouterr()
         if "source-unclear" in self.said:
             raise Unclear(*re.findall(r"\(--at (\S+)\)", self.said))
+        if "key-unavailable" in self.said:
+            raise KeyNeeded(*re.findall(r"`--at (\S+)`", self.said))
         assert status in (0, 3), self.said
         return json.loads(out)
 
@@ -125,6 +145,11 @@ def etcd(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EtcdProcess]:
 @pytest.fixture
 def history(tmp_path: Path, etcd: EtcdProcess, capsys: pytest.CaptureFixture[str]) -> History:
     return History(tmp_path, etcd, capsys)
+
+
+@pytest.fixture
+def keyless(tmp_path: Path, etcd: EtcdProcess, capsys: pytest.CaptureFixture[str]) -> History:
+    return History(tmp_path, etcd, capsys, is_encrypted=True)
 
 
 @pytest.mark.parametrize("kept_in", ["archive and backup", "backup", "nothing", "history", "archive"])
@@ -230,3 +255,50 @@ def test_a_quiet_namespace_is_searched_without_opening_each_backup(history: Hist
     with mock.patch.object(last_whole_state, "open_state", wraps=last_whole_state.open_state) as opened:
         assert history.lost("-n", "other") == set()
     assert opened.call_count == 3
+
+
+@pytest.mark.parametrize("kept_in", ["nothing", "archive", "history", "archive and history"])
+def test_an_accident_that_the_newest_backup_shows_from_its_beginning_needs_no_key(
+    kept_in: str, keyless: History
+) -> None:
+    keyless.put("other/c")
+    keyless.cluster.compact(keyless.cluster.revision)
+    keyless.wait(minutes=10)
+    keyless.put("shop", deletionTimestamp="2026-12-24T18:30:00Z")
+    keyless.delete("shop/a", "shop/b", "shop")
+    if "archive" in kept_in:
+        keyless.archive()
+    if "history" in kept_in:
+        keyless.wait(days=1)
+        keyless.back_up(compacts=False)
+    keyless.start()
+    assert keyless.lost() == keyless.restore("-n", "shop") == {"shop", "a", "b"}
+
+
+@pytest.mark.parametrize("began", ["with the namespace", "seconds before the backup"])
+def test_an_accident_that_may_begin_in_a_locked_backup_is_not_restored_in_part_without_a_word(
+    began: str, keyless: History
+) -> None:
+    keyless.wait(days=1)
+    if began == "with the namespace":
+        keyless.put("shop", deletionTimestamp="2026-12-24T18:30:00Z")
+    keyless.delete("shop/a")
+    if began != "with the namespace":
+        keyless.archive()
+    keyless.back_up()
+    keyless.delete("shop/b")
+    keyless.start()
+    with pytest.raises(KeyNeeded) as asked:
+        keyless.restore("-n", "shop")
+    assert "the beginning of the accident" in keyless.said
+    assert keyless.lost("--at", *asked.value.args) >= {"b"}
+
+
+def test_without_a_loss_in_the_readable_backups_the_search_does_not_say_that_nothing_is_lost(keyless: History) -> None:
+    keyless.start()
+    with pytest.raises(KeyNeeded) as asked:
+        keyless.lost("-n", "shop")
+    assert keyless.lost("-n", "shop", "--at", *asked.value.args) == set()
+    with pytest.raises(KeyNeeded) as asked:
+        keyless.restore("-n", "shop", "cm/old")
+    assert not asked.value.args, "the newest backup lacks this object"

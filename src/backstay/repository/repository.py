@@ -80,6 +80,8 @@ class Repository:
         """What was written off; None until `written_off` has read it."""
         self.unchecked: tuple[str, ...] = ()
         """What could not be checked, if the repository was opened with its recovery kit although files are missing."""
+        self.warn: Callable[[str], None] = lambda text: None
+        """Tells the user of a doubt that does not stop the command."""
         self.root_documents: dict[str, bytes] = {}
         """The description and the trust documents as they were read and checked, by name."""
         self._identities = tuple(identities)
@@ -120,13 +122,13 @@ class Repository:
                     why=f"none of the given identities (private keys) can decrypt the key {epoch} of this file"
                     if self._identities
                     else "no identity (private key) was given",
-                    next_step=self._about_passphrase(),
+                    next_step=self.passphrase_advice(),
                 )
             self._keys[epoch] = key
             self.has_used_identity = True
         return self._keys[epoch]
 
-    def _about_passphrase(self) -> str:
+    def passphrase_advice(self) -> str:
         """The next step if a passphrase opens the repository and none was given; otherwise empty."""
         if self._identities or all(recipient.passphrase is None for recipient in self.trust.recipients):
             return ""

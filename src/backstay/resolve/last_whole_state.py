@@ -4,6 +4,8 @@ The search goes back from the running cluster, through the archive and the backu
 accidents (`kube.history.accidents`).
 
 A loss counts even if the object is back by now. So a second run of a restore chooses the same state, and not an older accident.
+
+The search ends at the first backup that no available key decrypts (`repository.lineage.locked_backups`).
 """
 
 from __future__ import annotations
@@ -13,16 +15,20 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from datetime import datetime
+from functools import cached_property
 from itertools import cycle, pairwise
 from pathlib import Path
 from weakref import WeakKeyDictionary
 
+from backstay import errors
 from backstay.kube.export.references import Reference
-from backstay.kube.history.accidents import Accident, EarlierChanges, accidents
-from backstay.kube.history.losses import Loss, Losses, Present, Scope
+from backstay.kube.history.accidents import Accident, BeyondHorizon, EarlierChanges, accidents
+from backstay.kube.history.losses import Horizon, Loss, Losses, Present, Scope
 from backstay.kube.objects import Objects, Settings, open_objects
 from backstay.repository.archive.timeline import State, Timeline
+from backstay.repository.archive.windows import Window
 from backstay.repository.lineage.catalogue import read_catalogue
+from backstay.repository.lineage.locked_backups import key_needed, of_other_history
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.points.selection import LATEST, choose_point
 from backstay.repository.repository import Repository
@@ -70,11 +76,35 @@ class StateSearch:
 
     def newest(self) -> WholeState:
         """The newest state of the repository."""
-        newest = self._newest
-        return WholeState(at=self._name(newest, newest.revision), time=newest.time, backup_time=newest.point.time)
+        return self._unless_archive_is_locked(self._newest_readable())
 
     def choose(self, scope: Scope, present: Present) -> StateChoice:
         """The state before the last accident of the overwritten objects, or else before the last one in `scope`."""
+        try:
+            choice = self._choose(scope, present)
+        except BeyondHorizon as beyond:
+            raise self._key_needed(scope, beyond.unfinished) from None
+        self._unless_archive_is_locked(choice.likely)
+        return choice
+
+    def _newest_readable(self) -> WholeState:
+        newest = self._newest
+        return WholeState(at=self._name(newest, newest.revision), time=newest.time, backup_time=newest.point.time)
+
+    def _unless_archive_is_locked(self, state: WholeState) -> WholeState:
+        if (locked := self._timeline.locked_beyond(self._newest)) is not None:
+            raise key_needed(self._repository, locked, "read the newest changes", at=state.at)
+        return state
+
+    def _key_needed(self, scope: Scope, unfinished: Accident | None) -> errors.BackstayError:
+        if unfinished is not None:
+            purpose, at = f"find the beginning of the accident in which {unfinished}", self._before(unfinished).at
+        else:
+            purpose = "search older backups for the last loss of these objects"
+            at = self._newest_readable().at if self._open(self._newest, scope).has_scope() else ""
+        return key_needed(self._repository, self._behind_horizon[-1], purpose, at=at)
+
+    def _choose(self, scope: Scope, present: Present) -> StateChoice:
         found = accidents(self._losses(scope, present))
         passed: list[Accident] = []
         for accident in found:
@@ -83,7 +113,7 @@ class StateSearch:
             passed = [*passed, accident][:_MOST_LISTED]
         else:
             if not passed:
-                return StateChoice(likely=self.newest())
+                return StateChoice(likely=self._newest_readable())
             accident, passed = passed[0], []
         likely = self._before(accident)
         undone = (
@@ -92,7 +122,7 @@ class StateSearch:
         if undone is not None and accident.undoes(undone):
             listed = [self._before(each) for each in (*passed, accident, undone)]
         elif self._passes_over_backups(accident) and (passed or not accident.is_named):
-            listed = [self.newest(), *(self._before(each) for each in (*passed, accident))]
+            listed = [self._newest_readable(), *(self._before(each) for each in (*passed, accident))]
         elif (scope.overwritten or scope.prunes) and (backup := self._backup_within(accident)) is not None:
             listed = [backup, likely]
         else:
@@ -121,10 +151,10 @@ class StateSearch:
         start = self._starts.get(losses, revision)
 
         def is_near(older: int) -> bool:
-            return accident.first.follows(_timed(accident.first._replace(revision=Revision(older)), end))
+            return accident.first.follows(_timed(accident.first._replace(revision=Revision(older)), end.window))
 
         near = start + bisect_left(range(start, revision), True, key=is_near)
-        changes = (_timed(change, end) for change in losses.edits_and_additions(Revision(near), revision))
+        changes = (_timed(change, end.window) for change in losses.edits_and_additions(Revision(near), revision))
         found = list(filter(accident.may_begin_with, changes))
         if not found:
             return None
@@ -147,20 +177,44 @@ class StateSearch:
         is_backup = revision in (None, self._timeline.facts(end.point).revision)
         return end.point.id if is_backup else f"{end.point.id}@{revision}"
 
-    def _losses(self, scope: Scope, present: Present) -> Iterator[Loss]:
-        """All losses, newest first. The history in a backup has no times."""
-        histories = self._timeline.histories
+    def _losses(self, scope: Scope, present: Present) -> Iterator[Loss | Horizon]:
+        """All losses that can be read, newest first. The history in a backup has no times."""
         losses = self._open(self._newest, scope)
         yield from _at_end(losses.since_end(present), self._newest)
         for end, older in self._intervals(losses, scope):
             if self._ends[losses] != end:
                 losses = self._open(end, scope)
             first = self._starts[losses] = self._first_own(end, losses.objects, older)
-            yield from (_timed(loss, end) for loss in losses.after(first))
+            if older is None and self._behind_horizon:
+                yield from self._down_to_horizon(losses, end.point, first)
+                return
+            yield from (_timed(loss, end.window) for loss in losses.after(first))
             if older is not None:
                 later, losses = losses.objects, self._open(older, scope)
-                if histories[older.point.id] != histories[end.point.id] or first > losses.objects.revision:
+                if not self._timeline.continues(older.point, end.point) or first > losses.objects.revision:
                     yield from _at_end(losses.until(later.at(first)), older)
+
+    @cached_property
+    def _behind_horizon(self) -> Sequence[Manifest]:
+        """The newest locked backup, after all backups before it. Empty if no backup is locked."""
+        points = self._timeline.points
+        count = next((count for count in range(len(points), 0, -1) if self._timeline.is_locked(points[count - 1])), 0)
+        return points[:count]
+
+    def _down_to_horizon(self, losses: Losses, point: Manifest, first: Revision) -> Iterator[Loss | Horizon]:
+        """The losses in the history of the oldest readable backup. It has the times of the archive that it has taken over."""
+        timeline, behind = self._timeline, self._behind_horizon
+        windows = (window for older in reversed(behind) if timeline.has_archive for window in timeline.after(older))
+        window = next((window for window in windows if window.next == point), None)
+        for loss in losses.after(first):
+            yield _timed(loss, window if window is not None and loss.revision >= window.start else None)
+        if first == 1 and of_other_history(behind, point) is None:
+            return  # etcd has never compacted, so the locked backups have nothing else
+        if window is None:
+            time = max(filter(None, (behind[-1].time, timeline.last_archived(behind[-1]))))
+        else:
+            time = behind[-1].time if first <= window.start else State.within(window, first).time or point.time
+        yield Horizon(first, time)
 
     def _open(self, state: State, scope: Scope) -> Losses:
         losses = Losses(self._read(state), scope)
@@ -177,17 +231,20 @@ class StateSearch:
             yield self._newest, State(timeline.points[-1])
         versions = ReplacedVersions(self._repository, newest.concerns)
         was_quiet = False
+        oldest = timeline.points[-1]
         for newer, older in pairwise(reversed(timeline.points)):
+            if timeline.is_locked(older):
+                break
             is_quiet = (
                 bool(scope.namespace or scope.requests)
-                and timeline.histories[older.id] == timeline.histories[newer.id]
+                and timeline.continues(older, newer)
                 and not any(newest.may_be_loss(*pair) for pair in versions.between(older, newer))
                 and (self._has_all_changes(older, newer) or not self._window_ends(older))
             )
             if not (is_quiet and was_quiet):  # an accident may have begun outside the scope, just before the backup
                 yield from pairwise((State(newer), *self._window_ends(older), State(older)))
-            was_quiet = is_quiet
-        yield State(timeline.points[0]), None
+            was_quiet, oldest = is_quiet, older
+        yield State(oldest), None
 
     def _has_all_changes(self, older: Manifest, newer: Manifest) -> bool:
         facts = self._timeline.facts
@@ -204,7 +261,7 @@ class StateSearch:
             return Revision(end.window.start)
         timeline = self._timeline
         first = objects.revision if end.point.is_state_only else max(1, objects.source.compact_revision)
-        if older is not None and timeline.histories[older.point.id] == timeline.histories[end.point.id]:
+        if older is not None and timeline.continues(older.point, end.point):
             first = max(first, min(objects.revision, older.revision or timeline.facts(older.point).revision))
         return Revision(first)
 
@@ -229,6 +286,8 @@ def state_search(
         choose_point(repository, points, LATEST)  # refuses an empty repository, and several clusters
         warn_of_breaks(repository, access, sources.cluster, reporter)
         timeline = Timeline(repository, points)
+        if timeline.is_locked(points[-1]):
+            raise key_needed(repository, points[-1], "read the newest backup")
         newest, problem = timeline.newest()
         if problem is not None:
             reporter.warn(f"the newest changes in the archive cannot be read: {problem}")
@@ -244,9 +303,9 @@ def state_search(
             yield StateSearch(repository, timeline, newest, read)
 
 
-def _timed(loss: Loss, end: State) -> Loss:
-    """A loss in the history of `end`, with its time if the archive has one."""
-    return loss._replace(time=State.within(end.window, loss.revision + 1).time if end.window is not None else None)
+def _timed(loss: Loss, window: Window | None) -> Loss:
+    """A loss with its time, if it lies in a `window` of the archive."""
+    return loss._replace(time=State.within(window, loss.revision + 1).time if window is not None else None)
 
 
 def _at_end(found: Iterator[Loss], end: State) -> Iterator[Loss]:

@@ -18,7 +18,7 @@ from backstay.kube.compare import Change
 from backstay.kube.export.references import CONTAINERS, Reference
 from backstay.kube.helm import revision_of
 from backstay.kube.history.edits import may_be_restore
-from backstay.kube.history.losses import Loss
+from backstay.kube.history.losses import Horizon, Loss
 from backstay.text.plural import counted
 
 
@@ -68,6 +68,11 @@ class Accident:
     def _is_near(self, loss: Loss) -> bool:
         return self.first.follows(loss) and loss.revision >= self._created
 
+    def may_begin_before(self, horizon: Horizon) -> bool:
+        """Whether a loss behind `horizon` could belong to this accident."""
+        is_near = horizon.is_near(self.first) and horizon.revision > self._created
+        return is_near or not self._has_named or any(cause.kind in CONTAINERS for cause in self._causes)
+
     def reach_back(self, loss: Loss) -> bool:
         """Take the next older loss if it belongs to this accident. Returns False if the accident began after it."""
         is_again = loss.change is Change.CHANGED and loss.object.key in self._edits
@@ -100,10 +105,26 @@ class Accident:
             self._causes = (self._causes - {Reference.to(obj.identity)}) | losses.causes(loss)
 
 
-def accidents(found: Iterable[Loss]) -> Iterator[Accident]:
-    """The accidents of the scope, newest first. `found` are all losses, newest first. A creation alone is no accident."""
+class BeyondHorizon(Exception):
+    """The next accident, or the beginning of the `unfinished` one, may lie in history that cannot be read."""
+
+    def __init__(self, unfinished: Accident | None) -> None:
+        super().__init__()
+        self.unfinished = unfinished
+
+
+def accidents(found: Iterable[Loss | Horizon]) -> Iterator[Accident]:
+    """The accidents of the scope, newest first. `found` are all losses, newest first. A creation alone is no accident.
+
+    Raises `BeyondHorizon` after the last accident that is certain.
+    """
     accident = None
     for loss in found:
+        if isinstance(loss, Horizon):
+            if accident is not None and not accident.may_begin_before(loss):
+                yield accident
+                accident = None
+            raise BeyondHorizon(accident)
         if accident is not None and not accident.reach_back(loss):
             yield accident
             accident = None

@@ -77,6 +77,17 @@ class Loss(NamedTuple):
         return self.time - earlier.time <= _NEAR
 
 
+class Horizon(NamedTuple):
+    """The end of the history that can be read. Unknown losses lie before `revision`, at `time` or earlier."""
+
+    revision: Revision
+    time: datetime
+
+    def is_near(self, loss: Loss) -> bool:
+        """Whether `loss` may follow an unknown loss. Without times, losses of different sources never do."""
+        return loss.time is not None and loss.time - self.time <= _NEAR
+
+
 class Losses:
     """The losses of a scope in one source with its history."""
 
@@ -257,6 +268,10 @@ class Losses:
             for resources, name in self._requests
             if name
         )
+
+    def has_scope(self) -> bool:
+        """Whether the source ends with objects of the scope, and with all that the user has named."""
+        return any(self._fits(head.identity) for head in self.objects.heads()) and self.has_named(self.objects.revision)
 
     def _named(self, objects: Objects, resources: Iterable[Resource], name: str) -> Iterator[KubernetesObject]:
         for resource in resources:

@@ -13,6 +13,7 @@ state: a clock may show the same second twice, and then the second means the lat
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
@@ -132,6 +133,34 @@ class Timeline:
         """The facts of a backup. Raises `KEY_UNAVAILABLE`, `OBJECT_DAMAGED`."""
         return self._archive.facts(point)
 
+    def is_locked(self, point: Manifest) -> bool:
+        """Whether no available key decrypts a backup. Raises `OBJECT_DAMAGED`."""
+        try:
+            self.facts(point)
+        except errors.KeyUnavailable:
+            return True
+        return False
+
+    def locked_after(self, time: datetime) -> Manifest | None:
+        """The newest backup with archived changes after `time` that no available key decrypts. The names of batches tell that."""
+        for point in reversed(self.points) if self.has_archive else ():
+            if point.time > time and has_taken_over(point) and self.is_locked(point):
+                return point
+            if self._reaches_beyond(point, time) and self._archive.is_locked(point):
+                return point
+        last = next((point for point in reversed(self.points) if point.time <= time), None)
+        is_unknown = last is not None and self._reaches_beyond(last, time) is None  # dated batches
+        return last if last is not None and is_unknown and self._archive.is_locked(last) else None
+
+    def locked_beyond(self, newest: State) -> Manifest | None:
+        """`locked_after` for the newest state that can be read."""
+        return self.locked_after(max(_seen(newest), self.points[-1].time))
+
+    def last_archived(self, point: Manifest) -> datetime | None:
+        """The last second of any batch after `point`; None if the names of the batches do not tell. Needs no identity."""
+        second = self._archive.index(point.lineage).last_second(point)
+        return None if second is None else time_of(second)
+
     def after(self, point: Manifest) -> tuple[Window, ...]:
         """The windows that begin at `point`."""
         return self._archive.after(point)
@@ -139,12 +168,17 @@ class Timeline:
     def at_second(self, second: int) -> State:
         """The state of a second that is in `seconds`."""
         window = self.seconds[second]
-        return State.within(window, window.seconds[second], second)
+        revision, later = window.seconds[second], window.next
+        if later is not None and self.is_locked(window.point):
+            facts = self.facts(later)
+            if facts.compact_revision <= revision:  # the history of the later backup has the same state
+                return State(later, None if revision == facts.revision else revision, time=time_of(second))
+        return State.within(window, revision, second)
 
     def at_revision(self, revision: int, points: Sequence[Manifest], *, only_backups: bool = False) -> list[State]:
         """One state with this revision for each history that has it, in `points` or in the archive after them.
 
-        With `only_backups`, the revision must be that of a backup. Raises `KEY_UNAVAILABLE`.
+        With `only_backups`, the revision must be that of a backup. Raises `KEY_UNAVAILABLE` if one of `points` is locked.
         """
         found: dict[object, State] = {}
         for point in points:
@@ -210,7 +244,10 @@ class Timeline:
             window for window in others if window.start <= revision < window.reach and not _is_revoked(window.problem)
         ]
         hiding += [window for window in own if best.point is last or self._reaches_beyond(last, seen) is not False]
-        return Newest(best, next((window.problem for window in hiding if window.problem is not None), None))
+        problem = next((window.problem for window in hiding if window.problem is not None), None)
+        if problem is None and not self.is_locked(last) and (locked := self.locked_beyond(best)) is not None:
+            best = best._replace(doubt=best.doubt or _locked_archive(locked))
+        return Newest(best, problem)
 
     def archive_end(self) -> ArchiveEnd:
         """How far the archive reaches. Needs no identity: without one, the names and the hashes of the batches tell that."""
@@ -232,24 +269,30 @@ class Timeline:
 
     @cached_property
     def histories(self) -> Mapping[str, History]:
-        """The history of each backup, by its id. Raises `KEY_UNAVAILABLE`.
+        """The history of each backup, by its id. A locked backup counts to the history of the backup before it.
 
         A writer that has lost its memory continues the newest lineage, even if the cluster was restored meanwhile. So a lineage can
         contain several histories. A new history begins at a point that has a lower revision than the point before it, or the same
         revision with a different state, or a different cluster id.
         """
         found: dict[str, History] = {}
-        before: dict[str, tuple[PointFacts, int]] = {}
+        before: dict[str, Manifest] = {}
+        numbers: Counter[str] = Counter()
         for point in sorted(self.points, key=lambda point: (point.lineage, point.sequence)):
-            facts, number = self.facts(point), 0
-            if point.lineage in before:
-                earlier, number = before[point.lineage]
-                ids = {facts.source.get("cluster"), earlier.source.get("cluster")} - {None}
-                differs = facts.revision == earlier.revision and facts.state_digest != earlier.state_digest
-                number += facts.revision < earlier.revision or differs or len(ids) > 1
-            before[point.lineage] = facts, number
-            found[point.id] = point.lineage, number
+            if not self.is_locked(point):
+                numbers[point.lineage] += not self.continues(before.get(point.lineage, point), point)
+                before[point.lineage] = point
+            found[point.id] = point.lineage, numbers[point.lineage]
         return found
+
+    def continues(self, older: Manifest, newer: Manifest) -> bool:
+        """Whether a backup and the one after it have the same history. Reads no other backup. Raises `KEY_UNAVAILABLE`."""
+        if older.lineage != newer.lineage:
+            return False
+        earlier, later = self.facts(older), self.facts(newer)
+        ids = {later.source.get("cluster"), earlier.source.get("cluster")} - {None}
+        differs = later.revision == earlier.revision and later.state_digest != earlier.state_digest
+        return later.revision >= earlier.revision and not differs and len(ids) <= 1
 
     def agrees(self, window: Window, other: State, revision: int) -> bool:
         """Whether `other` has the same records of `revision` as the batches of `window`.
@@ -309,8 +352,8 @@ class Timeline:
 
     def _reaches_beyond(self, point: Manifest, time: datetime) -> bool | None:
         """Whether any batch after `point` has a second after `time`; None if the names of the batches do not tell."""
-        second = self._archive.index(point.lineage).last_second(point)
-        return None if second is None else time_of(second) > time
+        last = self.last_archived(point)
+        return None if last is None else last > time
 
     def _end_after(self, point: Manifest) -> ArchiveEnd | None:
         """How far the archive reaches from `point` on; None if it has nothing there."""
@@ -338,6 +381,13 @@ def _end_of(window: Window) -> State:
 def _seen(state: State) -> datetime:
     """The last time at which etcd had `state` or an older one."""
     return state.time or state.since or state.point.time
+
+
+def _locked_archive(point: Manifest) -> str:
+    return (
+        f"the archive may have newer changes, after the backup {point.id}, but no available key decrypts them; "
+        "to include them, give a secret key with --identity"
+    )
 
 
 def _rolled_back(window: Window, revision: int) -> str:

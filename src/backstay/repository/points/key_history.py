@@ -7,11 +7,13 @@ from functools import partial
 from itertools import chain
 from typing import NamedTuple
 
+from backstay import errors
 from backstay.crypto.object_encryption import ObjectClass
 from backstay.formats import mvcc
 from backstay.repository import object_names
 from backstay.repository.archive.timeline import State, Timeline
 from backstay.repository.archive.windows import Window, new_runs
+from backstay.repository.lineage.locked_backups import key_needed
 from backstay.repository.lineage.manifest import Manifest, RunReference
 from backstay.repository.points.reader import PointReader
 from backstay.repository.records import StoredRecord
@@ -42,11 +44,16 @@ class KeyHistory:
     def versions(self, *, only_backups: bool = False) -> Iterator[Version]:
         """The versions from the newest state back. A version appears once for each backup and each window that has it."""
         timeline = self._timeline
-        newest = None if only_backups or not timeline.has_archive else timeline.newest().state.window
-        if newest is not None:
-            yield from self._in_window(newest, newest.end)
+        if timeline.has_archive and not only_backups:
+            newest = timeline.newest().state
+            if (locked := timeline.locked_beyond(newest)) is not None:
+                raise self._key_needed(locked)
+            if (window := newest.window) is not None:
+                yield from self._in_window(window, window.end)
         for number in reversed(range(len(timeline.points))):
             point = timeline.points[number]
+            if timeline.is_locked(point):
+                raise self._key_needed(point)
             if number < len(timeline.points) - 1 and not only_backups:
                 for window in sorted(timeline.after(point), key=lambda window: window.end, reverse=True):
                     yield from self._in_window(window, window.end)
@@ -62,13 +69,18 @@ class KeyHistory:
             return next(self._in_window(state.window, revision)).item
         return next(self._in_backup(reader, state.point, revision, revision)).item
 
+    def _key_needed(self, locked: Manifest) -> errors.BackstayError:
+        name = self._key.decode("utf-8", "surrogateescape")
+        return key_needed(self._timeline.repository, locked, f"search for the versions of `{name}`")
+
     def _first_own(self, reader: PointReader, number: int) -> int:
         """The oldest revision that a backup has and the backup before it lacks."""
         facts = reader.facts
         if reader.manifest.is_state_only:
             return facts.revision
         first = max(1, facts.compact_revision)
-        if number and (before := self._timeline.points[number - 1]).lineage == reader.manifest.lineage:
+        before = self._timeline.points[number - 1]
+        if number and before.lineage == reader.manifest.lineage and not self._timeline.is_locked(before):
             earlier = self._reader(before)
             if not earlier.manifest.is_state_only and earlier.facts.revision <= facts.revision:
                 first = max(first, earlier.facts.revision + 1)

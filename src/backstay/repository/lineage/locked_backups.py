@@ -1,0 +1,41 @@
+"""Searches among backups of which some are locked: no available key decrypts them.
+
+Without a secret key, a host reads only its own backups of one day. So every search follows one rule:
+
+    it goes from the newest backup to the oldest, and stops when it has the answer
+    a locked backup that cannot change this answer needs no key
+    a locked backup that could change it is never passed over in silence: the search ends with `key_needed`
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from backstay import errors
+from backstay.errors.suggest import fragment
+from backstay.repository.lineage.manifest import Manifest
+from backstay.repository.repository import Repository
+
+
+def key_needed(repository: Repository, locked: Manifest, purpose: str, *, at: str = "") -> errors.BackstayError:
+    """The `KEY_UNAVAILABLE` of a search that has reached the backup `locked`, or the archive after it.
+
+    `purpose` completes "needs a key to". `at` is the value of --at for the best answer of the readable backups.
+    """
+    why = f"no available key decrypts the backup of {locked.time:%Y-%m-%d %H:%M} UTC"
+    without = f"; with `{fragment('--at {}', at)}`, the command reads only what this host can decrypt" if at else ""
+    return errors.KEY_UNAVAILABLE.error(
+        f"backstay needs a secret key to {purpose}",
+        where=locked.where,
+        why=why + without,
+        next_step=repository.passphrase_advice(),
+    )
+
+
+def of_other_history(locked: Iterable[Manifest], known: Manifest) -> Manifest | None:
+    """The newest of `locked` that may use the revisions of the backup `known` for other changes.
+
+    A writer compares each backup with its own last one, and begins a new lineage if etcd was restored in between.
+    """
+    others = [point for point in locked if (point.lineage, point.writer) != (known.lineage, known.writer)]
+    return others[-1] if others else None
