@@ -8,6 +8,7 @@ import click
 
 from backstay.cli.commands.kube.options import KubeSettings, kube_options
 from backstay.cli.context import Call, own_command
+from backstay.cli.output.line_wrap import paragraph
 
 if TYPE_CHECKING:
     from backstay.kube.objects.usage import Usage
@@ -41,7 +42,7 @@ def top(call: Call, *, source: str, limit: int, kube: KubeSettings) -> None:
         usage, quota = usage_of(objects, limit), quota_of(objects, source, call.environment)
         file_bytes = objects.source.file_size
     plain = {**_top_plain(usage), "file_bytes": file_bytes, "quota_bytes": quota}
-    call.show(plain, lambda: f"{_top_text(usage)}\n{_file_text(file_bytes, quota)}\n\n{_REMEDY}")
+    call.show(plain, lambda: f"{_top_text(usage)}\n{_file_text(file_bytes, quota)}\n\n{paragraph(_REMEDY, indent='')}")
 
 
 def _file_text(file_bytes: int, quota: int | None) -> str:
@@ -86,7 +87,8 @@ def _top_text(usage: Usage) -> str:
         f"events: {events.live} live, {events.history} superseded or expired, "
         f"{(events.live + events.history) / max(1, total.live + total.history):.1%} of all writes that are stored",
     ]
-    return "\n\n".join(parts)
+    first, *tables, last = parts
+    return "\n\n".join([paragraph(first, indent=""), *tables, paragraph(last, indent="")])
 
 
 def _top_plain(usage: Usage) -> dict[str, Any]:
