@@ -15,6 +15,7 @@ from typing import Any
 
 import click
 
+from backstay.cli.commands.kube.hidden_secrets import HiddenSecrets
 from backstay.cli.commands.kube.options import KubeSettings, kube_options
 from backstay.cli.commands.kube.resource_arguments import warn_if_absent
 from backstay.cli.context import Call, own_command
@@ -57,12 +58,14 @@ def command(
     # On a terminal, the progress display would appear between the printed lines.
     progress: Progress = SilentProgress() if sys.stdout.isatty() else call.reporting.watch()
     with kube.open(source, call.reporting) as objects, contextlib.ExitStack() as at_the_end:
+        secrets = at_the_end.enter_context(HiddenSecrets(call.reporting, show_secrets=show_secrets))
         choice = Choice(objects.find(resource) if resource else None, namespace)
         at_the_end.callback(progress.finish)
         progress.begin("reading objects", None)
         obj: KubernetesObject
         for obj in objects.objects(choice):
             count += 1
+            secrets.count(obj)
             problems += obj.problem is not None
             lines.append(escape(encode(_line(obj if show_secrets else redact(obj)))))
             if len(lines) == _LINES_AT_ONCE:

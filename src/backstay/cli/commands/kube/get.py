@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING
 import click
 
 from backstay import errors
+from backstay.cli.commands.kube.hidden_secrets import HiddenSecrets
 from backstay.cli.commands.kube.options import KubeSettings, kube_options
 from backstay.cli.commands.kube.output import Output, printing_options
 from backstay.cli.commands.kube.progress import watched
@@ -75,9 +76,14 @@ def command(
     kube = replace(kube, with_managed_fields=output.managed_fields or is_any_field_needed)
     # On a terminal, objects that are printed one by one replace the progress display.
     reporting = replace(call.reporting, quiet=True) if output.comes_in_parts and sys.stdout.isatty() else call.reporting
-    with kube.open(source, call.reporting) as objects, Printed() as printed:
+    has_values = not output.form.is_table and output.form.name != "name"
+    with (
+        HiddenSecrets(call.reporting, show_secrets=choice.show_secrets or not has_values) as secrets,
+        kube.open(source, call.reporting) as objects,
+        Printed() as printed,
+    ):
         question = ask(words, objects, namespace=choice.namespace, everywhere=choice.everywhere)
-        reading = _Reading(question, objects, choice, reporting, limit)
+        reading = _Reading(question, objects, choice, reporting, limit, secrets)
         groups = list(reading.groups())
         for part in output.text(groups, objects, question):
             printed.write(part)
@@ -107,10 +113,16 @@ class _Reading:
     """Reads the objects while they are printed, and counts those that are missing or cannot be decoded."""
 
     def __init__(
-        self, question: Question, objects: Objects, choice: Choice, reporting: Reporting, limit: int | None
+        self,
+        question: Question,
+        objects: Objects,
+        choice: Choice,
+        reporting: Reporting,
+        limit: int | None,
+        secrets: HiddenSecrets,
     ) -> None:
         self._question, self._objects, self._choice, self._reporting = question, objects, choice, reporting
-        self._limit = limit
+        self._limit, self._secrets = limit, secrets
         self.missing: list[errors.BackstayError] = []
         self.unreadable = 0
         self.why_unreadable = ""
@@ -144,6 +156,7 @@ class _Reading:
                 _refuse_single(self._question, obj)
             if (shown := self._choice.shown(obj)) is not None:
                 self.count += 1
+                self._secrets.count(shown)
                 if obj.problem is not None and obj.problem.code == "not-converted":
                     self.as_stored += 1
                     self.why_as_stored = self.why_as_stored or f"{obj.identity}: {obj.problem.text}"

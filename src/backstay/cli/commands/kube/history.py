@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from backstay import errors
+from backstay.cli.commands.kube.hidden_secrets import HiddenSecrets
 from backstay.cli.commands.kube.options import KubeSettings, kube_options
 from backstay.cli.commands.kube.resource_arguments import ask
 from backstay.cli.context import Call, own_command
@@ -68,10 +69,13 @@ def history(
             raise errors.OBJECT_NOT_FOUND.error(what, where=where)
         found = found[-limit:] if limit else found
         deleted = moments_around(objects, (entry.revision for entry in found if entry.object is None))
-    if call.output is Format.TABLE:  # `show` would escape the colours
-        click.echo(_text(found, deleted, most=None if all_fields else _SHOWN_FIELDS), color=wants_colours())
-    else:
-        call.show([_plain(entry, deleted.get(entry.revision)) for entry in found], lambda: "")
+    with HiddenSecrets(call.reporting, show_secrets=show_secrets) as secrets:
+        for entry in found:
+            secrets.count(entry.object if entry.fields else None)
+        if call.output is Format.TABLE:  # `show` would escape the colours
+            click.echo(_text(found, deleted, most=None if all_fields else _SHOWN_FIELDS), color=wants_colours())
+        else:
+            call.show([_plain(entry, deleted.get(entry.revision)) for entry in found], lambda: "")
 
 
 def _key(words: tuple[str, ...], objects: Objects, namespace: str | None) -> bytes:

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 import click
 
+from backstay.cli.commands.kube.hidden_secrets import HiddenSecrets
 from backstay.cli.commands.kube.options import KubeSettings, kube_options
 from backstay.cli.commands.kube.progress import awaited
 from backstay.cli.commands.kube.resource_arguments import compared, requests_of, warn_if_absent
@@ -26,6 +27,7 @@ if TYPE_CHECKING:
     from backstay.kube.compare import Change
     from backstay.kube.export.lost import Lost
     from backstay.kube.history.losses import Scope
+    from backstay.kube.objects.revision_times import Moments
     from backstay.kube.values import JsonObject, KubernetesObject
 
 
@@ -70,7 +72,7 @@ def lost(
     """
     from backstay.cli.output import object_changes as render
     from backstay.kube.cluster_uid import why_other_cluster
-    from backstay.kube.compare import Change, shown
+    from backstay.kube.compare import Change
     from backstay.kube.export.deletion_times import deletions
     from backstay.kube.export.lost import lost
     from backstay.kube.history.losses import Scope
@@ -85,7 +87,11 @@ def lost(
         kube = _before_loss(
             kube, first, Scope(requests=requests, namespace=namespace, overwritten=named), call.reporting
         )
-    with kube.both(first, last, call.reporting, at_second=str(to_revision) if to_revision else None) as (before, after):
+    at_second = str(to_revision) if to_revision else None
+    with (
+        HiddenSecrets(call.reporting, show_secrets=show_secrets) as secrets,
+        kube.both(first, last, call.reporting, at_second=at_second) as (before, after),
+    ):
         doubt = why_other_cluster(before, after) if last == _LIVE else ""
         resources, names = compared(types, before, after, namespace)
         answer = lost(before, after, resources=resources, namespace=namespace, names=names)
@@ -93,7 +99,7 @@ def lost(
             counts[change.change] += 1
             if change.change is Change.DELETED:
                 deleted.add(change.key)
-            safe = change if show_secrets else shown(change)
+            safe = secrets.change(change, only_fields=True)
             is_text = call.output is Format.TABLE
             lines = list(render.change_lines(safe, colours)) if is_text else []
             found.append((change.key, lines, {} if is_text else render.change_plain(safe)))
@@ -102,11 +108,7 @@ def lost(
         is_absent = not counts and warn_if_absent((before, after), resources, namespace, call.reporting)
     if call.output is Format.TABLE:
         for key, (title, *fields), _ in found:
-            when = times[key].before or times[key].after if key in times else ""
-            click.echo(
-                "\n".join([f"{title}  deleted at or before {printable(when)}" if when else title, *fields]),
-                color=colours,
-            )
+            click.echo("\n".join([title + printable(_when(times.get(key))), *fields]), color=colours)
         click.echo(_ending(answer, counts))
         if counts[Change.DELETED] and not doubt:
             click.echo(f"\nbring it back: {_restoring(first, _LIVE if to_revision else last, namespace, kube)}")
@@ -130,6 +132,12 @@ def lost(
         return ExitStatus.USAGE
     is_lost = any(counts[kind] for kind in Change if kind is not Change.CREATED)
     return ExitStatus.WARNINGS if is_lost else None
+
+
+def _when(deleted: Moments | None) -> str:
+    if deleted is None or not any(deleted):
+        return ""
+    return f"  deleted at or before {deleted.before}" if deleted.before else f"  deleted after {deleted.after}"
 
 
 def _before_loss(kube: KubeSettings, repository: str, scope: Scope, reporting: Reporting) -> KubeSettings:

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import click
 
 from backstay import errors
+from backstay.cli.commands.kube.hidden_secrets import HiddenSecrets
 from backstay.cli.commands.kube.options import KubeSettings, kube_options
 from backstay.cli.commands.kube.progress import watched
 from backstay.cli.commands.kube.resource_arguments import warn_if_absent
@@ -100,7 +101,12 @@ def command(
             resources = [objects.find(type_name) for type_name in types.split(",") if type_name]
             if not _is_there(objects, resources, namespace):
                 warn_if_absent([objects], resources, namespace, call.reporting)
-    call.show([_plain(match) for match in hits], lambda: _table(hits, history=history))
+            elif text and not show_secrets and _has_secrets(objects, resources, namespace):
+                call.reporting.note("the values of Secrets were not searched; to search them, add --show-secrets")
+    with HiddenSecrets(call.reporting, show_secrets=show_secrets) as secrets:
+        for hit in hits:
+            secrets.count(hit.object)
+        call.show([_plain(match) for match in hits], lambda: _table(hits, history=history))
     return None if hits else _FOUND_NOTHING
 
 
@@ -110,6 +116,11 @@ def _is_there(objects: Objects, resources: list[Resource], namespace: str | None
 
     choices = [Choice(resource, namespace) for resource in resources] or [Choice(None, namespace)]
     return any(True for choice in choices for _ in objects.heads(choice))
+
+
+def _has_secrets(objects: Objects, resources: list[Resource], namespace: str | None) -> bool:
+    secrets = objects.resources.find("secrets")
+    return secrets is not None and (not resources or secrets in resources) and _is_there(objects, [secrets], namespace)
 
 
 def _words(words: tuple[str, ...], *, has_others: bool) -> tuple[str, str]:
