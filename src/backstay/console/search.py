@@ -51,6 +51,11 @@ class Found(NamedTuple):
     deleted: Sequence[Identity] = ()
 
     @property
+    def has_cells(self) -> bool:
+        """Whether a match is a cell of a table, and not a value. The title of a column begins with a capital letter."""
+        return any(path[:1].isupper() for path, _ in (self.places or {}).values())
+
+    @property
     def is_cut(self) -> bool:
         """Whether there may be more matches than `rows` contains."""
         return self.places is not None and len(self.rows) >= MOST_IN_VALUES

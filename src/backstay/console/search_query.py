@@ -55,6 +55,11 @@ class Condition(NamedTuple):
             )
         return is_among is (operator == "In")
 
+    def fits_selector(self, item: JsonObject) -> bool:
+        """Whether an object also meets the condition as a selector of labels or fields, which ignores annotations."""
+        labels = mapping(item, "metadata", "labels")
+        return self.is_field or (labels.get(self.label.name) in self.label.values) is (self.label.operator == "In")
+
 
 class Question(NamedTuple):
     """A search. `words` are in lower case, and `kinds` has the resource for each word that names one.

@@ -5,11 +5,13 @@ from __future__ import annotations
 import html
 import json
 import re
+import shlex
 from collections.abc import Iterator
 from typing import Any
 
 import pytest
 
+from backstay.cli.app import run
 from backstay.console.tables import cell_order
 from tests.support.console_pages import follow, text_of
 from tests.support.console_server import ConsoleClient, served, site_of
@@ -41,6 +43,9 @@ def console(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ConsoleClient]
     put(cluster, "kyverno.io/policies/shop/strict", "Policy")
     put(cluster, "configmaps/shop/settings", "ConfigMap", data={"text": "level=debug on Db.Example.Org"})
     put(cluster, "secrets/shop/login", "Secret", data={"password": "c2VjcmV0"})
+    for name in ("old-login", "old-token"):
+        put(cluster, f"secrets/shop/{name}", "Secret")
+        cluster.delete(f"/registry/secrets/shop/{name}".encode())
     for number in range(MANY):
         put(cluster, f"serviceaccounts/many/robot-{number}", "ServiceAccount")
     for number in range(40):
@@ -82,6 +87,24 @@ def link(console: ConsoleClient, target: str, text: str) -> str:
 )
 def test_the_search_takes_kinds_names_labels_fields_and_texts(console: ConsoleClient, wanted: str, found: str) -> None:
     assert names(console, f"/k.db/objects?q={wanted}") == found.split()
+
+
+@pytest.mark.parametrize(
+    "wanted",
+    [
+        "pod", "web", "Deployment+web", "deploy/shop/web", "WEB-*", "kyverno", "robot-19", "app=web,number!=1", "team=blue",
+        "spec.nodeName=node-2", "db.example.org", "level=debug", "pods+terminating", "old-", "secret+old-token",
+    ],
+)  # fmt: skip
+def test_the_command_of_a_search_prints_the_objects_of_the_page_and_no_others(
+    console: ConsoleClient, wanted: str, capsys: pytest.CaptureFixture[str]
+) -> None:
+    page = console.get(f"/k.db/objects?q={wanted}").body
+    line = text_of(page.partition('class="same-as">')[2].partition("</code>")[0]).partition("backstay ")[2]
+    assert run(shlex.split(line), {}) == 0
+    every = r"\b(?:web(?:-\d)?|cart|strict|settings|(?:old-)?login|old-token|robot-\d+)(?=\s|$)"
+    listed = " ".join(re.findall(r'<a class="name"[^>]*>([^<]+)', page))
+    assert set(re.findall(every, capsys.readouterr().out)) == set(re.findall(every, listed)) != set()
 
 
 def test_a_search_stays_in_its_namespace_and_offers_only_kinds_with_matches(console: ConsoleClient) -> None:

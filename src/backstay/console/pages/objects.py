@@ -13,6 +13,7 @@ from backstay.console.pagination import listing
 from backstay.console.request_context import RedirectRequired, Visit
 from backstay.console.responses import Answer, Output, Words
 from backstay.console.search import WITHOUT_NAMESPACE, Found, Search, is_about
+from backstay.console.search_commands import list_words, same_words, search_words
 from backstay.console.search_query import Question, read_question
 from backstay.console.source_cache import State
 from backstay.console.tables import Table
@@ -46,18 +47,18 @@ def page(visit: Visit) -> Answer:
         return Output(export, form, f"{namespace}.yaml")
     name = f"{'-'.join(filter(None, (namespace, kind))) or 'objects'}.{form}"
     if form and not wanted:
-        return Output(_list_words(visit, kind), form, name)
+        return Output(list_words(visit, kind), form, name)
     with visit.state() as state:
         visit.dataset.has_objects = bool(state.object_groups)
         if not state.object_groups or (wanted.startswith("/") and state.index.below(key_bytes(wanted))):
             raise RedirectRequired(visit.link("keys", q=wanted))
         question = read_question(wanted, state.objects.resources)
-        if form:
-            return Output(_search_words(visit, question), form, name)
         values, keys = _contents(visit, state, question)
+        if form:
+            return Output(search_words(visit, question, values["found"]), form, name)
+        words = same_words(visit, state, question, values["found"]) if wanted else _listing_words(visit, kind)
         ruler = ruler_of(visit, state)._replace(time=_time(visit, state))
     values |= {"kind": kind, "namespace": namespace, "wanted": wanted, "lost": _deleted_later(visit, keys)}
-    words = _search_words(visit, question) if wanted else _list_words(visit, kind)
     return visit.page("objects.html", values["heading"], current="objects", words=words, ruler=ruler, **values)
 
 
@@ -143,37 +144,11 @@ def _since(visit: Visit, namespace: str) -> str:
     return address(visit.dataset.name, "changes", **{"from": moment.at, "to": backups[-1].at, "ns": inside})
 
 
-def _where(visit: Visit) -> Words:
-    return ("-n", visit.given("ns")) if visit.given("ns") not in ("", WITHOUT_NAMESPACE) else ()
-
-
-def _list_words(visit: Visit, kind: str) -> Words:
-    if not kind:
-        return visit.command("kube", "counts", "SOURCE", *_where(visit))
-    return visit.command("kube", "get", "SOURCE", *(_where(visit) or ("-A",)), given=(kind,))
-
-
-def _search_words(visit: Visit, question: Question) -> Words:
-    """The command that is closest to a search. `kube search` takes one text, and looks for it in names and values."""
-    named = next(iter(question.kinds), "")
-    kind, rest = visit.given("kind") or named, [word for word in question.words if word != named]
-    text = question.in_values()[1] if not named or " " in question.text else "".join(rest[-1:])
-    options: list[str] = []
-    for option, is_field in (("--label", False), ("--field", True)):
-        if found := [condition.text for condition in question.conditions if condition.is_field is is_field]:
-            options.append(f"{option}={','.join(found)}")
-    if not text and not options:
-        return _list_words(visit, kind)
-    given = [kind, text] if kind or options else [text]
-    return visit.command(
-        "kube",
-        "search",
-        "SOURCE",
-        *options,
-        *_where(visit),
-        "--ignore-case",
-        given=given if text else given[: bool(kind)],
-    )
+def _listing_words(visit: Visit, kind: str) -> Words:
+    """No command counts only the objects without a namespace."""
+    if not kind and visit.given("ns") == WITHOUT_NAMESPACE:
+        return ()
+    return list_words(visit, kind, *(("-o", "wide") if kind and visit.given("wide") else ()))
 
 
 def _heading(resource: Resource | None, namespace: str, wanted: str) -> str:
