@@ -103,6 +103,17 @@ def test_01_the_manifests_of_a_deleted_namespace_are_two_clicks_away(page: Page,
     assert "namespace: production" in manifests
 
 
+@pytest.mark.parametrize("target", ["/prod/objects?ns=-", "/prod/objects?q=system", "/prod/keys"])
+def test_a_long_name_leaves_room_for_the_last_column_on_a_laptop(
+    console: ConsoleClient, page: Page, target: str
+) -> None:
+    page.look(1280, 800)
+    page.go(console.base + target)
+    assert page.evaluate(
+        "[...document.querySelectorAll('.scroll')].every(each => each.scrollWidth <= each.clientWidth)"
+    )
+
+
 def test_the_change_of_a_deployment_is_found_by_its_name(page: Page) -> None:
     page.click("Look inside")
     page.evaluate("document.getElementById('q').focus()")

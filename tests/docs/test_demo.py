@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import html
 import json
 import os
 import pty
@@ -15,6 +16,7 @@ from pathlib import Path
 import pytest
 
 from backstay.lab.demo import STORY, TO_TRY, command_of
+from tests.support.console_pages import text_of
 
 DEMO = [sys.executable, "-m", "backstay", "demo"]
 
@@ -60,7 +62,13 @@ def test_in_a_terminal_the_link_leads_to_the_deleted_namespace(tmp_path: Path, e
             assert "Namespace production was deleted" in page
             assert "--page" not in page, "the commands on the page have no such option"
             (directory,) = re.findall(r"go to\s+(\S+)", seen)
-            for line in TO_TRY:
+            text = text_of(page)
+            (restored,) = re.findall(r"(\d+) objects restored", seen)
+            assert f"{restored} objects: the" in text
+            first, last = re.findall(r"From (.+? UTC) to (.+? UTC)", text)[0]
+            assert first != last and "It happened" in text
+            back = html.unescape(re.sub(r"<[^>]*>", "", page.partition('class="command">')[2].partition("</code>")[0]))
+            for line in (*TO_TRY, back):
                 subprocess.run(
                     command_of(line), cwd=directory, env={"HOME": directory}, capture_output=True, check=True
                 )

@@ -21,7 +21,7 @@ class Options(NamedTuple):
 
     def of(self, command: Words) -> Words:
         """The options for a command."""
-        if command[:1] in (("status",), ("show",), ("verify",), ("restore",)):
+        if command[:1] in (("status",), ("show",), ("verify",), ("restore",), ("recover",)):
             return self.repository
         if command[:1] == ("restore-keys",):
             keys = (word for pair in pairwise(self.kube) if pair[0] == "--encryption-config" for word in pair)

@@ -20,7 +20,18 @@ def object_back(visit: Visit, identity: Identity, moment: Moment, *, overwrites:
     name = f"{identity.group_resource}/{identity.name}"
     where = ("-n", identity.namespace) if identity.namespace else ()
     replacing = ("--overwrite", name) if overwrites else ()
-    return command_text(visit.command("kube", "restore", "SOURCE", *where, *replacing, given=(name,), moment=moment))
+    return _kube_restore(visit, moment, *where, *replacing, given=(name,))
+
+
+def objects_back(visit: Visit, namespace: str, moment: Moment) -> str:
+    """The command for all missing objects of a namespace; of the whole cluster if `namespace` is empty."""
+    return _kube_restore(visit, moment, *(("-n", namespace) if namespace else ()))
+
+
+def _kube_restore(visit: Visit, moment: Moment, *options: str, given: Sequence[str] = ()) -> str:
+    """People paste the command into another terminal, so it names the kubeconfig of the console's own."""
+    kubeconfig = ("--kubeconfig", visit.site.kubeconfig) if visit.site.kubeconfig else ()
+    return command_text(visit.command("kube", "restore", "SOURCE", *options, *kubeconfig, given=given, moment=moment))
 
 
 def keys_back(visit: Visit, keys: Sequence[bytes], moment: Moment, *, overwrites: bool = False) -> str:

@@ -16,11 +16,13 @@ from backstay import errors
 from backstay.agent.status import ClusterStatus
 from backstay.console.backup_list import Backup, read_backups
 from backstay.console.responses import Options
+from backstay.kube.api_server.kubeconfig import kubeconfig_to_name
 from backstay.kube.objects import Objects, Settings
 from backstay.repository import object_names
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.repository import Repository
 from backstay.resolve.buckets import is_address
+from backstay.resolve.clusters import host_root
 from backstay.resolve.point_in_time import opened_objects
 from backstay.resolve.quota import quota_of
 from backstay.resolve.repositories import Access, opened_repository
@@ -137,6 +139,13 @@ class Site:
         assert found is not None, "only a dataset of a repository asks for one"
         location, _, access = found
         return opened_repository(location, access, SilentReporter(), read_only=True)
+
+    @property
+    def kubeconfig(self) -> str:
+        """The file that `kube restore` needs as --kubeconfig in another terminal; empty if it needs none, or there is none."""
+        environment = self._sources.access.environment
+        file = kubeconfig_to_name(environment, host_root(environment)) if len(self.datasets) == 1 else None
+        return "" if file is None else str(file)
 
     def members(self) -> list[MemberHealth]:
         """The members of the running etcd. No key is read, so this works without a quorum. Raises the errors of connecting."""

@@ -9,6 +9,7 @@ from typing import Any
 from markupsafe import Markup
 
 from backstay.text.plural import plural
+from backstay.text.times import moment_text
 
 _LOST_SPACE = re.compile("^ | $| (?= )")
 _HIDDEN = re.compile("[\x00-\x08\x0b-\x1f\x7f-\x9f\u200b-\u200f\u2028-\u202e\u2060-\u2069\ufeff\ud800-\udfff]")
@@ -36,10 +37,17 @@ def counted(count: int, one: str, several: str = "") -> str:
     return f"{count:,} {plural(count, one, several)}"
 
 
-def moment(time: datetime, now: datetime | None = None) -> str:
-    """A time such as `24 Dec 02:00`, with the year if `now` is in another year."""
-    year = "" if now is None or time.year == now.year else f" {time.year}"
-    return f"{time.day} {time:%b}{year} {time:%H:%M}"
+def moment(time: datetime, now: datetime | None = None, beside: datetime | None = None) -> str:
+    """A time such as `24 Dec 02:00`, with the year if `now` is in another year, and with seconds if they tell it from `beside`."""
+    return moment_text(time, now or time, seconds=_needs_seconds(time, beside))
+
+
+def _needs_seconds(time: datetime, beside: datetime | None) -> bool:
+    return beside is not None and beside != time and moment(beside) == moment(time)
+
+
+def _clock(time: datetime, beside: datetime | None) -> str:
+    return f"{time:%H:%M:%S}" if _needs_seconds(time, beside) else f"{time:%H:%M}"
 
 
 def estimate(after: str, before: str) -> str:
@@ -68,12 +76,12 @@ def ago(time: datetime, now: datetime) -> str:
 
 def short_moment(time: datetime, beside: datetime) -> str:
     """A time such as `14:00`, with the day if `beside` is on another day."""
-    return f"{time:%H:%M}" if time.date() == beside.date() else moment(time, beside)
+    return _clock(time, beside) if time.date() == beside.date() else moment(time, beside)
 
 
-def full_moment(time: datetime) -> str:
-    """A time such as `Wed 23 Dec 2026, 12:00 UTC`."""
-    return f"{time:%a} {time.day} {time:%b %Y}, {time:%H:%M} UTC"
+def full_moment(time: datetime, beside: datetime | None = None) -> str:
+    """A time such as `Wed 23 Dec 2026, 12:00 UTC`, with seconds if they tell it from `beside`."""
+    return f"{time:%a} {time.day} {time:%b %Y}, {_clock(time, beside)} UTC"
 
 
 def day(time: datetime) -> str:

@@ -16,6 +16,7 @@ from backstay.blobs.local import LocalStore
 from backstay.console.backup_summary import verdict
 from backstay.console.pages import changes, clusters
 from backstay.console.pages.backups import contents
+from backstay.console.request_context import Moment
 from backstay.console.responses import Options
 from backstay.console.site import datasets_of
 from backstay.console.text_format import ago, exact
@@ -142,5 +143,7 @@ def test_an_age_is_written_in_words() -> None:
 
 
 def test_the_earliest_time_of_a_deletion_is_not_called_its_time() -> None:
-    assert changes._when(Moments("2026-12-24T10:00:00Z", "")).startswith("After Thu 24 Dec")
-    assert changes._when(Moments("2026-12-24T10:00:00Z", "2026-12-24T10:00:05Z")).startswith("On Thu 24 Dec")
+    assert changes._when(Moments("2026-12-24T10:00:00Z", ""), Moment(), Moment()).startswith("After Thu 24 Dec")
+    assert changes._when(Moments("2026-12-24T10:00:00Z", "2026-12-24T10:00:05Z"), Moment(), Moment()).startswith(
+        "On Thu 24 Dec"
+    )

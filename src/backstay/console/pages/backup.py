@@ -31,6 +31,7 @@ def page(visit: Visit) -> Answer:
         proof=proof(backup),
         is_damaged=backup.id in failed_ids(visit.site.status_of(visit.dataset)),
         holds=[hold for hold in backup.holds if hold.is_active(now)],
+        recover=command_text(visit.complete(("recover", "--from", source, "--at", backup.id))),
         to_file=command_text(visit.complete((*restore, "restored.db"))),
         to_directory=command_text(visit.complete((*restore, "restored/"))),
         verify=command_text(visit.complete(("verify", source, "--at", backup.id, "--level", "rebuilt"))),

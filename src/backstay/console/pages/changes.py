@@ -13,10 +13,10 @@ from backstay.console.pages import change_list, changed_keys
 from backstay.console.pages.change_list import Entry, target_of, wanted_change
 from backstay.console.request_context import Moment, RedirectRequired, Visit
 from backstay.console.responses import Answer, Output, Words
+from backstay.console.restore_commands import objects_back
 from backstay.console.site import LIVE
 from backstay.console.source_cache import State
-from backstay.console.templates import command_text
-from backstay.console.text_format import counted, full_moment, moment, read_stamp
+from backstay.console.text_format import counted, estimate, full_moment, moment, read_stamp, stamp
 from backstay.console.time_scale import ruler_of
 from backstay.kube.categories import Category, category_of
 from backstay.kube.cluster_uid import why_other_cluster
@@ -72,7 +72,7 @@ class Difference(NamedTuple):
 
 
 class Comparison(NamedTuple):
-    """The comparison of two states. `namespaces` has the names of deleted namespaces, and when they were deleted.
+    """The comparison of two states. `namespaces` has the names of deleted namespaces, and when they were deleted, if that is known.
 
     `short_lived` are the objects that were created and deleted again in between.
     """
@@ -81,8 +81,9 @@ class Comparison(NamedTuple):
     counts: Counter[Change]
     by_itself: int
     volumes: tuple[Volume, ...]
-    namespaces: dict[str, str]
+    namespaces: dict[str, Moments | None]
     short_lived: tuple[Identity, ...]
+    rollout_revisions: Counter[str]
 
 
 class Group(NamedTuple):
@@ -147,15 +148,16 @@ def page(visit: Visit) -> Answer:
     focus = wanted or (next(iter(found.namespaces)) if len(found.namespaces) == 1 else "")
     gone = [difference for difference in found.differences if _is_gone(difference, focus)]
     others = [difference for difference in found.differences if not _is_gone(difference, focus)]
-    heading, details = _OTHER_CLUSTER if doubt else _heading(found, wanted)
+    heading, details = _OTHER_CLUSTER if doubt else _heading(found, wanted, first, last)
     return visit.page(
         "changes.html", heading, **frame, heading=heading, details=details, found=found, is_other_cluster=bool(doubt),
         counts={change.value: found.counts[change] for change in Change},
         focus=focus, groups=_groups(visit, gone, focus), gone=len(gone),
+        rollouts=found.rollout_revisions[focus] if focus else found.rollout_revisions.total(),
         held=[(difference, target_of(visit, difference.entry, first, last)) for difference in found.differences if difference.held],
         rows=[_row(visit, first, last, difference) for difference in others[:MOST_ROWS]], left=max(0, len(others) - MOST_ROWS),
         brief=found.short_lived[:MOST_ROWS], there=[volume for volume in found.volumes if volume.fate is not Fate.DELETED],
-        restore=command_text(visit.command("kube", "restore", "SOURCE", *(("-n", focus) if focus else ()), moment=first)),
+        restore=objects_back(visit, focus, first),
     )  # fmt: skip
 
 
@@ -200,15 +202,22 @@ def compare(before: State, after: State, namespace: str | None) -> Comparison:
             listed += 1
             found.append(_difference(change if before.show_secrets else shown(change)))
     times = deletions(after.objects, keys.keys(), Revision(min(before.objects.revision, after.objects.revision) + 1))
-    namespaces = {name: _when(times.get(key)) for key, name in keys.items()}
+    namespaces = {name: times.get(key) for key, name in keys.items()}
     brief = tuple(short_lived(before.objects, after.objects, namespace))
-    return Comparison(tuple(found), counts, answer.by_itself, tuple(answer.volumes), namespaces, brief)
+    volumes = tuple(answer.volumes)
+    return Comparison(tuple(found), counts, answer.by_itself, volumes, namespaces, brief, answer.rollout_revisions)
 
 
-def _when(found: Moments | None) -> str:
-    """The time of a deletion as a sentence, or empty. If nothing was written later, only its earliest time is known."""
-    time = None if found is None else read_stamp(found.before or found.after)
-    return "" if found is None or time is None else f"{'On' if found.before else 'After'} {full_moment(time)}. "
+def _when(found: Moments | None, first: Moment, last: Moment) -> str:
+    """The time of a deletion as a sentence, or empty. If etcd has no later time, the compared backups narrow it down."""
+    if found is not None and (time := read_stamp(found.before)) is not None:
+        return f"On {full_moment(time)}. "
+    earliest = max(filter(None, (read_stamp(found.after) if found else None, first.time)), default=None)
+    if earliest is None:
+        return ""
+    if last.time is None or last.time < earliest:
+        return f"After {full_moment(earliest)}. "
+    return f"It happened {estimate(stamp(earliest), stamp(last.time))} UTC. "
 
 
 def _difference(change: ObjectChange) -> Difference:
@@ -271,14 +280,17 @@ def _is_in(identity: Identity, namespace: str) -> bool:
     )
 
 
-def _heading(found: Comparison, wanted: str) -> tuple[str, str]:
+def _heading(found: Comparison, wanted: str, first: Moment, last: Moment) -> tuple[str, str]:
     """The result of the comparison in one sentence, and a second text with the details."""
     gone = found.counts[Change.DELETED]
     where = f" in {wanted}" if wanted else ""
     if len(found.namespaces) == 1:
         ((name, when),) = found.namespaces.items()
         is_held = any(other.held and other.identity.resource == "namespaces" for other in found.differences)
-        return f"Namespace {name} {'is being' if is_held else 'was'} deleted", f"{when}{_NOBODY_KNOWN}"
+        return (
+            f"Namespace {name} {'is being' if is_held else 'was'} deleted",
+            f"{_when(when, first, last)}{_NOBODY_KNOWN}",
+        )
     if found.namespaces:
         return f"{len(found.namespaces)} namespaces were deleted", f"{', '.join(found.namespaces)}. {_NOBODY_KNOWN}"
     if gone:

@@ -20,6 +20,7 @@ from backstay.kube.safe_access import text
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.runtime.small_files import read_small
 
+_KUBEADM = "etc/kubernetes/admin.conf"
 _USUAL = ".kube/config"
 _LARGEST_BYTES = 8 << 20
 """Enough for a thousand clusters with their certificates."""
@@ -105,6 +106,18 @@ def read_access(environment: Mapping[str, str], *, file: Path | None = None, con
             why=str(problem),
             next_step="correct the context in the kubeconfig, or choose another context with --context",
         ) from problem
+
+
+def kubeconfig_to_name(environment: Mapping[str, str], root: Path) -> Path | None:
+    """The --kubeconfig with which a shell without KUBECONFIG reaches the cluster: that variable's file, or else kubeadm's.
+
+    None if the user has a kubeconfig in the usual place, or if no single file is known.
+    """
+    try:
+        files = list(_usual_files(environment))
+    except errors.ApiUnreachable:
+        return root / _KUBEADM if os.path.isfile(root / _KUBEADM) else None
+    return files[0].absolute() if environment.get("KUBECONFIG") and len(files) == 1 else None
 
 
 def _usual_files(environment: Mapping[str, str]) -> Iterator[Path]:

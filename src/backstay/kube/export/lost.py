@@ -12,6 +12,7 @@ A restored object is not lost: without the server's fields (`kube.export`), both
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from enum import Enum
@@ -67,6 +68,8 @@ class Lost:
     """How many objects were created again with the same content."""
     by_itself: int = 0
     """How many of the deleted or new objects are created by controllers, nodes or the server."""
+    rollout_revisions: Counter[str] = field(default_factory=Counter)
+    """Of those, the deleted revisions of deleted workloads, by namespace. A restore brings them back with their workload."""
     volumes: list[Volume] = field(default_factory=list)
 
 
@@ -104,6 +107,8 @@ def _judged(
             is_own = not any(obj and is_authored(obj.identity, obj.json, context) for obj, context in versions)
         if is_own:
             answer.by_itself += 1
+            if change.change is Change.DELETED and _went_with_workload(change.before, at_first, after):
+                answer.rollout_revisions[change.identity.namespace] += 1
             continue
         if change.change in (Change.RECREATED, Change.CHANGED):
             fields = _drift(change, at_first)
@@ -134,6 +139,15 @@ def _is_missed(obj: KubernetesObject, context: ExportContext, before: Objects, a
         namespace = Reference("", "Namespace", "", identity.namespace)
         return bool(_state(after, namespace)) if identity.namespace else identity.resource != "apiservices"
     return creator is Creator.NOBODY or (creator is Creator.STARTING_SERVER and identity.resource != "csinodes")
+
+
+def _went_with_workload(obj: KubernetesObject | None, context: ExportContext, after: Objects) -> bool:
+    if obj is None or obj.json is None:
+        return False
+    creator = creator_of(obj.identity, obj.json, left_out(obj.identity, obj.json, context), context)
+    return creator is Creator.HISTORY and not any(
+        _state(after, owner) for owner in deleted_with(obj.identity, obj.json)
+    )
 
 
 def _state(objects: Objects, reference: Reference) -> tuple[object, ...]:
