@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
@@ -30,6 +31,13 @@ spec:
 
 def first_hour(root: Path, patch: pytest.MonkeyPatch) -> Iterator[None]:
     """`backstay` finds the etcd by itself, as on a control plane; commands are typed in /srv."""
+    with control_plane(root, patch):
+        yield
+
+
+@contextmanager
+def control_plane(root: Path, patch: pytest.MonkeyPatch) -> Iterator[Etcd]:
+    """The host of `first_hour`, and its etcd."""
     programs = peers.newest().etcd.parent
     for directory in ("etc/kubernetes/manifests", "mnt", "srv", "var/lib/etcd"):
         (root / directory).mkdir(parents=True)
@@ -47,4 +55,4 @@ def first_hour(root: Path, patch: pytest.MonkeyPatch) -> Iterator[None]:
                 client.kv.put(key, value)
         (root / "etc/kubernetes/manifests/etcd.yaml").write_text(_MANIFEST.format(url=etcd.endpoint))
         patch.chdir(root / "srv")
-        yield
+        yield etcd

@@ -2,26 +2,40 @@
 
 from __future__ import annotations
 
+import io
 import json
 import os
 import re
-from datetime import datetime, timedelta
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
+from unittest import mock
 
 import pytest
 
+from backstay import errors
+from backstay.blobs.interface import Content
+from backstay.blobs.local import LocalStore
 from backstay.cli.app import run
+from backstay.cli.commands.console import command as console_command
 from backstay.cli.overview import STEPS
+from backstay.console.site import Site
 from backstay.repository.points import selection
+from backstay.runtime.clock import SystemClock
 from tests.docs.guide_runner import Call
 from tests.docs.guide_scenes import scene
+from tests.docs.readme_scenes import control_plane
+from tests.support.console_pages import follow
+from tests.support.console_server import served
 from tests.support.sample_repository import SetClock
+from tests.support.small_api_server import small_api_server
 
 README = (Path(__file__).parents[2] / "README.md").read_text(encoding="utf-8")
 BLOCK = README.partition("```sh\n")[2].partition("```")[0]
 COMMANDS = re.findall(r"^sudo backstay .*", BLOCK, re.MULTILINE)
 ELSEWHERE = ("console", "kube restore", "doctor", "recover")
 """These need a browser, an API server or a kubelet. Their guides run them; here they are only parsed, by `test_guides.py`."""
+SET_UP = ("config init", "deploy systemd")
+PAGES = ("", "/backup", "/objects", "/objects?q=web", "/object/pods/shop/web-1", "/keys", "/size")
 
 
 def test_the_steps_are_those_of_the_help_and_the_demo_is_on_the_first_screen() -> None:
@@ -50,3 +64,85 @@ def test_the_steps_work_as_typed(
                 monkeypatch.setattr(selection, "SystemClock", lambda: tomorrow)
             assert run(Call(line, ()).arguments(root), environment) == 0, f"{line}\n{capsys.readouterr()}"
     assert (root / "srv/yesterday.db").is_file()
+
+
+class Host:
+    """The host of the README, on which days pass. Its clock also dates the files of the repositories."""
+
+    def __init__(self, root: Path, capsys: pytest.CaptureFixture[str], patch: pytest.MonkeyPatch) -> None:
+        self._root, self._capsys, self.days = root, capsys, timedelta(0)
+        self.environment = {"BACKSTAY_HOST_ROOT": str(root), "PATH": os.environ["PATH"]}
+        put = LocalStore.put
+
+        def put_today(store: LocalStore, name: str, content: Content, *, create_only: bool = True) -> int:
+            size = put(store, name, content, create_only=create_only)
+            os.utime(Path(store.location, name), (SystemClock().now().timestamp(),) * 2)
+            return size
+
+        patch.setattr(SystemClock, "now", lambda _: datetime.now(UTC) + self.days)
+        patch.setattr(LocalStore, "put", put_today)
+
+    def type(self, command: str, *more: str, answer: str = "") -> int:
+        """Run the README's line that begins with `command`, or else `command` itself. Its output is in `said`."""
+        line = next((line for line in COMMANDS if line.startswith(f"sudo backstay {command}")), f"backstay {command}")
+        with mock.patch("sys.stdin", io.StringIO(answer)):
+            status = run([*Call(line, ()).arguments(self._root), *more], self.environment)
+        self.said = "".join(self._capsys.readouterr())
+        return status
+
+
+def test_on_day_30_only_the_step_that_reads_an_older_backup_asks_for_the_key(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """It takes some seconds, because only real nights show what retention and the daily keys leave behind."""
+    root, safe, pages = tmp_path / "host", tmp_path / "safe", list[str]()
+
+    async def browse(site: Site, *_: object, **__: object) -> None:
+        with served(site) as console:
+            pages.extend(follow(console, f"/{name}{page}") for name in site.datasets for page in PAGES)
+            pages.extend(
+                console.get(console.get(f"/{name}/changes").headers["Location"]).body for name in site.datasets
+            )
+
+    monkeypatch.setattr(console_command, "_serve", browse)
+    with control_plane(root, monkeypatch) as etcd, etcd.client() as client:
+        host = Host(root, capsys, monkeypatch)
+        assert [host.type(command) for command in SET_UP] == [0, 0], host.said
+        safe.mkdir()
+        for secret in [*Path().glob("*.key"), *Path().glob("recovery-*")]:
+            secret.rename(safe / secret.name)
+        with monkeypatch.context() as nights:
+            nights.setitem(host.environment, "PATH", "")  # without etcd, the nightly test restores only to a file
+            nights.setenv("PATH", "")
+            for night in range(30):
+                host.days += timedelta(days=1)
+                client.kv.compact(client.kv.put(b"night", b"%d" % night).header.revision)
+                assert host.type("run --once") == 0, host.said
+
+        typed = list(SET_UP)
+
+        def step(command: str, *more: str, answer: str = "") -> int:
+            typed.append(command)
+            return host.type(command, *more, answer=answer)
+
+        for command in ("snapshot save", "drill", "status", "console", "kube get", "kube top"):
+            assert step(command) == 0, host.said
+        assert "backstay recover --from near --at" in pages[PAGES.index("/backup")]
+        assert "start the console with --identity" in pages[-1], "what changed since the night before"
+
+        shop = [item.key for item in client.kv.range(b"/", range_end=b"0").items if b"/shop" in item.key]
+        for key in shop:
+            client.kv.delete_range(key)
+        with small_api_server(etcd.endpoint, root / "etc/kubernetes/admin.conf"):
+            assert step("kube restore", answer="y\n") == 0, host.said
+        assert shop and all(client.kv.range(key).items for key in shop)
+
+        assert step("restore") == errors.KEY_UNAVAILABLE.exit_status and "operator.key" in host.said
+        assert host.type("restore", "--identity", str(safe / "operator.key")) == 0, host.said
+
+        etcd.stop()
+        step("doctor")
+        assert "backstay recover" in host.said and "--identity" not in host.said
+        step("recover", answer="n\n")  # this host has no kubelet to start etcd
+        assert "[y/N]" in host.said and "--identity" not in host.said
+    assert len(typed) == len(COMMANDS), "a new command of the README needs its step"
