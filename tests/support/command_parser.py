@@ -21,14 +21,15 @@ def backstay_lines(line: str) -> Iterator[list[str]]:
             yield shlex.split(re.split(r"[<>)]", arguments)[0], comments=True)
 
 
-def parse(root: LazyGroup, words: list[str]) -> None:
-    """Go through the groups as click does, without running the command."""
+def parse(root: LazyGroup, words: list[str]) -> click.Context:
+    """Go through the groups as click does, without running the command. Returns the context with its values."""
     command, ctx, rest = root, root.make_context("backstay", list(words), obj=Invocation()), list(words)
     while isinstance(command, click.Group):
         rest = [*ctx._protected_args, *ctx.args]
         if not rest and getattr(command, "path", "") in ALONE:
-            return
+            return ctx
         name, found, rest = command.resolve_command(ctx, rest)
         assert found is not None
         ctx = found.make_context(name, rest, parent=ctx)
         command = found  # type: ignore[assignment]
+    return ctx

@@ -27,7 +27,7 @@ COMPLETION_VARIABLE = "_BACKSTAY_COMPLETE"
 HELP = f"""\
 {overview.PURPOSE}
 
-You can write the options of etcdctl (--endpoints, --cacert, --cert, --key, --user, -w ...) before or after a command.
+Options can stand before or after a command, also those of etcdctl (--endpoints, --cacert, --cert, --key, --user, -w ...).
 """
 EPILOG = """\
 `backstay COMMAND --help` shows the options and examples of a command.
@@ -124,7 +124,7 @@ def _invoke(root: command_groups.LazyGroup, arguments: list[str], invocation: In
 
 def _report(caught: BaseException, arguments: Sequence[str], invocation: Invocation) -> int:
     status = error_handler.exit_status(caught, invocation.command)
-    as_json = error_handler.wants_json(caught, arguments, invocation.environment)
+    as_json = error_handler.wants_json(caught, arguments, invocation.environment, invocation.command)
     error_handler.log_failure(caught)
     text = error_handler.render(
         caught,

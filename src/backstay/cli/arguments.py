@@ -1,19 +1,29 @@
-"""Refuses mistakes in a command line that click would accept, before click parses it. `hints.py` explains click's own errors.
+"""Finds mistakes in a command line that click would accept. `hints.py` explains click's own errors.
 
 --reason $REASON --dry-run        the variable is not set, so click would take `--dry-run` as the reason
 –endpoints=http://...             a long dash, copied from a web page: click would take the word as a file name
 backup create                     a command of velero: click would take the verb as a repository
---cluster eu --cluster us         only the last cluster counts: a warning, because scripts replace an option in this way
+restore --to -, export -o yaml    click would take these as the name of a new file
+--cluster eu --cluster us         only the last one counts: a warning, because scripts replace an option in this way
 """
 
 from __future__ import annotations
 
 import os
 import re
-from collections.abc import Sequence
-from itertools import pairwise
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from itertools import takewhile
 
 import click
+
+from backstay.cli.grammar import END_OF_OPTIONS, TypedOption, Word, arguments_of, takes_value
+from backstay.resolve.connection_options import TRUE_WORDS
+
+STANDARD_STREAM = "-"
+FORMATS = frozenset(
+    {"json", "jsonl", "yaml", "yml", "table", "wide", "text", "simple", "fields", "protobuf", "html", "csv", "name", "patch"}
+)  # fmt: skip
+"""The output formats of backstay, kubectl and etcdctl, and those that people try."""
 
 _OTHER_DASHES = re.compile(r"[\u2010-\u2015\u2212]+([A-Za-z][\w-]*)")
 _VELERO = {
@@ -32,10 +42,17 @@ _VELERO = {
 """Velero has a verb behind the noun, and others have a word such as `now`. backstay would take it as the name of a repository."""
 
 
-def check_arguments(ctx: click.Context, parameters: Sequence[click.Parameter], arguments: Sequence[str]) -> None:
+def check_words(ctx: click.Context, words: Sequence[Word], options: Mapping[str, click.Option]) -> None:
     """Raise `click.UsageError` for a mistake that click would accept."""
-    _refuse_velero(ctx, arguments)
-    _check_options(parameters, arguments)
+    _refuse_velero(ctx, arguments_of(words))
+    for word in takewhile(lambda word: word != END_OF_OPTIONS, words):
+        if isinstance(word, str):
+            _refuse_other_dash(word, options)
+        elif word.is_apart and (value := word.value or "").startswith("--") and value.partition("=")[0] in options:
+            raise click.BadOptionUsage(
+                word.name,
+                f"{word.name} has no value, because the next word is the option {value}. Is a variable not set?",
+            )
 
 
 def _refuse_velero(ctx: click.Context, arguments: Sequence[str]) -> None:
@@ -45,36 +62,62 @@ def _refuse_velero(ctx: click.Context, arguments: Sequence[str]) -> None:
         raise click.UsageError(f"{verb!r} is not a repository. Did you mean `{meant}`?", ctx)
 
 
-def _check_options(parameters: Sequence[click.Parameter], arguments: Sequence[str]) -> None:
-    """Refuse an option whose value is the next option, and options that begin with a long dash. Raises `click.UsageError`."""
-    options = [parameter for parameter in parameters if isinstance(parameter, click.Option)]
-    valued = {name for option in options if not option.is_flag and option.type.name != "bool" for name in option.opts}
-    known = {name for option in options for name in option.opts}
-    if "--cluster" in valued:  # in `ctl`, it is a flag
-        _warn_of_two_clusters(arguments)
-    words = iter(arguments)
-    for word in words:
-        if word == "--":
-            return
-        if (found := _OTHER_DASHES.match(word)) and (meant := _option(found[1], known)):
+def _refuse_other_dash(word: str, known: Collection[str]) -> None:
+    found = _OTHER_DASHES.match(word)
+    for meant in (f"--{found[1]}", f"-{found[1]}") if found else ():
+        if meant in known:
             raise click.UsageError(
                 f"`{word}` begins with a special character that only looks like a hyphen: type {meant}"
             )
-        if word in valued and (value := next(words, "")).startswith("--") and value.partition("=")[0] in known:
-            raise click.BadOptionUsage(
-                word, f"{word} has no value, because the next word is the option {value}. Is a variable not set?"
-            )
 
 
-def _warn_of_two_clusters(arguments: Sequence[str]) -> None:
-    """Warn of `--cluster a --cluster b`: click uses only the last one. An error would end the backups of this cluster too."""
-    typed = arguments[: arguments.index("--")] if "--" in arguments else arguments
-    named = {following for word, following in pairwise(typed) if word == "--cluster"}
-    named |= {word.partition("=")[2] for word in typed if word.startswith("--cluster=")}
-    if len(named) > 1:
-        said = "of several --cluster, only the last one counts: run the command once for each cluster"
-        click.echo(f"warning: {said}", err=True)
+def check_new_paths(command: click.Command, names: Collection[str], words: Sequence[Word]) -> None:
+    """Refuse `-` and the name of a format for the options and arguments with these `names`, which are paths to write.
+
+    An option whose metavar ends with `|-` takes `-` for the standard output. Raises `click.BadParameter`.
+    """
+    arguments = (parameter for parameter in command.params if isinstance(parameter, click.Argument))
+    given: list[tuple[click.Parameter, str | None]] = [*zip(arguments, arguments_of(words), strict=False)]
+    given += [(word.option, word.value) for word in words if isinstance(word, TypedOption)]
+    for parameter, path in given:
+        if not any(name in names for name in parameter.opts):
+            continue
+        has_stream = (parameter.metavar or "").endswith(f"|{STANDARD_STREAM}")
+        if path == STANDARD_STREAM and not has_stream:
+            problem = "this needs a path, and cannot be the standard output"
+        elif path in FORMATS:
+            problem = f"this needs a path, and `{path}` is a format"
+            problem += ". `-` is the standard output" if has_stream else ""
+        else:
+            continue
+        raise click.BadParameter(f"{problem}. For a path of that name, write ./{path}", param=parameter)
 
 
-def _option(name: str, known: set[str]) -> str:
-    return next((spelling for spelling in (f"--{name}", f"-{name}") if spelling in known), "")
+def overridden(words: Sequence[Word]) -> Iterator[str]:
+    """A warning for each option that has several values, of which only the last counts. Values may be secret, and are left out."""
+    values: dict[str, set[str | bool | None]] = {}
+    names: dict[str, str] = {}
+    for word in words:
+        if isinstance(word, TypedOption) and not word.is_repeatable:
+            values.setdefault(word.setting, set()).add(_meaning(word))
+            names[word.setting] = word.name
+    for setting, name in names.items():
+        if len(values[setting]) > 1:
+            advice = ": run the command once for each cluster" if name == "--cluster" else ""
+            yield f"of several {name}, only the last one counts{advice}"
+
+
+def _meaning(typed: TypedOption) -> str | bool | None:
+    return typed.value if takes_value(typed.option) else typed.value is None or typed.value in TRUE_WORDS
+
+
+def with_home(word: Word) -> Word:
+    """Expand `~` in `--identity=~/op.key`, because bash does that only at the beginning of a word."""
+    if isinstance(word, str) or word.is_apart or not (word.value or "").startswith("~") or not _takes_path(word.option):
+        return word
+    return word._replace(value=os.path.expanduser(word.value or ""))
+
+
+def _takes_path(option: click.Option) -> bool:
+    shown = option.metavar or ""
+    return isinstance(option.type, click.Path) or any(word in shown for word in ("FILE", "DIR", "REPO", "LOCATION"))

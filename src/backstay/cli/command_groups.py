@@ -9,91 +9,33 @@ from __future__ import annotations
 
 import importlib
 import inspect
-import os
-from collections.abc import Callable, Mapping, Sequence
-from typing import TYPE_CHECKING, Any, TypeVar
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from typing import Any, TypeVar
 
 import click
 from click.shell_completion import CompletionItem
 
 from backstay import errors
-from backstay.cli.arguments import check_arguments
-from backstay.cli.command_table import ALONE, CommandRow, Section
+from backstay.cli.arguments import check_new_paths, check_words, overridden, with_home
+from backstay.cli.command_table import ALONE, WRITES, CommandRow, Section
+from backstay.cli.early_options import readings, split_line
 from backstay.cli.exit_codes import ExitStatuses, etcd_statuses
+from backstay.cli.grammar import DEFAULT_SECTION, Word, for_click, options_by_name, read_words
 from backstay.cli.invocation import Invocation
 from backstay.cli.options import option_groups
 from backstay.cli.options.option_groups import CommandBody
-from backstay.resolve.connection_options import FALSE_WORDS, TRUE_WORDS
+from backstay.cli.output.reporter import LogFormat, Reporting
 
 CONTEXT_SETTINGS: Mapping[str, Any] = {"help_option_names": ["-h", "--help"], "max_content_width": 100}
-DEFAULT_SECTION = "Options"
+HELP = "help"
+_TYPED_WORDS = "backstay.words"
+"""The key in `click.Context.meta` for the words that the groups and the command have read."""
 
 
-if TYPE_CHECKING:
-    BooleanType = click.ParamType[bool]
-    TextType = click.ParamType[str]
-else:  # In older supported releases of click, `ParamType` has no type parameter.
-    BooleanType = TextType = click.ParamType
-
-
-class Option(click.Option):
-    """An option with a heading for the help."""
-
-    def __init__(self, *args: Any, section: str = DEFAULT_SECTION, **attributes: Any) -> None:
-        super().__init__(*args, **attributes)
-        self.section = section
-
-
-class GoBoolean(BooleanType):
-    """A boolean in the spelling of Go's flags."""
-
-    name = "bool"
-
-    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> bool:
-        if isinstance(value, bool):
-            return value
-        value = value.removeprefix("=")  # Go accepts `-q=false`; click leaves the `=` in the value
-        if value in TRUE_WORDS:
-            return True
-        if value in FALSE_WORDS:
-            return False
-        self.fail(f"{value!r} is neither true nor false", param, ctx)
-
-
-class SwitchOption(Option):
-    """A boolean flag like in Go: `--flag`, `--flag=true` or `--flag=false`, but not `--flag true`."""
-
-    def __init__(self, *args: Any, **attributes: Any) -> None:
-        super().__init__(*args, type=GoBoolean(), metavar="", **attributes)
-
-    def get_help_record(self, ctx: click.Context) -> tuple[str, str] | None:
-        record = super().get_help_record(ctx)
-        return (record[0].strip(), record[1]) if record is not None else None
-
-
-def spell_out_switches(parameters: Sequence[click.Parameter], arguments: Sequence[str]) -> list[str]:
-    """Add `=true` to every bare switch, because click's parser needs a value."""
-    switches = {name for parameter in parameters if isinstance(parameter, SwitchOption) for name in parameter.opts}
-    end = arguments.index("--") if "--" in arguments else len(arguments)
-    spelt = {name: f"{name}=true" if name.startswith("--") else f"{name}true" for name in switches}
-    return [spelt.get(text, text) for text in arguments[:end]] + list(arguments[end:])
-
-
-def expand_home(parameters: Sequence[click.Parameter], arguments: Sequence[str]) -> list[str]:
-    """Expand `~` in `--identity=~/op.key`, because bash does that only at the beginning of a word."""
-    files = {name for parameter in parameters if _takes_path(parameter) for name in parameter.opts}
-    expanded = []
-    for text in arguments:
-        name, equals, value = text.partition("=")
-        is_at_home = bool(equals) and name in files and value.startswith("~")
-        expanded.append(f"{name}={os.path.expanduser(value)}" if is_at_home else text)
-    return expanded
-
-
-def _takes_path(parameter: click.Parameter) -> bool:
-    """Whether the value of the option can be a path."""
-    shown = parameter.metavar or ""
-    return isinstance(parameter.type, click.Path) or any(word in shown for word in ("FILE", "DIR", "REPO", "LOCATION"))
+def _note_words(ctx: click.Context, words: Sequence[Word]) -> list[Word]:
+    """Keep the words for the warning about repeated options, and return them with `~` expanded."""
+    ctx.meta.setdefault(_TYPED_WORDS, []).extend(words)
+    return [with_home(word) for word in words]
 
 
 def _write_options(parameters: Sequence[click.Parameter], ctx: click.Context, formatter: click.HelpFormatter) -> None:
@@ -116,6 +58,8 @@ class Command(click.Command):
     """A command with backstay's exit statuses, options by section, and unchanged examples."""
 
     statuses: ExitStatuses | None = None
+    writes: tuple[str, ...] = ()
+    """The options and arguments that name a path to write; see `command_table.WRITES`."""
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         if ctx.resilient_parsing:  # the shell completes a word
@@ -123,10 +67,12 @@ class Command(click.Command):
 
             offer_names(self)
         try:
-            parameters = self.get_params(ctx)
+            options = options_by_name(self.get_params(ctx))
+            words = _note_words(ctx, list(read_words(args, options)))
             if not ctx.resilient_parsing:
-                check_arguments(ctx, parameters, args)
-            return super().parse_args(ctx, spell_out_switches(parameters, expand_home(parameters, args)))
+                check_words(ctx, words, options)
+                check_new_paths(self, self.writes, words)
+            return super().parse_args(ctx, for_click(words))
         except click.UsageError as problem:
             problem.ctx = problem.ctx or ctx  # click does not name the command if an option has no value
             from backstay.cli.hints import extra_argument, unknown_option
@@ -137,6 +83,8 @@ class Command(click.Command):
 
     def invoke(self, ctx: click.Context) -> Any:
         _start_log(ctx)
+        for warning in overridden(ctx.meta.get(_TYPED_WORDS, ())):  # also with --quiet: a script may lose a cluster so
+            Reporting(log_format=LogFormat.JSON if _wants_json(ctx) else LogFormat.TEXT).warn(warning)
         return self._run(ctx)
 
     def _run(self, ctx: click.Context) -> Any:
@@ -175,14 +123,18 @@ def _start_log(ctx: click.Context) -> None:
         if isinstance(option, click.Option)
         and ctx.get_parameter_source(option.name or "") is click.core.ParameterSource.COMMANDLINE
     ]
-    log_format = flags.get("log_format", (invocation.environment.get("BACKSTAY_LOG_FORMAT"),))[-1]
-    output = flags.get("output", ("",))[-1]
     invocation.log.start(
         " ".join([ctx.command_path, *options]),
         invocation.environment,
         verbosity=sum(map(int, flags.get("verbosity", ()))),
-        as_json="json" in (log_format, output),
+        as_json=_wants_json(ctx),
     )
+
+
+def _wants_json(ctx: click.Context) -> bool:
+    flags, environment = option_groups.given_flags(ctx), (ctx.find_object(Invocation) or Invocation()).environment
+    log_format = flags.get("log_format", (environment.get("BACKSTAY_LOG_FORMAT"),))[-1]
+    return "json" in (log_format, flags.get("output", ("",))[-1])
 
 
 class EtcdCommand(Command):
@@ -274,6 +226,11 @@ class LazyGroup(click.Group):
             return type(self)(self.entries, self.summaries, path, name=cmd_name, help=f"{summary}.", params=parameters)
         return None
 
+    def commands_named(self, ctx: click.Context, name: str) -> Iterator[click.Command]:
+        """The commands that `name` can mean in this group."""
+        if (command := self.get_command(ctx, name)) is not None:
+            yield command
+
     def resolve_command(
         self, ctx: click.Context, args: list[str]
     ) -> tuple[str | None, click.Command | None, list[str]]:
@@ -290,17 +247,17 @@ class LazyGroup(click.Group):
         return name, command, args[1:]
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
-        parameters = self.get_params(ctx)
+        own, rest = split_line(self, ctx, args, options_by_name(self.get_params(ctx)))
+        if rest[:1] == [HELP]:
+            return self.parse_args(ctx, [*rest[1:], "--help"])
         try:
-            return super().parse_args(ctx, spell_out_switches(parameters, expand_home(parameters, args)))
+            return super().parse_args(ctx, [*for_click(_note_words(ctx, own)), *rest])
         except click.NoSuchOption as problem:
-            from backstay.cli.hints import early_option, early_repository
+            from backstay.cli.hints import option_without_command, unknown_option
 
-            paths = [path for path in self.below() if f" {path} " in f" {' '.join(args)} "]
-            if not paths:
-                raise early_repository(problem, args) from None
-            path = max(paths, key=len)
-            raise early_option(problem, f"{ctx.command_path} {path}", load(self.below()[path])) from None
+            if (reading := next(readings(self, ctx, args), None)) is None:
+                raise option_without_command(problem, args) from None
+            raise unknown_option(problem, reading.command, " ".join((ctx.command_path, *reading.names))) from None
 
     def format_options(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         self.format_commands(ctx, formatter)
@@ -339,6 +296,8 @@ def load(entry: CommandRow) -> click.Command:
         raise TypeError(f"{entry.module} is not a click command")
     command.name = entry.path.split()[-1]
     command.short_help = entry.summary
+    if isinstance(command, Command):
+        command.writes = WRITES.get(entry.path.removeprefix("ctl "), ())
     return command
 
 

@@ -61,6 +61,29 @@ GROUPS: dict[str, str] = {
 ALONE: dict[str, str] = {"lab": "list"}
 """The command that a group runs if the user types only the name of the group. Other groups then show their help."""
 
+WRITES: dict[str, tuple[str, ...]] = {
+    "init": ("repository", "--new-identity", "--recovery-kit"),
+    "restore": ("--to", "--companions", "--wal-dir"),
+    "copy": ("target",),
+    "deploy cronjob": ("--to", "--metrics-dir"),
+    "deploy systemd": ("--to", "--metrics-dir"),
+    "run": ("--metrics-file",),
+    "status": ("--html",),
+    "config init": ("file", "--to", "--keys"),
+    "config add": ("--to", "--keys"),
+    "snapshot save": ("file",),
+    "snapshot rotate": ("location", "--copy-to"),
+    "snapshot salvage": ("--to",),
+    "snapshot restore": ("--data-dir", "--wal-dir", "--all-members"),
+    "serve": ("--data-dir", "--wal-dir"),
+    "cluster up": ("--directory",),
+    "pki init": ("directory",),
+    "encryption new-key": ("file",),
+    "kube export": ("--output",),
+    "kube audit": ("--remedy",),
+}
+"""The options and arguments that name a path which the command creates. They refuse `-` and the name of a format."""
+
 
 def _section(section: Section, *rows: tuple[str, str, str]) -> Iterator[CommandRow]:
     for path, summary, module in rows:

@@ -16,7 +16,6 @@ with `--log-format json`, `--debug` or `BACKSTAY_DEBUG`.
 from __future__ import annotations
 
 import errno
-import itertools
 import json
 import re
 import traceback
@@ -29,7 +28,8 @@ from backstay import errors
 from backstay.cli.command_groups import Command
 from backstay.cli.diagnostic_log import printed_log
 from backstay.cli.exit_codes import ExitStatuses, Failure
-from backstay.cli.options.shared import UnsupportedOutputFormat
+from backstay.cli.grammar import TypedOption, options_by_name, read_words
+from backstay.cli.options.shared import UnsupportedOutputFormat, shared_parameters
 from backstay.durable.hints import step_for
 from backstay.errors import BackstayError
 from backstay.errors.suggest import OWN, suggest
@@ -111,24 +111,22 @@ def exit_status(failure: BaseException, command: click.Command | None) -> int:
     return int(error.kind.exit_status) if statuses is None else _etcd_status(failure, error, statuses)
 
 
-def wants_json(failure: BaseException, arguments: Sequence[str], environment: Mapping[str, str]) -> bool:
+def wants_json(
+    failure: BaseException,
+    arguments: Sequence[str],
+    environment: Mapping[str, str],
+    command: click.Command | None = None,
+) -> bool:
     """Whether to print an error as JSON. Uses the raw arguments, because they may be the cause of the error.
 
     Errors in etcdctl's words stay text with `-w json`, as in etcdctl.
     """
-    log_format = output = ""
-    before_end = list(arguments[: arguments.index("--")] if "--" in arguments else arguments)
-    for text, following in itertools.zip_longest(before_end, before_end[1:], fillvalue=""):
-        name, equals, value = text.partition("=")
-        if name == "--log-format":
-            log_format = value if equals else following
-        elif name in ("--output", "--write-out", "-o", "-w"):
-            output = value if equals else following
-        elif text in ("-ojson", "-wjson"):
-            output = "json"
-    log_format = log_format or environment.get("BACKSTAY_LOG_FORMAT", "")
+    parameters = [*shared_parameters(), *(command.params if command is not None else ())]
+    words = read_words(arguments, options_by_name(parameters))
+    typed = {word.setting: word.value for word in words if isinstance(word, TypedOption)}
+    log_format = typed.get("log_format") or environment.get("BACKSTAY_LOG_FORMAT", "")
     follows_output = not log_format and not isinstance(failure, EtcdctlFailure)
-    return log_format == "json" or (follows_output and output == "json")
+    return log_format == "json" or (follows_output and typed.get("output") == "json")
 
 
 def log_failure(failure: BaseException) -> None:

@@ -16,7 +16,7 @@ from pathlib import Path
 import click
 
 from backstay import errors
-from backstay.cli.command_groups import spell_out_switches
+from backstay.cli.grammar import TypedOption, UnknownOption, arguments_of, options_by_name, read_words
 from backstay.cli.invocation import Invocation
 
 
@@ -29,10 +29,10 @@ def is_for_ctl(ctx: click.Context, words: Sequence[str], own: click.Command | No
         return bool(rest) and rest[0] in ("perf", "datascale") and not _is_source(ctx, rest[0])
     if name != "get":
         return False
-    arguments = _arguments(ctx, own, rest)
+    arguments = _arguments(own, rest)
     if arguments is not None and len(arguments) != 1:
         return False
-    keys = _arguments(ctx, _ctl().get_command(ctx, name) or own, rest)
+    keys = _arguments(_ctl().get_command(ctx, name) or own, rest)
     return keys is not None and bool(keys) and not _is_source(ctx, keys[0])
 
 
@@ -42,16 +42,13 @@ def _ctl() -> click.Group:
     return command
 
 
-def _arguments(ctx: click.Context, command: click.Command, words: Sequence[str]) -> list[str] | None:
+def _arguments(command: click.Command, words: Sequence[str]) -> list[str] | None:
     """The words that are not options or their values; None if `command` lacks one of the options."""
-    options: list[click.Parameter] = [parameter for parameter in command.params if isinstance(parameter, click.Option)]
-    only_options = click.Command(command.name, params=options)
-    parser = only_options.make_parser(click.Context(only_options, parent=ctx))
-    try:
-        _, arguments, _ = parser.parse_args(spell_out_switches(options, words))
-    except click.UsageError:
-        return None
-    return arguments
+    read = list(read_words(words, options_by_name(command.params)))
+    is_wrong = any(
+        isinstance(word, UnknownOption) or (isinstance(word, TypedOption) and word.lacks_value) for word in read
+    )
+    return None if is_wrong else arguments_of(read)
 
 
 def _is_source(ctx: click.Context, word: str) -> bool:

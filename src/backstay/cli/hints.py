@@ -13,7 +13,7 @@ import click
 
 from backstay import errors
 from backstay.cli.options.option_groups import given_flags
-from backstay.errors.suggest import OWN, Command, fragment, suggest
+from backstay.errors.suggest import Command, fragment
 
 _COMMANDS = {
     "backstay list": "snapshots, archives, ls, rlist, repo-list, snapshot list, snapshot ls",
@@ -54,7 +54,6 @@ _COMMANDS = {
     "backstay snapshot salvage": "repair",
     "backstay cluster up": "up",
     "sudo backstay deploy systemd --remove": "stop, disable, pause, suspend, uninstall, deploy remove, deploy stop",
-    "backstay --help": "help",
     "backstay config explain": "config list, config get, config print, config show, config view",
     "backstay snapshot verify": "snapshot check",
     "backstay snapshot status": "snapshot info, snapshot inspect, snapshot hash",
@@ -109,7 +108,7 @@ _MISSING_OPTIONS = {
         "Every backup is compressed",
     "--exclude --include --iexclude --prefix":
         "A backup always has all keys; `backstay kube restore` and `backstay restore-keys` bring back a part",
-    "--verbose --verbosity --log-level --debug-level":
+    "--verbosity --log-level --debug-level":
         "-v shows details, and logs phases and decisions; -vv also logs each request",
     _BUCKET:
         "A bucket is a location such as s3://bucket/etcd?endpoint=https://minio:9000, with its keys in AWS_ACCESS_KEY_ID and "
@@ -230,14 +229,7 @@ def _context(command: click.Command) -> click.Context:
     return click.Context(command, resilient_parsing=True)
 
 
-def early_option(problem: click.NoSuchOption, path: str, command: click.Command) -> click.NoSuchOption:
-    """The error for an option before the command that it belongs to."""
-    if problem.option_name in {name for parameter in command.params for name in parameter.opts}:
-        return _with_hint(problem, f"Write it after the command: `{path} {problem.option_name}`")
-    return unknown_option(problem, command, path)
-
-
-def early_repository(problem: click.NoSuchOption, words: Iterable[str]) -> click.NoSuchOption:
+def option_without_command(problem: click.NoSuchOption, words: Iterable[str]) -> click.NoSuchOption:
     """The error for an option without a known command: `-r REPO snapshots`, `--ca-file FILE`, or `--config FILE` alone."""
     meant = next(filter(None, map(_same_command, words)), "")
     name, own = problem.option_name, [] if problem.ctx is None else _options(problem.ctx.command)
@@ -246,8 +238,7 @@ def early_repository(problem: click.NoSuchOption, words: Iterable[str]) -> click
     if name in _REPOSITORY and meant:
         return _with_hint(problem, f"Did you mean `{meant} REPO`?")
     if name in _OF_COMMANDS:
-        example = suggest(OWN, "backstay run --once {}", Command(name))
-        return _with_hint(problem, f"The command is missing. Write it first, for example `{example}`")
+        return _with_hint(problem, "The command is missing. `backstay --help` lists the commands")
     if instead := _row_for(_MISSING_OPTIONS, name):
         return _with_hint(problem, instead)
     return click.NoSuchOption(name, None, _similar_options(name, own), problem.ctx)

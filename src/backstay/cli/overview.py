@@ -5,6 +5,7 @@ README.md shows the same steps; `tests/docs/test_readme.py` compares them. `back
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import NamedTuple
 
 import click
@@ -72,6 +73,11 @@ class RootGroup(LazyGroup):
             args = ["ctl", *args]
         return super().resolve_command(ctx, args)
 
+    def commands_named(self, ctx: click.Context, name: str) -> Iterator[click.Command]:
+        yield from super().commands_named(ctx, name)
+        if isinstance(ctl := self.get_command(ctx, "ctl"), LazyGroup):
+            yield from ctl.commands_named(ctx, name)
+
     def format_help(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         if self.path:
             super().format_help(ctx, formatter)
@@ -97,7 +103,7 @@ class RootGroup(LazyGroup):
         with formatter.indentation():
             formatter.write_text(", ".join(sorted(name for name in names if name in commands and name not in shown)))
         formatter.write("\n`backstay --help-all` describes every command, and the options for all of them.\n")
-        formatter.write("`backstay COMMAND --help` shows the options and examples of one command.\n")
+        formatter.write("`backstay help COMMAND` shows the options and examples of one command.\n")
 
     def full_help(self, ctx: click.Context) -> str:
         """What `--help-all` prints."""

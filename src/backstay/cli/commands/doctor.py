@@ -92,7 +92,6 @@ NAMES = {check.name: check for check in ALL}
 @click.option(
     "--before-upgrade", metavar="RELEASE", default="", help="List what prevents an upgrade to this release of etcd."
 )
-@click.option("--verbose", is_flag=True, help="List each finding in full, and what doctor examined.")
 @click.option("--fix", is_flag=True, help="Repair the cause, after you confirm the plan.")
 @click.option("--cause", default="", help="With --fix: the cause to repair, from an earlier `doctor -o json`.")
 @click.option("--undo", is_flag=True, help="Take the last repair back.")
@@ -111,7 +110,6 @@ def command(
     seen: tuple[str, ...],
     probe: bool,
     before_upgrade: str,
-    verbose: bool,
     fix: bool,
     cause: str,
     undo: bool,
@@ -135,11 +133,11 @@ def command(
     if statefulset is not None:
         from backstay.cli.commands.doctor_statefulset import examine_statefulset
 
-        return examine_statefulset(call, statefulset, checks, connection, verbose=verbose, fix=fix)
+        return examine_statefulset(call, statefulset, checks, connection, verbose=call.reporting.verbose, fix=fix)
     if host_names is not None:
         from backstay.cli.commands.doctor_hosts import examine_hosts
 
-        return examine_hosts(call, host_names, checks, connection, verbose=verbose or call.reporting.verbose)
+        return examine_hosts(call, host_names, checks, connection, verbose=call.reporting.verbose)
     environment, survivors = call.environment, tuple(map(parse_survivor, seen))
     host = LocalHost(host_root(environment))
     if (fix or undo) and not call.dry_run:
@@ -194,7 +192,7 @@ def command(
     call.show(
         output.as_data(facts, checks, diagnosis, plan.repair if plan is not None else None, outcome)
         | {"warning": warning or None},
-        lambda: output.as_text(facts, diagnosis, outcome, verbose=verbose or is_debug or call.reporting.verbose),
+        lambda: output.as_text(facts, diagnosis, outcome, verbose=is_debug or call.reporting.verbose),
     )
     status = exit_status(diagnosis.findings)
     if outcome is not None and fix and outcome.state.is_undo:

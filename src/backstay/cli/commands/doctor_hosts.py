@@ -26,7 +26,7 @@ def examine_hosts(
     call: Call, host_names: str, checks: Sequence[Check], connection: ConnectionSettings, *, verbose: bool
 ) -> int:
     """Show the diagnosis, and return the exit status."""
-    refuse_other_options(("--only", "--skip", "--verbose", "--user", "--password"))
+    refuse_other_options(("--only", "--skip", "--user", "--password"))
     connection = ask_password(connection)
     with call.progress() as progress, connected_hosts(call, host_names, progress) as hosts:
         names = tuple(check.name for check in checks)

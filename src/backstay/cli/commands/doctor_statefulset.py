@@ -27,7 +27,7 @@ def examine_statefulset(
     call: Call, target: Target, checks: Sequence[Check], connection: ConnectionSettings, *, verbose: bool, fix: bool
 ) -> int:
     """Show the diagnosis, and return the exit status."""
-    refuse_other_options((*OPTIONS, "--only", "--skip", "--verbose", "--user", "--password", "--fix"), "--statefulset")
+    refuse_other_options((*OPTIONS, "--only", "--skip", "--user", "--password", "--fix"), "--statefulset")
     if set(checks).isdisjoint(CHECKS):
         known = ", ".join(check.name for check in CHECKS)
         raise errors.USAGE.error(

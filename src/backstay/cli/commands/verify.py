@@ -13,7 +13,7 @@ from typing import Any
 import click
 
 from backstay import errors
-from backstay.cli.command_groups import TextType
+from backstay.cli.grammar import TextType
 from backstay.cli.options.repository import RepositoryCall, at_option, cluster_option, repository_command
 from backstay.cli.options.shared import switch_option
 from backstay.cli.output.backups import say_other_clusters, say_shared_names, time_plain

@@ -19,7 +19,7 @@ from typing import Any
 import click
 
 from backstay.cli import invocation
-from backstay.cli.command_groups import Option, SwitchOption
+from backstay.cli.grammar import Option, SwitchOption
 from backstay.cli.options.option_groups import CommandBody, Family, attach
 from backstay.cli.output.reporter import Reporting
 from backstay.resolve.identities import unpacking_with

@@ -24,8 +24,9 @@ import click
 
 from backstay import errors
 from backstay.cli import invocation
-from backstay.cli.command_groups import Command, Option, SwitchOption, command_of
+from backstay.cli.command_groups import Command, command_of
 from backstay.cli.context import Call, with_call
+from backstay.cli.grammar import Option, SwitchOption
 from backstay.cli.options.option_groups import CommandBody, Family, attach
 from backstay.cli.options.shared import Format, chosen_file
 from backstay.cli.output.reporter import Reporting

@@ -29,7 +29,7 @@ import click
 
 from backstay import errors
 from backstay.cli import invocation
-from backstay.cli.command_groups import Option, SwitchOption, TextType
+from backstay.cli.grammar import Option, SwitchOption, TextType
 from backstay.cli.options.option_groups import FLAGS, CommandBody, Family, attach, given_flags
 from backstay.cli.output.reporter import LogFormat, ProgressMode, Reporting
 from backstay.durable import unsupported_operations
@@ -275,7 +275,9 @@ def reporting_parameters(*, hidden: bool = False) -> list[click.Parameter]:
 def verbosity_parameter(*, hidden: bool = False) -> click.Parameter:
     """The option -v, which `Command.invoke` reads."""
     help = "Show details, and log each phase with its time; -vv also logs each request."
-    return collecting(["-v", "verbosity"], "verbosity", count=True, section=OUTPUT, hidden=hidden, help=help)
+    return collecting(
+        ["-v", "--verbose", "verbosity"], "verbosity", count=True, section=OUTPUT, hidden=hidden, help=help
+    )
 
 
 def collecting(names: list[str], name: str, *, kind: type[Option] = Option, **attributes: Any) -> Option:
@@ -288,7 +290,7 @@ def collecting(names: list[str], name: str, *, kind: type[Option] = Option, **at
         flags = ctx.meta.setdefault(FLAGS, {})
         flags[name] = flags.get(name, ()) + tuple(_word(element) for element in values)
 
-    return kind(names, expose_value=False, callback=collect, **attributes)
+    return kind(names, expose_value=False, callback=collect, setting=name, **attributes)
 
 
 def _word(value: object) -> str:
@@ -312,8 +314,7 @@ def _output(
         environment = invocation.current().environment
         values = [*(environment[name] for name in reversed(variables) if environment.get(name))]
         values += given_flags(ctx).get("output", ())
-        # pflag takes `-w=json`, which click reads as the value `=json`.
-        word = values[-1].removeprefix("=") if values else default.value
+        word = values[-1] if values else default.value
         if word not in names:
             known = any(word == choice.value for choice in formats)
             text = f"{word} not supported as output format" if known else f"unsupported output format {word!r}"

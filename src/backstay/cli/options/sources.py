@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from backstay.cli.command_groups import Option
+from backstay.cli.grammar import Option
 from backstay.cli.options.option_groups import CommandBody, Family, attach
 from backstay.cli.options.packed_snapshots import adopt_log_parameter, source_wal_dir_parameter
 from backstay.cli.options.repository import repository_options

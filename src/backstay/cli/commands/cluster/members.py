@@ -6,8 +6,8 @@ from pathlib import Path
 
 import click
 
-from backstay.cli.command_groups import Option
 from backstay.cli.context import Call, own_command
+from backstay.cli.grammar import Option
 from backstay.cli.options.option_groups import CommandBody, attach
 from backstay.cli.options.shared import ask_password, connection_options, switch_option
 from backstay.cli.output.tables import columns, printable

@@ -15,10 +15,10 @@ from backstay.agent.alert_receivers import read_receiver
 from backstay.backup.companions.gaps import gaps, layout_for
 from backstay.backup.init import new_recipient
 from backstay.blobs.location import parse_location
-from backstay.cli.command_groups import Option
 from backstay.cli.commands.init import labelled_recipients, recipient_option, single_writer_option
 from backstay.cli.commands.run.alerts import send_test
 from backstay.cli.context import Call, own_command
+from backstay.cli.grammar import Option
 from backstay.cli.options.option_groups import CommandBody, Family, attach
 from backstay.cli.options.shared import connection_options
 from backstay.cli.output.findings import findings_plain

@@ -22,9 +22,10 @@ from google.protobuf.message import Message
 
 from backstay import errors
 from backstay.cli import invocation
-from backstay.cli.command_groups import EtcdCommand, Option, SwitchOption, etcd_command_of
+from backstay.cli.command_groups import EtcdCommand, etcd_command_of
 from backstay.cli.commands.ctl.command_table import Integer, ctl_parameters
 from backstay.cli.error_handler import EtcdctlFailure
+from backstay.cli.grammar import Option, SwitchOption
 from backstay.cli.options.option_groups import CommandBody, Family, attach
 from backstay.cli.options.shared import (
     EtcdFormat,
@@ -80,7 +81,7 @@ class Ctl:
 
         def last(name: str, variables: tuple[str, ...], otherwise: str) -> str:
             values = [environment[variable] for variable in reversed(variables) if environment.get(variable)]
-            return [otherwise, *values, *flags.get(name, ())][-1].removeprefix("=")
+            return [otherwise, *values, *flags.get(name, ())][-1]
 
         form_name = last("output", _FORMAT_VARIABLES, EtcdFormat.SIMPLE.value)
         return cls(connection, reporting, form_name, last("hex", _HEX_VARIABLES, "false") in TRUE_WORDS, dry_run)

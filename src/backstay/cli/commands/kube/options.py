@@ -17,7 +17,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from backstay.cli.command_groups import Option
+from backstay.cli.grammar import Option
 from backstay.cli.options.option_groups import CommandBody, Family, attach
 from backstay.cli.options.sources import source_options
 from backstay.cli.output.reporter import Reporting

@@ -58,7 +58,7 @@ class Form(NamedTuple):
 
 def read_form(text: str) -> Form:
     """Parse the value of -o. Raises `USAGE`."""
-    name, equals, argument = text.removeprefix("=").partition("=")
+    name, equals, argument = text.partition("=")
     if name in WITH_ARGUMENT:
         if not argument:
             raise errors.USAGE.error(

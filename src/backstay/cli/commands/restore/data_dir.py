@@ -12,7 +12,7 @@ from pathlib import Path
 import click
 
 from backstay import errors
-from backstay.cli.command_groups import Option, SwitchOption
+from backstay.cli.grammar import Option, SwitchOption
 from backstay.cli.options.option_groups import CommandBody, Family, attach
 from backstay.errors.suggest import fragment
 from backstay.restore.restore import DataDirOptions, is_directory_target

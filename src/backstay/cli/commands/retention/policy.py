@@ -15,7 +15,7 @@ from datetime import datetime, timedelta
 import click
 
 from backstay import errors
-from backstay.cli.command_groups import Option
+from backstay.cli.grammar import Option
 from backstay.cli.options.option_groups import CommandBody, Family, attach
 from backstay.cli.output.backups import say_other_clusters
 from backstay.cli.output.reporter import Reporting

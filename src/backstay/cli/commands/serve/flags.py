@@ -11,7 +11,8 @@ from typing import Any
 
 import click
 
-from backstay.cli.command_groups import Command, Option, SwitchOption
+from backstay.cli.command_groups import Command
+from backstay.cli.grammar import Option, SwitchOption
 from backstay.server.settings import FLAGS, GROUPS, RENAMED, Flag, FlagSupport, FlagType
 from backstay.server.settings.precedence import CONFIG_FILE
 

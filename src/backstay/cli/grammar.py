@@ -1,0 +1,192 @@
+"""The grammar of options, for all commands: that of Go's pflag, which kubectl, restic, gh and etcdctl use.
+
+    --name VALUE   --name=VALUE   -n VALUE   -nVALUE   -n=VALUE
+    --flag   --flag=true   --flag=false                    but not `--flag true`
+    -qy   -qo json   -Aqn=shop                             short options together; one with a value ends the word
+    --                                                     the rest are arguments
+
+click knows only a part of this. So `read_words` reads the line first, and `for_click` writes it again for click.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+import click
+
+from backstay.resolve.connection_options import FALSE_WORDS, TRUE_WORDS
+
+DEFAULT_SECTION = "Options"
+END_OF_OPTIONS = "--"
+
+if TYPE_CHECKING:
+    BooleanType = click.ParamType[bool]
+    TextType = click.ParamType[str]
+else:  # In older supported releases of click, `ParamType` has no type parameter.
+    BooleanType = TextType = click.ParamType
+
+
+class Option(click.Option):
+    """An option with a heading for the help. Options with the same `setting` are synonyms."""
+
+    def __init__(self, *args: Any, section: str = DEFAULT_SECTION, setting: str = "", **attributes: Any) -> None:
+        super().__init__(*args, **attributes)
+        self.section = section
+        self.setting = setting
+
+
+class GoBoolean(BooleanType):
+    """A boolean in the spelling of Go's flags."""
+
+    name = "bool"
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> bool:
+        if isinstance(value, bool):
+            return value
+        if value in TRUE_WORDS:
+            return True
+        if value in FALSE_WORDS:
+            return False
+        self.fail(f"{value!r} is neither true nor false", param, ctx)
+
+
+class SwitchOption(Option):
+    """A flag for which `--flag=false` differs from leaving it out: its default may be true, or come from a variable."""
+
+    def __init__(self, *args: Any, **attributes: Any) -> None:
+        super().__init__(*args, type=GoBoolean(), metavar="", **attributes)
+
+    def get_help_record(self, ctx: click.Context) -> tuple[str, str] | None:
+        record = super().get_help_record(ctx)
+        return (record[0].strip(), record[1]) if record is not None else None
+
+
+class TypedOption(NamedTuple):
+    """An option on a command line. `name` is the spelling that was typed. `value` is None if it has none."""
+
+    option: click.Option
+    name: str
+    value: str | None
+    is_apart: bool = False
+    """Whether the value was the next word."""
+
+    @property
+    def setting(self) -> str:
+        """What the option sets. Synonyms have the same."""
+        return getattr(self.option, "setting", "") or self.option.name or ""
+
+    @property
+    def is_repeatable(self) -> bool:
+        """Whether each occurrence counts, and not only the last."""
+        return self.option.multiple or self.option.count
+
+    @property
+    def lacks_value(self) -> bool:
+        """Whether the line has ended where the value belongs."""
+        return self.value is None and takes_value(self.option)
+
+    def __str__(self) -> str:
+        """One word that `read_words` reads as this option."""
+        return self.name if self.value is None else f"{self.name}={self.value}"
+
+
+class UnknownOption(str):
+    """A word that looks like an option, but is not among the known ones."""
+
+    __slots__ = ()
+
+
+Word = TypedOption | UnknownOption | str
+"""A plain `str` is an argument, or `END_OF_OPTIONS`."""
+
+
+def options_by_name(parameters: Iterable[click.Parameter]) -> dict[str, click.Option]:
+    """The options among `parameters`, under each of their names."""
+    return {name: option for option in parameters if isinstance(option, click.Option) for name in option.opts}
+
+
+def takes_value(option: click.Option) -> bool:
+    """Whether the next word is the value of the option, if no value is attached to it."""
+    return not (option.is_flag or option.count or isinstance(option, SwitchOption))
+
+
+def read_words(line: Sequence[str], options: Mapping[str, click.Option]) -> Iterator[Word]:
+    """The options and arguments of `line`, in their order. Mistakes are left for click to report."""
+    rest = iter(line)
+    for text in rest:
+        if text == END_OF_OPTIONS:
+            yield from (text, *rest)
+        elif text.startswith("--"):
+            name, equals, value = text.partition("=")
+            if name not in options:
+                yield UnknownOption(text)
+            else:
+                yield TypedOption(options[name], name, value) if equals else _alone(options[name], name, rest)
+        elif text.startswith("-") and text != "-":
+            yield from _short_options(text[1:], options, rest)
+        else:
+            yield text
+
+
+def _alone(option: click.Option, name: str, rest: Iterator[str]) -> TypedOption:
+    """An option without an attached value."""
+    if takes_value(option):
+        return TypedOption(option, name, next(rest, None), is_apart=True)
+    return TypedOption(option, name, None)
+
+
+def _short_options(letters: str, options: Mapping[str, click.Option], rest: Iterator[str]) -> Iterator[Word]:
+    while letters:
+        name, attached = f"-{letters[0]}", letters[1:]
+        if (option := options.get(name)) is None:
+            yield UnknownOption(f"-{letters}")
+            return
+        # Released versions took `-qfalse`, although pflag does not.
+        is_boolean = isinstance(option, SwitchOption) and attached in (*TRUE_WORDS, *FALSE_WORDS)
+        if attached.startswith("=") or (attached and takes_value(option)) or is_boolean:
+            yield TypedOption(option, name, attached.removeprefix("="))
+            return
+        yield _alone(option, name, rest)
+        letters = attached
+
+
+def arguments_of(words: Sequence[Word]) -> list[str]:
+    """The words that are not options."""
+    arguments = [word for word in words if type(word) is str]
+    if END_OF_OPTIONS in arguments:
+        arguments.remove(END_OF_OPTIONS)
+    return arguments
+
+
+def value_of(name: str, words: Sequence[Word]) -> str | None:
+    """The last value of the option with the name `name`; None if it was not typed."""
+    typed = (word for word in reversed(words) if isinstance(word, TypedOption) and name in word.option.opts)
+    return next((word.value for word in typed), None)
+
+
+def for_click(words: Sequence[Word]) -> list[str]:
+    """The line in a form that click parses as pflag would. Of an option that cannot be repeated, only the last one stays."""
+    last = {word.setting: index for index, word in enumerate(words) if isinstance(word, TypedOption)}
+    line: list[str] = []
+    for index, word in enumerate(words):
+        if isinstance(word, str):
+            line.append(str(word))
+        elif word.is_repeatable or index == last[word.setting]:
+            line += _spelled(word)
+    return line
+
+
+def _spelled(typed: TypedOption) -> list[str]:
+    option, name, value, _ = typed
+    if isinstance(option, SwitchOption) and value is None:
+        value = "true"
+    if value is None:
+        return [name]
+    if option.count and len(value) == 1 and value.isdecimal():
+        return [name] * int(value)
+    if option.is_flag or option.count:
+        if value in TRUE_WORDS or value in FALSE_WORDS:
+            return [name] if value in TRUE_WORDS else []
+        name = max(option.opts, key=len)  # click refuses the value, but names the option only if it is a long one
+    return [f"{name}={value}"] if name.startswith("--") else [name, value]
