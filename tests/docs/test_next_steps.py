@@ -59,6 +59,8 @@ def text_of(node: ast.expr) -> str:
     if isinstance(node, ast.Call) and isinstance(node.func, ast.Name) and node.func.id in ("suggest", "fragment"):
         template = node.args[1] if node.func.id == "suggest" else node.args[0]
         return text_of(template).replace("{}", "WORD")
+    if isinstance(node, ast.Call) and isinstance(node.func, ast.Name) and node.func.id == "advice":
+        return text_of(node.args[0]).replace("{}", "WORD")
     return "WORD"
 
 

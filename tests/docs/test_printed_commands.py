@@ -113,6 +113,21 @@ def test_a_fragment_names_no_program() -> None:
     assert not wrong, "\n".join(wrong)
 
 
+def test_every_sentence_gets_a_value_for_each_of_its_gaps_and_none_is_made_on_import() -> None:
+    """A sentence that is made on import would not know the options and the subjects of the running command."""
+    wrong = []
+    for place, call in calls_of("advice"):
+        template = template_of(place, call.args[0])
+        module = nodes_of(SOURCE / place.partition(":")[0])[0]
+        is_constant = any(
+            isinstance(node, ast.Assign) and call in ast.walk(node) for node in ast.iter_child_nodes(module)
+        )
+        is_finished = isinstance(call.args[0], ast.JoinedStr)
+        if is_constant or is_finished or (template is not None and template.count("{}") != len(call.args) - 1):
+            wrong.append(f"{place}: {ast.unparse(call)}")
+    assert not wrong, "\n".join(wrong)
+
+
 def test_no_message_has_a_command_that_edits_moves_or_deletes() -> None:
     wrong = [f"{place}: {command}" for place, text in texts() for command in harmful_in(text)]
     assert not wrong, "\n".join(wrong)

@@ -8,7 +8,8 @@ from __future__ import annotations
 
 import re
 
-from backstay.errors.suggest import OWN, READ_ONLY, ROUTINE, CommandKind, split_note
+from backstay.errors.suggest import OWN, READ_ONLY, ROUTINE, CommandKind
+from tests.support.typed_commands import without_note
 
 _READING = (
     r"cat|df|diff|du|findmnt|fuser|getent|grep|head|id|journalctl(?!.* --(vacuum|rotate))|ls|lsblk|lsof|namei|ps|ss|stat|tail|top",
@@ -65,7 +66,7 @@ _REDIRECTION = re.compile(r"(?<!>)>(?![>&])|>>")
 
 def kinds_of(line: str) -> set[CommandKind | None]:
     """The kinds of the simple commands in a line or a template. A `{}` that stands alone is a command that was judged elsewhere."""
-    parts = (_unwrapped(part) for part in _SEPARATOR.split(split_note(line)[0]))
+    parts = (_unwrapped(part) for part in _SEPARATOR.split(without_note(line)))
     return {_kind_of(part) for part in parts if part.replace("{}", "").strip()}
 
 

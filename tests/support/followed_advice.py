@@ -16,7 +16,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from backstay.errors.suggest import OWN, READ_ONLY, split_note
+from backstay.errors.suggest import OWN, READ_ONLY
 from tests.support.command_kinds import kinds_of
 from tests.support.generated_incidents import Incident, Site, blocked, settle
 from tests.support.supervised_hosts import Host, Printed
@@ -75,7 +75,7 @@ class Administrator:
         while True:
             asked.append(host)
             report = self._ask(host)
-            target, line = self._where(host, split_note(report["next_command"])[0])
+            target, line = self._where(host(report["next_command"])[0])
             if target in asked or not re.fullmatch(r"(sudo )?backstay doctor", line):
                 return target if changes_something(line) else host, report, line
             host = target

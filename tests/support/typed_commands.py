@@ -25,6 +25,7 @@ ssh() { [ $# -gt 1 ] || note ssh "$1"; shift; (eval "$*"); }
 PATH=/nowhere
 enable -n kill exec source . cd trap umask ulimit
 """
+_BEFORE_NOTE = re.compile(r"""((?:'[^']*'|"'"|[^'])*?)   # """)
 _IN_TEXT = re.compile(r"`((?:sudo |ssh )?(?:backstay|kubectl|mkdir|chmod|mv|fuser) [^`]+)`")
 
 
@@ -38,6 +39,12 @@ def arguments_of(command: str, empty: Path) -> list[list[str]]:
     assert calls != [[""]], command
     assert not [call for call in calls if call[0] == "touch"], command
     return calls
+
+
+def without_note(line: str) -> str:
+    """A printed command without the comment after it."""
+    found = _BEFORE_NOTE.match(line)
+    return found[1] if found else line
 
 
 def commands_in(text: str) -> Iterator[str]:

@@ -27,6 +27,7 @@ from typing import Any, TypeVar
 from backstay import errors
 from backstay.backup.host_state import lock_file
 from backstay.durable import Disk, rewrite, translated, write_durable
+from backstay.errors.suggest import advice
 from backstay.policy.schedule import RECENT_RUNS, Run
 from backstay.runtime.quick_dataclass import dataclass
 
@@ -174,7 +175,9 @@ class RunJournal:
         try:
             descriptor = self._lock(f"lock-staying{'-maintainer' if is_maintainer else ''}-{own}", waits=False)
         except errors.BackstayError as problem:
-            problem.next_step = "leave the other command running; in cron or a timer, write `backstay run --once`"
+            problem.next_step = advice(
+                "leave the other command running; in cron or a timer, write `backstay run --once`"
+            )
             raise
         try:
             yield

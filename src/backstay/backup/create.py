@@ -36,6 +36,7 @@ from backstay.crypto.signatures import SigningKey
 from backstay.durable import LocalDisk, require_room
 from backstay.errors import FormatError
 from backstay.errors.findings import Finding, Severity, declare
+from backstay.errors.suggest import advice
 from backstay.formats import hashkv, schema
 from backstay.formats.bbolt import Buffer, Leaf
 from backstay.formats.encryption_metadata import decode_sealing_note
@@ -340,15 +341,19 @@ def trusted_key(repository: Repository, state: WriterState) -> SigningKey:
             "the repository does not trust the signing key of this host",
             where=str(state.directory),
             why=f"the key {key.public} is not among the valid keys of the repository",
-            next_step="create a trusted key for this host: `backstay admit REPO --root-key KIT`, with the recovery kit as KIT",
+            next_step=advice(
+                "create a trusted key for this host: `backstay admit REPO --root-key KIT`, with the recovery kit as KIT"
+            ),
         )
     if writer.revoked is not None:
         raise errors.WRITER_REVOKED.error(
             f"the signing key of this host ({writer.label}) was revoked, so this host can no longer add backups",
             where=str(state.directory),
             why=f"the repository lists the key {key.public} as revoked",
-            next_step="find out why the key was revoked; if this host is safe, create a new key: "
-            "`backstay admit REPO --writer NEW_NAME --root-key KIT`, with the recovery kit as KIT",
+            next_step=advice(
+                "find out why the key was revoked; if this host is safe, create a new key: "
+                "`backstay admit REPO --writer NEW_NAME --root-key KIT`, with the recovery kit as KIT"
+            ),
         )
     return key
 

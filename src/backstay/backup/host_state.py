@@ -36,6 +36,7 @@ from backstay.blobs.local import LocalStore
 from backstay.crypto.object_encryption import EpochId, EpochKey, ObjectClass
 from backstay.crypto.signatures import SigningKey, read_document, read_signing_key
 from backstay.durable import Disk, LocalDisk, durable_file, rewrite, write_durable
+from backstay.errors.suggest import advice
 from backstay.repository import object_names
 from backstay.repository.lineage.commit import require_seen
 from backstay.repository.lineage.manifest import Manifest, RunReference
@@ -153,8 +154,10 @@ class WriterState:
                 "this host has no key to sign backups with",
                 where=str(path),
                 why="the file does not exist",
-                next_step="if this host made backups before, specify its state directory with --state-dir; if not, create a key: "
-                "`backstay admit REPO --root-key KIT`, with the recovery kit as KIT",
+                next_step=advice(
+                    "if this host made backups before, specify its state directory with --state-dir; if not, create a key: "
+                    "`backstay admit REPO --root-key KIT`, with the recovery kit as KIT"
+                ),
             )
         return read_signing_key(data.decode("utf-8", "replace"), str(path))
 

@@ -11,6 +11,7 @@ from typing import Any
 
 from backstay import errors
 from backstay.crypto.pasted_keys import AGE_IDENTITY, AGE_LETTERS, SIGNING_KEY, age_identities_in, ssh_key_in
+from backstay.errors.suggest import advice
 
 _AGE_FILE = ("age-encryption.org/v1", "-----BEGIN AGE ENCRYPTED FILE-----")
 _PUBLIC = ("age1", "ssh-")
@@ -65,8 +66,10 @@ def no_identity(text: str, where: str) -> errors.BackstayError:
         return errors.IDENTITY_INVALID.error(
             "the file has only a key that signs, and no key that decrypts",
             where=where,
-            next_step="specify a file such as operator.key, whose key begins with AGE-SECRET-KEY-1; `backstay "
-            "recipient list REPO` shows which keys decrypt the backups",
+            next_step=advice(
+                "specify a file such as operator.key, whose key begins with AGE-SECRET-KEY-1; `backstay "
+                "recipient list REPO` shows which keys decrypt the backups"
+            ),
         )
     for line in _lines(text):
         for start, what in _UNSUPPORTED:

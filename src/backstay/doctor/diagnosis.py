@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from contextlib import AbstractContextManager
 from dataclasses import dataclass, replace
 
 from backstay.doctor import recovery
@@ -12,7 +13,8 @@ from backstay.doctor.repairs.steps import Repair
 from backstay.doctor.rule import Advice, Check, Decision, Rule
 from backstay.doctor.subjects import disk, installation, quota
 from backstay.errors.findings import Finding, Severity
-from backstay.errors.suggest import OWN, Command, options, suggest
+from backstay.errors.known_values import known
+from backstay.errors.suggest import NO_COMMAND, OWN, Command, advice, options, suggest
 from backstay.errors.unknown import Unknown
 
 NONE = "none"
@@ -31,11 +33,13 @@ class Diagnosis:
     summary: str
     findings: tuple[Finding, ...]
     proof: Finding | None = None
-    next_command: str = ""
+    next_command: Command = NO_COMMAND
     decision: str = ""
     repair: Repair | None = None
     explains: tuple[str, ...] = ()
     unknowns: tuple[Unknown, ...] = ()
+    own_summary: str = ""
+    """If `summary` says that the state of other hosts is unknown: the rest of it, for a caller that sees those hosts."""
 
     @property
     def sentence(self) -> str:
@@ -46,14 +50,20 @@ class Diagnosis:
 def run_checks(checks: Iterable[Check], facts: Facts) -> tuple[Finding, ...]:
     """All findings of `checks`, the most severe first. Findings of equal severity stay in the order of the checks."""
     checks = (disk.mounts,) if facts.blocked is not None else checks
-    found = dict.fromkeys(finding for check in checks for finding in check.examine(facts))
+    with _known_files(facts):
+        found = dict.fromkeys(finding for check in checks for finding in check.examine(facts))
     return tuple(sorted(found, key=lambda finding: -finding.severity))
 
 
 def diagnose(findings: Iterable[Finding], facts: Facts) -> Diagnosis:
     """Find the cause; it is `none` if nothing is broken."""
-    diagnosis = _diagnose(tuple(findings), facts)
+    with _known_files(facts):
+        diagnosis = _diagnose(tuple(findings), facts)
     return replace(diagnosis, unknowns=tuple(dict.fromkeys((*diagnosis.unknowns, *facts.unknowns))))
+
+
+def _known_files(facts: Facts) -> AbstractContextManager[None]:
+    return known(directory=str(facts.data_dir or ""))
 
 
 def _diagnose(findings: tuple[Finding, ...], facts: Facts) -> Diagnosis:
@@ -101,14 +111,14 @@ def _by_rule(rule: Rule, proof: Finding, findings: tuple[Finding, ...], facts: F
     kind = next(kind for kind in rule.proven_by if kind.code == proof.code)
     summary = rule.summary(facts) if rule.summary is not None else kind.meaning.partition(". ")[0].rstrip(".")
     if facts.open_recovery == "--resume" and rule is not installation.recovery_open:
-        summary += ". Afterwards, run `sudo backstay recover --resume`"
+        summary += advice(". Afterwards, run `sudo backstay recover --resume`")
     diagnosis = Diagnosis(rule.cause, summary, findings, proof)
     explained = {kind.code for kind in (*rule.proven_by, *rule.needs, *rule.explains)} | SYMPTOMS
     try:
-        advice = rule.advise(facts, proof)
+        given = rule.advise(facts, proof)
     except (OSError, ValueError) as problem:  # a file that the repair would change is gone, or closed to this user
-        advice = Decision(proof.remedy, unknown=Unknown("whether doctor can repair this", str(problem)))
-    return _advised(diagnosis, advice, explained & {finding.code for finding in findings})
+        given = Decision(proof.remedy, unknown=Unknown("whether doctor can repair this", str(problem)))
+    return _advised(diagnosis, given, explained & {finding.code for finding in findings})
 
 
 def _of_upgrade(findings: tuple[Finding, ...], facts: Facts) -> Diagnosis:
@@ -126,24 +136,23 @@ def _of_upgrade(findings: tuple[Finding, ...], facts: Facts) -> Diagnosis:
     )
 
 
-def _advised(diagnosis: Diagnosis, advice: Advice, explained: set[str]) -> Diagnosis:
+def _advised(diagnosis: Diagnosis, given: Advice, explained: set[str]) -> Diagnosis:
     """Add the advice. It replaces the general remedies of the findings that it explains, which might contradict it."""
-    if isinstance(advice, Unknown):
-        advice = Decision(
-            f"find out {advice.what}, then run doctor again before you change anything", advice.look, advice
-        )
-    if isinstance(advice, Repair):
-        cause = options("--cause", [] if advice.is_safe else [diagnosis.cause])
-        fix = suggest(OWN, "sudo backstay doctor --fix{}{}", cause, Command(" --yes" if advice.is_requested else ""))
-        diagnosis = replace(diagnosis, next_command=fix, repair=advice)
-    elif isinstance(advice, Command):
-        diagnosis = replace(diagnosis, next_command=advice)
+    if isinstance(given, Unknown):
+        given = Decision(f"find out {given.what}, then run doctor again before you change anything", given.look, given)
+    if isinstance(given, Repair):
+        cause = options("--cause", [] if given.is_safe else [diagnosis.cause])
+        fix = suggest(OWN, "sudo backstay doctor --fix{}{}", cause, Command(" --yes" if given.is_requested else ""))
+        diagnosis = replace(diagnosis, next_command=fix, repair=given)
+    elif isinstance(given, Command):
+        diagnosis = replace(diagnosis, next_command=given)
     else:
-        diagnosis = replace(diagnosis, next_command=advice.look, decision=advice.task)
-        if (unknown := advice.unknown) is not None:
+        diagnosis = replace(diagnosis, next_command=given.look, decision=given.task)
+        if (unknown := given.unknown) is not None:
+            diagnosis = replace(diagnosis, own_summary=diagnosis.summary if unknown.is_of_peers else "")
             diagnosis = replace(
                 diagnosis, summary=f"{diagnosis.summary}. Unknown: {unknown.what}; {unknown.why}", unknowns=(unknown,)
             )
-    remedy = diagnosis.decision or f"run `{diagnosis.next_command.partition('   #')[0]}`"
+    remedy = diagnosis.decision or advice("run `{}`", diagnosis.next_command.with_note(""))
     findings = (replace(found, remedy=remedy) if found.code in explained else found for found in diagnosis.findings)
     return replace(diagnosis, findings=tuple(findings), explains=tuple(sorted(explained)))

@@ -14,7 +14,7 @@ from backstay.doctor.repairs.steps import Move, Repair
 from backstay.doctor.rule import Advice, Decision
 from backstay.doctor.service import doctor_on, etcd_log, restart_steps
 from backstay.doctor.urls import ADVERTISED, DEFAULT_PEER_URL, host_of, initial_cluster, urls_of
-from backstay.errors.suggest import OWN, Command, fragment, on_host, options, suggest
+from backstay.errors.suggest import OWN, Command, advice, fragment, on_host, options, suggest
 from backstay.errors.unknown import Unknown
 from backstay.host.discovery import InstallationKind
 from backstay.recover.bootstrap.old_cluster import FIRST_REVISION
@@ -41,7 +41,9 @@ def restore(facts: Facts) -> Advice:
     if facts.server is not None and facts.server.joins:
         return join_server(facts)
     if not facts.peers and len({name for name, _ in initial_cluster(facts.flags)}) > 1:
-        task = "if this is the only member, run `sudo backstay recover`; else start the other members, and run doctor again"
+        task = advice(
+            "if this is the only member, run `sudo backstay recover`; else start the other members, and run doctor again"
+        )
         unknown = Unknown("whether the other members in --initial-cluster still exist", "the data lists none")
         return Decision(task, suggest(OWN, "sudo backstay recover --look"), unknown)
     if not facts.peers:
@@ -83,7 +85,7 @@ def join(facts: Facts, member: Answer) -> Advice:
 def join_server(facts: Facts) -> Command:
     """Copy all data from the k3s or RKE2 server that this one joins. A reset would create a second cluster."""
     host = (host_of(facts.server.joins) if facts.server is not None else "") or "HOST"
-    why = "only if no other server is left, restore this one with `sudo backstay recover --from SOURCE`"
+    why = advice("only if no other server is left, restore this one with `sudo backstay recover --from SOURCE`")
     return suggest(
         OWN, "sudo backstay recover --join {}", f"https://{f'[{host}]' if ':' in host else host}:2379", note=why
     )
@@ -94,7 +96,9 @@ def restore_alone(facts: Facts) -> Advice:
     source = _best_source(facts)
     distribution = distribution_of(facts.discovery) if facts.discovery is not None else None
     if distribution is None and is_recoverable(facts) and source is None and not _may_have_source(facts):
-        task = "doctor has found no backup: bring one to this host, and run `sudo backstay recover --from SOURCE`"
+        task = advice(
+            "doctor has found no backup: bring one to this host, and run `sudo backstay recover --from SOURCE`"
+        )
         return Decision(task, suggest(OWN, "sudo backstay recover --plan{}", _which_etcd(facts), note="searches again"))
     if (distribution is None and is_recoverable(facts)) or (distribution is not None and source is None):
         return suggest(OWN, "sudo backstay recover{}{}", _named_backup(facts, source), _which_etcd(facts))
@@ -155,23 +159,29 @@ def ask_the_others(facts: Facts) -> Decision:
     first = min(silent, key=lambda peer: peer.listens)
     names = listed(peer.name for peer in silent)
     lost = (
-        (
-            "`sudo backstay recover --stand-by --for NAME` on each host that has its disk (NAME: the member to recover "
-            "first)"
+        advice(
+            "`sudo backstay recover --stand-by --for NAME` on each host that has its disk (NAME: the member to recover first)"
         )
         if is_recoverable(facts)
         else "a restore"
     )
-    task = f"run doctor on {names}, and start etcd there; only if most members are lost for good, continue with {lost}"
+    task: str = advice(
+        "run doctor on {}, and start etcd there; only if most members are lost for good, continue with {}", names, lost
+    )
     if first.listens:
         task = f"etcd runs on {names}, but does not answer this host: let this host reach the client port, or run doctor there"
-    unknown = Unknown(f"the state of {names}", first.answer.why) if isinstance(first.answer, Unknown) else None
+    unknown = (
+        Unknown(f"the state of {names}", first.answer.why, is_of_peers=True)
+        if isinstance(first.answer, Unknown)
+        else None
+    )
     if not _is_damaged(facts) or first.listens or facts.installation is None or not is_recoverable(facts):
         return Decision(task, doctor_on(first.host, facts), unknown)
     # Each damaged host names the next one in the alphabet, so that the advice does not go in a circle.
-    task = (
-        f"start etcd on {names}, as doctor there advises. If their data is damaged too, run `sudo backstay recover --look` on "
-        "each host, and then doctor here with --seen LINE for each: it chooses the host with the newest data"
+    task = advice(
+        "start etcd on {}, as doctor there advises. If their data is damaged too, run `sudo backstay recover --look` on "
+        "each host, and then doctor here with --seen LINE for each: it chooses the host with the newest data",
+        names,
     )
     following = next((peer for peer in silent if peer.name > facts.installation.name), None)
     look = doctor_on(following.host, facts) if following else suggest(OWN, "sudo backstay recover --look")
@@ -185,7 +195,7 @@ def _is_damaged(facts: Facts) -> bool:
 def bootstrap_from_survivors(facts: Facts) -> Command:
     """With the lines of --seen: stop all members, and create the cluster again on the host with the newest data."""
     chosen = best(facts.survivors)
-    again = "the command below prints a new --seen option; run `backstay doctor` here again, with that option"
+    again = advice("the command below prints a new --seen option; run `backstay doctor` here again, with that option")
     if (running := _in_use(facts)) is not None:
         return _on(running, facts, suggest(OWN, "sudo backstay recover --stand-by --for {}", running.name, note=again))
     chosen = chosen or max(facts.survivors, key=lambda survivor: (survivor.log.last, -survivor.log.owner.node_id))

@@ -17,7 +17,7 @@ from typing import NamedTuple, TypeAlias
 from backstay.doctor.facts import Facts
 from backstay.doctor.repairs.steps import Repair
 from backstay.errors.findings import Finding, FindingKind
-from backstay.errors.suggest import Command
+from backstay.errors.suggest import NO_COMMAND, Command
 from backstay.errors.unknown import Unknown
 
 Examine: TypeAlias = Callable[[Facts], Iterable[Finding]]
@@ -35,7 +35,7 @@ class Decision(NamedTuple):
     """What a person must do, and a command that shows what they need for it. `unknown` is a fact on which it depends."""
 
     task: str
-    look: str = ""
+    look: Command = NO_COMMAND
     unknown: Unknown | None = None
 
 
@@ -74,6 +74,6 @@ def rule(
     return lambda advise: Rule(cause, proven_by, advise, summary, needs, explains)
 
 
-def manual(cause: str, *proven_by: FindingKind, look: Callable[[Facts], str]) -> Rule:
+def manual(cause: str, *proven_by: FindingKind, look: Callable[[Facts], Command]) -> Rule:
     """A rule whose advice is the remedy of its finding, which a person carries out."""
     return Rule(cause, proven_by, lambda facts, proof: Decision(proof.remedy, look(facts)))

@@ -12,7 +12,18 @@ from backstay.doctor.repairs.settings import Changes, Draft
 from backstay.doctor.repairs.steps import Repair, RestartContainer, RestartPod, RestartUnit, Step, WriteFile
 from backstay.doctor.rule import Advice, Decision
 from backstay.errors.findings import Finding
-from backstay.errors.suggest import OWN, READ_ONLY, ROUTINE, Command, arguments, fragment, on_host, suggest
+from backstay.errors.suggest import (
+    NO_COMMAND,
+    OWN,
+    READ_ONLY,
+    ROUTINE,
+    Command,
+    advice,
+    arguments,
+    fragment,
+    on_host,
+    suggest,
+)
 from backstay.errors.unknown import Unknown
 from backstay.host import UnitState
 from backstay.host.bootstrap_guard_manifest import EXISTING, STATE
@@ -77,14 +88,16 @@ def by_hand(facts: Facts, proof: Finding) -> Decision:
         risk = "; its data is inside the container, and is lost with it" if "data-dir" in etcd.unmounted else ""
         return Decision(f"{proof.remedy}; docker needs a new container for that{risk}", look)
     sources = (etcd.sources or (etcd.found_in,)) if etcd is not None else ()
-    return Decision(proof.remedy, suggest(READ_ONLY, "sudo cat -n {}", arguments(sources)) if sources else "")
+    return Decision(proof.remedy, suggest(READ_ONLY, "sudo cat -n {}", arguments(sources)) if sources else NO_COMMAND)
 
 
 def start_etcd(facts: Facts) -> Advice:
     """Start the service that runs etcd. If the service runs or has failed, its log says why etcd does not."""
     etcd, name = facts.installation, KUBELET if facts.is_pod else unit_of(facts)
     if etcd is not None and etcd.container:
-        return suggest(ROUTINE, "sudo docker start {}", etcd.container, note=f"if it exits again: {etcd_log(facts)}")
+        return suggest(
+            ROUTINE, "sudo docker start {}", etcd.container, note=advice("if it exits again: {}", etcd_log(facts))
+        )
     if facts.is_pod and facts.kubelet_runs:
         if isinstance(facts.log, Log) and not facts.log.last_error:
             return restart(facts)

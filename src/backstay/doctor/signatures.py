@@ -16,6 +16,7 @@ from backstay.doctor.facts import Facts, StoredFacts
 from backstay.doctor.logs import BEGINS, Log, message_of
 from backstay.doctor.subjects import data, disk, kubelet, members, network, process, releases, settings, tls
 from backstay.errors.findings import Finding, FindingKind, Severity, declare
+from backstay.errors.suggest import advice
 from backstay.formats.data_directory import DIRECTORY_PROXY
 from backstay.formats.startup_check import DATABASE_BEHIND_SNAPSHOT
 from backstay.formats.wal.reader import LOG_DAMAGED
@@ -81,7 +82,7 @@ class Signature:
 
     def finding(self, place: str, line: str) -> Finding:
         """The finding that `line` proves."""
-        return self.proves.at(place, message_of(line), remedy=self.remedy)
+        return self.proves.at(place, message_of(line), remedy=advice(self.remedy))
 
 
 def match(table: Iterable[Signature], line: str, facts: Facts) -> Signature | None:

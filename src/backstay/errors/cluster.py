@@ -357,7 +357,7 @@ class EtcdProgramNew(BackstayError):
         meaning="etcd 3.7 or newer cannot start with this data directory: its write-ahead log has entries that etcd 3.5 or "
         "older wrote in the v2 format.",
         next_step="specify an etcd 3.6 program with --etcd FILE. Or create a new cluster of one member from the data: `backstay "
-        "snapshot restore OLD --data-dir NEW`, where OLD is this data directory. NEW gets a new log, which etcd 3.7 "
+        "snapshot restore DIR --data-dir NEW`. NEW gets a new log, which etcd 3.7 "
         "can read",
     )
 

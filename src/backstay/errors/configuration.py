@@ -12,7 +12,7 @@ class ConfigurationInvalid(BackstayError):
         side=Side.YOU,
         meaning="The configuration file has mistakes; the message lists those that were found. backstay does not use the file "
         "until you correct them.",
-        next_step="correct the mistakes, then run `backstay config check FILE`",
+        next_step="correct the mistakes, then run `backstay config check`",
     )
 
 

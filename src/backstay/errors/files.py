@@ -30,7 +30,7 @@ class SnapshotInvalid(BackstayError):
         side=Side.STORAGE,
         meaning="The snapshot failed a check. backstay does not store such a snapshot as a backup, and does not restore it.",
         next_step="save a new snapshot from a healthy member, or restore an older one that passes `backstay snapshot verify "
-        "FILE`",
+        "BACKUP`",
     )
 
 
@@ -75,7 +75,7 @@ class LogInvalid(BackstayError):
         "crash usually does not.",
         next_step="do not delete the directory. If most members still work, run `sudo backstay recover --join URL` with the "
         "client URL of one of them. Otherwise restore the newest undamaged snapshot into a new directory; `backstay "
-        "snapshot verify FILE` shows whether a snapshot is damaged",
+        "snapshot verify BACKUP` shows whether a snapshot is damaged",
     )
 
 
@@ -92,7 +92,7 @@ class DirectoryInconsistent(BackstayError):
         next_step="there are three cases. (1) If most members still work, run `sudo backstay recover --join URL` with the "
         "client URL of one of them. (2) If a cluster of several members has lost its majority for good, create a new "
         "cluster from the best remaining data. `backstay recover --help` has an example with three hosts. (3) If the "
-        "cluster has only this member, build a new data directory NEW from the database in the broken directory DIR: "
+        "cluster has only this member, build a new data directory NEW from the database in the broken directory: "
         "`sudo backstay snapshot restore DIR/member/snap/db --skip-hash-check --data-dir NEW`. Add this member's "
         "--name, --initial-cluster and --initial-advertise-peer-urls, and then start etcd on NEW",
     )

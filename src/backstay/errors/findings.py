@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from enum import IntEnum
 
+from backstay.errors.suggest import advice
 from backstay.runtime.quick_dataclass import dataclass
 
 
@@ -25,7 +26,7 @@ class Severity(IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class FindingKind:
-    """One declared finding."""
+    """One declared finding. `remedy` is a template for `advice`."""
 
     code: str
     severity: Severity
@@ -34,7 +35,7 @@ class FindingKind:
 
     def at(self, subject: str, evidence: str, *, offset: int | None = None, remedy: str = "") -> Finding:
         """This finding about `subject`, with the observed facts as `evidence`."""
-        return Finding(self.code, self.severity, subject, evidence, remedy or self.remedy, offset)
+        return Finding(self.code, self.severity, subject, evidence, remedy or advice(self.remedy), offset)
 
 
 @dataclass(frozen=True, slots=True)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from enum import Enum, IntEnum
 from typing import Any, ClassVar, Self, cast
 
+from backstay.errors.suggest import advice
 from backstay.runtime.quick_dataclass import dataclass
 
 
@@ -39,7 +40,7 @@ class Side(Enum):
 
 @dataclass(frozen=True, slots=True)
 class ErrorKind:
-    """One declared error. `meaning` and `next_step` are what `backstay explain` prints."""
+    """One declared error. `backstay explain` prints `meaning` and `next_step`, which is a template for `advice`."""
 
     code: str
     exit_status: ExitStatus
@@ -98,7 +99,7 @@ class BackstayError(Exception):
         self.what = what
         self.where = where
         self.why = why
-        self.next_step = next_step or self.kind.next_step
+        self.next_step = next_step or advice(self.kind.next_step)
         self.details = details
 
     def __str__(self) -> str:

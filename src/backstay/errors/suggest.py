@@ -11,24 +11,74 @@ Anything else that edits, moves or deletes becomes a command of backstay, or a s
 what would be lost. `tests/docs/test_printed_commands.py` refuses a template whose programs do not fit its kind.
 
 The values come from snapshots, member lists and file names that other people chose. The template is trusted and not quoted. Each
-`{}` is replaced by one value, which remains one word. The reader replaces words in capitals, such as FILE or NEW/.
-`tools/check_house.py` refuses an f-string that puts a value into a command.
+`{}` is replaced by one value, which remains one word. `tools/check_house.py` refuses an f-string that puts a value into a command.
+
+A word in capitals, such as FILE, is a placeholder. `_SUBJECTS` lists those that get a value from `known_values`; the reader
+replaces the others. A sentence with commands between backticks is a template too:
+
+    advice("the backup is damaged: run `backstay repair REPO`")
+
+Only templates are parsed, never a finished text. A `Command` keeps its parts, and is written anew for ssh or for another shell.
 """
 
 from __future__ import annotations
 
 import re
 import shlex
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator, Sequence
 from enum import Enum, auto
-from os import PathLike, fspath
+from typing import NamedTuple, Protocol
 
-Word = str | int | PathLike[str]
+from backstay.errors.known_values import Shell, current_shell, known_subjects
 
-_NOTE = "   # "
+
+class _Path(Protocol):
+    """Like `os.PathLike`, which the pure package `formats` may not import through this module."""
+
+    def __fspath__(self) -> str: ...
+
+
+Word = str | int | _Path
+
+_SUBJECTS = {
+    "REPO": "repository",
+    "SOURCE": "source",
+    "FILE": "file",
+    "DIR": "directory",
+    "--cluster NAME": "cluster",
+    "--from DIR": "directory",
+    "--roll-forward DIR": "directory",
+    "snapshot save FILE": "",
+    "snapshot rotate DIR": "",
+    "pki init DIR": "",
+    "pki show DIR": "certificates",
+    "--directory DIR": "local_cluster",
+}
+"""The subject of each placeholder, if any. Without an option, only the first argument of a command of backstay is meant."""
+
+WITH_STATE = frozenset((
+    "admit", "archive", "backup", "check", "console", "copy", "deploy", "drill", "get", "hold", "import", "init", "keys", "kit",
+    "kube", "list", "maintainers", "recipient", "recover", "repair", "restore", "restore-keys", "retention", "revoke", "run",
+    "show", "status", "tag", "verify",
+))  # fmt: skip
+"""The commands and groups that read --config and --state-dir."""
+WITH_CONFIG = frozenset(("config add", "config check", "config explain"))
+"""The commands that read only --config."""
+_COMPLETE_ALONE = frozenset(("config check", "list", "recover", "run", "status"))
+"""A sentence that has another command without arguments speaks of it, and does not suggest it."""
+_NOT_OF_THIS_HOST = frozenset(("--help", "--hosts", "--statefulset"))
+
+_TOKEN = re.compile(
+    r"""(?P<value>\{\})
+      | (?P<sudo>(?<!\S)sudo\ (?!-))
+      | (?P<separator>\ (?:&&|\||>)\ )
+      | (?<!\S)backstay\ (?P<name>[a-z][a-z-]*(?:\ [a-z][a-z-]*)*)(?:\ (?P<argument>[A-Z]+)(?![\w-]))?
+      | (?<!\S)(?P<option>--[a-z-]+)\ (?P<placeholder>[A-Z]+)(?![\w-])""",
+    re.VERBOSE,
+)
+_OPTION = re.compile(r"(?<![\w-])--[a-z][a-z-]*")
 _AFTER_OPTION = re.compile(r"(?:^|\s)--[a-z][a-z-]* $")
-_QUOTED = re.compile(r"""('[^']*'|"'")""")
-"""Matches the parts that `quoted` has put between quotation marks."""
+_IN_SENTENCE = re.compile(r"`((?:sudo|backstay) [^`]+)`")
 _PLAIN = re.compile(r"[\w@%+=:,./ -]*", re.ASCII)
 
 
@@ -46,10 +96,109 @@ class CommandKind(Enum):
 READ_ONLY, ROUTINE, OWN = CommandKind.READ_ONLY, CommandKind.ROUTINE, CommandKind.OWN
 
 
-class Command(str):
-    """Text that a shell can run. As a value in another command it is inserted unchanged, without being quoted again."""
+class _Literal(NamedTuple):
+    """A piece of a template, or a quoted value."""
 
-    __slots__ = ()
+    text: str
+
+    def written(self, shell: Shell) -> str:
+        return self.text
+
+
+class _Sudo(NamedTuple):
+    def written(self, shell: Shell) -> str:
+        return "sudo " if shell.uses_sudo else ""
+
+
+class _Call(NamedTuple):
+    """A command of backstay, such as `kube get`, and what follows its name. `options` are the names of its options."""
+
+    name: str
+    rest: tuple[_Part, ...]
+    options: frozenset[str]
+
+    def written(self, shell: Shell) -> str:
+        rest = _written(self.rest, shell)
+        line = f"{quoted(shell.program)} {self.name}"
+        if self.options & _NOT_OF_THIS_HOST:
+            return line + rest
+        if shell.statefulset and self.name in ("doctor", "recover"):
+            return f"{line} {shell.statefulset}{rest}"
+        line += rest
+        if rest or self.name in _COMPLETE_ALONE:
+            has_state = self.name.partition(" ")[0] in WITH_STATE
+            if shell.config and (has_state or self.name in WITH_CONFIG) and "--config" not in self.options:
+                line += f" --config {_word(shell.config)}"
+            if shell.state_directory and has_state and "--state-dir" not in self.options:
+                line += f" --state-dir {_word(shell.state_directory)}"
+        return line
+
+
+class _Remote(NamedTuple):
+    """A command on another host. Nothing is known about its shell, which parses the command a second time."""
+
+    host: str
+    parts: tuple[_Part, ...]
+
+    def written(self, shell: Shell) -> str:
+        line = _written(self.parts, Shell())
+        return f"ssh {_word(self.host)} {line if _PLAIN.fullmatch(line) else quoted(line)}"
+
+
+_Part = _Literal | _Sudo | _Call | _Remote
+
+
+class Command(str):
+    """A command, or a piece of one, whose text a shell can run. As a value in another command it is not quoted again.
+
+    `Command(text)` is a piece that needs no quotation, such as an option without a value.
+    """
+
+    parts: tuple[_Part, ...]
+    option_names: frozenset[str]
+    note: str
+    """The comment after the command."""
+    shell: Shell = Shell()
+    """The shell for which its text is written."""
+
+    def __init__(self, text: str = "") -> None:
+        self.parts, self.option_names, self.note = (_Literal(text),), frozenset(_OPTION.findall(text)), ""
+
+    @property
+    def is_remote(self) -> bool:
+        """Whether it runs on another host."""
+        return isinstance(self.parts[0], _Remote)
+
+    @property
+    def needs_root(self) -> bool:
+        """Whether it runs a program of this host as root."""
+        return any(isinstance(part, _Sudo) for part in self.parts)
+
+    def runs(self, name: str) -> bool:
+        """Whether it runs this command of backstay, here or on another host."""
+        return _runs(self.parts, name)
+
+    def with_note(self, note: str) -> Command:
+        """The same command with another comment, or with none."""
+        return _command(self.parts, self.option_names, note, self.shell)
+
+    def for_shell(self, shell: Shell) -> Command:
+        """The same command, written for `shell`."""
+        note = self.note.for_shell(shell) if isinstance(self.note, Sentence) else self.note
+        return _command(self.parts, self.option_names, note, shell)
+
+
+NO_COMMAND = Command()
+
+
+class Sentence(str):
+    """Advice in words. `pieces` are its text and its commands."""
+
+    pieces: tuple[str, ...] = ()
+
+    def for_shell(self, shell: Shell) -> Sentence:
+        """The same sentence, with its commands written for `shell`."""
+        return _sentence([piece.for_shell(shell) if isinstance(piece, Command) else piece for piece in self.pieces])
 
 
 def suggest(kind: CommandKind, template: str, *values: Word, note: str = "") -> Command:
@@ -60,44 +209,54 @@ def suggest(kind: CommandKind, template: str, *values: Word, note: str = "") -> 
 
 def fragment(template: str, *values: Word, note: str = "") -> Command:
     """Like `suggest`, for text that names no program: an option (`--at {}`), or finished commands in a row (`{} && {}`)."""
-    first, *rest = template.split("{}")
-    assert len(rest) == len(values), f"{template!r} does not take {len(values)} values"
-    line = first
-    for value, following in zip(values, rest, strict=True):
-        line = _with_value(line, value) + following
-    return Command(line + (_NOTE + _one_line(note) if note else ""))
+    assert template.count("{}") == len(values), f"{template!r} does not take {len(values)} values"
+    pieces = [value for value in values if isinstance(value, Command)]
+    names = frozenset(_OPTION.findall(template)).union(*(piece.option_names for piece in pieces))
+    note = note or next((piece.note for piece in reversed(pieces) if piece.note), "")
+    return _command(_parse(template, iter(values), names), names, note, current_shell())
+
+
+def advice(template: str, *values: Word) -> Sentence:
+    """A sentence whose commands, between backticks, are made as by `suggest`. Outside of them, a `{}` is not quoted."""
+    pieces, left = list[str](), list(values)
+    for position, text in enumerate(_IN_SENTENCE.split(template)):
+        count = text.count("{}") if values else 0
+        own, left = left[:count], left[count:]
+        if position % 2:
+            pieces += ["`", fragment(text, *own), "`"]
+            continue
+        first, *rest = text.split("{}", count)
+        pieces.append(first)
+        for value, following in zip(own, rest, strict=True):
+            pieces += (
+                value.pieces if isinstance(value, Sentence) else [value if isinstance(value, str) else _text(value)]
+            )
+            pieces.append(following)
+    assert not left, f"{template!r} does not take {len(values)} values"
+    return _sentence(pieces)
+
+
+def suggests(text: str, name: str) -> bool:
+    """Whether `text` is a `Command` that runs this command of backstay, or a `Sentence` with one."""
+    pieces = text.pieces if isinstance(text, Sentence) else (text,)
+    return any(isinstance(piece, Command) and piece.runs(name) for piece in pieces)
 
 
 def options(name: str, values: Iterable[Word]) -> Command:
     """An option that is repeated for each value, with a blank before each; empty if there are no values."""
-    return Command("".join(fragment(f" {name} {{}}", value) for value in values))
+    values = tuple(values)
+    return fragment(f" {name} {{}}" * len(values), *values)
 
 
 def arguments(values: Iterable[Word]) -> Command:
     """Several arguments separated by blanks."""
-    return Command(" ".join(fragment("{}", value) for value in values))
+    values = tuple(values)
+    return fragment(" ".join(["{}"] * len(values)), *values)
 
 
 def on_host(host: Word, line: Command) -> Command:
-    """`line` to run on another host with ssh. The remote shell parses it again, so special characters are quoted again."""
-    typed, note = split_note(line)
-    return Command(fragment("ssh {} {}", host, typed if _PLAIN.fullmatch(typed) else str(typed)) + note)
-
-
-def split_note(line: str) -> tuple[Command, str]:
-    """The command itself, and the comment after it, including its blanks and `#`."""
-    end = 0
-    for part in _QUOTED.split(line):
-        if not _QUOTED.fullmatch(part) and (found := part.find(_NOTE)) >= 0:
-            return Command(line[: end + found]), line[end + found :]
-        end += len(part)
-    return Command(line), ""
-
-
-def replace_unquoted(line: str, pattern: re.Pattern[str], new: str) -> Command:
-    """`line` with `new` for each match that is not part of a quoted value."""
-    parts = _QUOTED.split(line)
-    return Command("".join(part if _QUOTED.fullmatch(part) else pattern.sub(lambda _: new, part) for part in parts))
+    """`line` to run on another host with ssh."""
+    return _command([_Remote(_text(host), line.parts)], frozenset(), line.note, current_shell())
 
 
 def quoted(value: Word) -> str:
@@ -110,21 +269,88 @@ def quoted(value: Word) -> str:
     return shlex.quote(text) if is_plain else "$'" + "".join(map(_escaped, text)) + "'"
 
 
-def _with_value(line: str, value: Word) -> str:
-    """`line` with one more value, written so that no program mistakes the value for an option."""
-    if isinstance(value, Command):
-        return line + value
-    text = _text(value)
-    if text.startswith("-") and (not line or line[-1].isspace()):
-        if _AFTER_OPTION.search(line):
-            line = f"{line[:-1]}="
+def _parse(template: str, values: Iterator[Word], option_names: frozenset[str]) -> list[_Part]:
+    """The parts of a template, with `values` and with the known subjects."""
+    done, parts, name, end = list[_Part](), list[_Part](), "", 0
+
+    def add(text: str) -> None:
+        parts.extend([_Literal(text)] if text else [])
+
+    def finish() -> None:
+        done.extend([_Call(name, tuple(parts), option_names)] if name else parts)
+        parts.clear()
+
+    for token in _TOKEN.finditer(template):
+        add(template[end : token.start()])
+        end = token.end()
+        if token["value"]:
+            parts += _parts_of(next(values), parts)
+        elif token["sudo"]:
+            parts.append(_Sudo())
+        elif token["option"]:
+            subject = _subject(f"{token['option']} {token['placeholder']}") if name else ""
+            add(f"{token['option']} {_word(subject) if subject else token['placeholder']}")
         else:
-            text = f"./{text}"
-    return line + quoted(text)
+            finish()
+            name = token["name"] or ""
+            add(token["separator"] or "")
+            if argument := token["argument"]:
+                subject = _subject(whole if (whole := f"{name} {argument}") in _SUBJECTS else argument)
+                add(f" {_word(subject) if subject else argument}")
+    add(template[end:])
+    finish()
+    return done
+
+
+def _subject(placeholder: str) -> str:
+    return str(known_subjects().get(_SUBJECTS.get(placeholder, ""), ""))
+
+
+def _parts_of(value: Word, before: list[_Part]) -> Sequence[_Part]:
+    """The parts of one value. One that begins with a dash is joined to the option `before` it, which is changed for that."""
+    if isinstance(value, Command):
+        return value.parts if value else ()
+    text = _text(value)
+    copy, address = known_subjects().get("download", ("", ""))
+    line = _written(before, Shell()) if text.startswith("-") else ""
+    if _AFTER_OPTION.search(line):
+        before[-1] = _Literal(f"{before[-1].written(Shell())[:-1]}=")
+    elif not line or line[-1].isspace():
+        return [_Literal(_word(address if text == copy else text))]
+    return [_Literal(quoted(text))]
+
+
+def _word(text: str) -> str:
+    """`text` as a word that no program mistakes for an option."""
+    return quoted(f"./{text}" if text.startswith("-") else text)
+
+
+def _command(parts: Sequence[_Part], option_names: frozenset[str], note: str, shell: Shell) -> Command:
+    command = Command(_written(parts, shell) + (f"   # {_one_line(note)}" if note else ""))
+    command.parts, command.option_names, command.note = tuple(parts) or (_Literal(""),), option_names, note
+    command.shell = shell
+    return command
+
+
+def _sentence(pieces: Sequence[str]) -> Sentence:
+    sentence = Sentence("".join(pieces))
+    sentence.pieces = tuple(pieces)
+    return sentence
+
+
+def _written(parts: Iterable[_Part], shell: Shell) -> str:
+    return "".join(part.written(shell) for part in parts)
+
+
+def _runs(parts: Iterable[_Part], name: str) -> bool:
+    return any(
+        _runs(part.parts, name) if isinstance(part, _Remote) else isinstance(part, _Call) and part.name == name
+        for part in parts
+    )
 
 
 def _text(value: Word) -> str:
-    return fspath(value) if isinstance(value, PathLike) else str(value)
+    return value.__fspath__() if hasattr(value, "__fspath__") else str(value)
 
 
 def _escaped(character: str) -> str:

@@ -5,6 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import NoReturn, TypeAlias, TypeVar
 
+from backstay.errors.suggest import NO_COMMAND, Command
+
 T = TypeVar("T")
 
 
@@ -14,7 +16,9 @@ class Unknown:
 
     what: str
     why: str
-    look: str = ""
+    look: Command = NO_COMMAND
+    is_of_peers: bool = False
+    """Whether it is a fact of other hosts."""
 
     def __bool__(self) -> NoReturn:
         raise TypeError(f"{self.what} is unknown, and neither true nor false")

@@ -48,7 +48,7 @@ DIRECTORY_NO_LOG = findings.declare(
     "do not start etcd on this directory. There are three cases. (1) If most members still work, run `sudo backstay recover "
     "--join URL` with the client URL of one of them. (2) If a cluster of several members has lost its majority for good, create "
     "a new cluster from the best remaining data. `backstay recover --help` has an example with three hosts. (3) If the cluster "
-    "has only this member, build a new data directory NEW from the database in the broken directory DIR: `sudo backstay "
+    "has only this member, build a new data directory NEW from the database in the broken directory: `sudo backstay "
     "snapshot restore DIR/member/snap/db --skip-hash-check --data-dir NEW`. Add this member's --name, --initial-cluster and "
     "--initial-advertise-peer-urls, and then start etcd on NEW",
 )
@@ -64,7 +64,7 @@ DIRECTORY_DATABASE_LOST = findings.declare(
     Severity.ERROR,
     "The database `member/snap/db` is missing, and the write-ahead log has only a part of the data; etcd refuses to start.",
     "if most members still work, run `sudo backstay recover --join URL` with the client URL of one of them. Otherwise "
-    "restore the newest snapshot that passes `backstay snapshot verify FILE`",
+    "restore the newest snapshot that passes `backstay snapshot verify BACKUP`",
 )
 DIRECTORY_PROXY = findings.declare(
     "directory-proxy",

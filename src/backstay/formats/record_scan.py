@@ -358,7 +358,7 @@ RECORD_UNUSUAL = findings.declare(
     Severity.WARNING,
     "A record can be read, but etcd would have encoded it differently. It may be damaged, or another program "
     "may have written it.",
-    "prefer a backup that passes `backstay snapshot verify FILE` without this warning. If the file is very new, you can compare "
+    "prefer a backup that passes `backstay snapshot verify BACKUP` without this warning. If the file is very new, you can compare "
     "it with a healthy member instead. Run `backstay hashkv FILE --as 3.5.21`, with the member's version of etcd in place of "
     "3.5.21. On the member, run `etcdctl endpoint hashkv --rev N`, where N is the revision of the file. Equal hashes show that "
     "the file has the member's data. This comparison works only until the member next compacts its history; by default, "
@@ -369,7 +369,7 @@ TOMBSTONE_STRAY = findings.declare(
     Severity.WARNING,
     "A record deletes a key that did not exist. The record itself does no harm. But etcd does not write such records, "
     "so the file may be damaged.",
-    "prefer a backup that passes `backstay snapshot verify FILE` without this warning. If the file is very new, you can compare "
+    "prefer a backup that passes `backstay snapshot verify BACKUP` without this warning. If the file is very new, you can compare "
     "it with a healthy member instead. Run `backstay hashkv FILE --as 3.5.21`, with the member's version of etcd in place of "
     "3.5.21. On the member, run `etcdctl endpoint hashkv --rev N`, where N is the revision of the file. Equal hashes show that "
     "the file has the member's data. This comparison works only until the member next compacts its history; by default, "

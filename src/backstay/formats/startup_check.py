@@ -26,7 +26,7 @@ DATABASE_BEHIND_SNAPSHOT = findings.declare(
     "write-ahead log.) The cause can be a power cut, or somebody has put back an older copy of the database. etcd panics at "
     "each start (`failed to recover v3 backend from snapshot`), but the write-ahead log may still have the missing writes.",
     "if most members still work, run `sudo backstay recover --join URL` with the client URL of one of them. If this is the only "
-    "member, run `sudo backstay recover --from DIR`, where DIR is this data directory. That recovery adds the writes from the "
+    "member, run `sudo backstay recover --from DIR`. That recovery adds the writes from the "
     "log to the database. If several members have failed, see `backstay recover --help`. To get the repaired data in a new "
     "directory without a recovery, run `sudo backstay snapshot restore DIR --data-dir NEW`",
 )

@@ -18,7 +18,7 @@ from backstay import errors
 from backstay.durable import Disk
 from backstay.durable.rename import move
 from backstay.errors import BackstayError
-from backstay.errors.suggest import OWN, suggest
+from backstay.errors.suggest import OWN, advice, suggest
 from backstay.etcd.connection_options import NO_CREDENTIALS, Credentials
 from backstay.host import Host
 from backstay.host.control_plane import CONTROLLERS
@@ -86,6 +86,8 @@ class RecoveryTools:
     """What the user has given. The certificates in the plan complete it."""
     skip_preflight: bool = False
     """Whether a resume or a rollback may stop a component that might not start again."""
+    has_driver: bool = False
+    """Whether a command for all hosts drives this recovery."""
 
 
 class Recovery:
@@ -109,7 +111,7 @@ class Recovery:
                 f"the recovery {journal.plan.id} is still running",
                 where=str(journal.path),
                 why=describe_progress(journal),
-                next_step="`sudo backstay recover --resume` shows its progress and its report",
+                next_step=advice("`sudo backstay recover --resume` shows its progress and its report"),
             )
         source = f" from {journal.plan.source}" if isinstance(journal.plan, RecoverPlan) else ""
         raise errors.RECOVERY_UNFINISHED.error(
@@ -176,7 +178,9 @@ class Recovery:
             raise errors.RECOVERY_UNFINISHED.error(
                 "you cannot use `--stand-by --for NAME` here, because this host has already begun to create the new cluster",
                 where=str(self._tools.host.path(journals.DIRECTORY)),
-                next_step="finish the recovery with `backstay recover --resume`, or undo it with `backstay recover --rollback`",
+                next_step=advice(
+                    "finish the recovery with `backstay recover --resume`, or undo it with `backstay recover --rollback`"
+                ),
             )
 
     def is_founding(self) -> bool:
@@ -264,12 +268,12 @@ class Recovery:
             self._refuse_bound(plan, answers)
             if journal.state not in IN_ROLLBACK:
                 _refuse_without_old_data(journal)
-                instead = AS_IT_IS if standby is not None else _instead_of_rollback(journal)
+                instead = advice(AS_IT_IS) if standby is not None else _instead_of_rollback(journal)
                 refuse_going_back_alone(plan, work.credentials, work.clock, instead)
                 if journal.state is State.FINISHED:
                     self.require_restartable(journal.plan)
                 journal.advance(Event.BEGIN_ROLLBACK)
-            with record_failure(journal, "rollback"):
+            with record_failure(journal, "rollback", has_driver=self._tools.has_driver):
                 started = PROCEDURES[journal.task].undo(work)
                 if standby is not None and standby is not journal:
                     if not started:
@@ -315,7 +319,7 @@ class Recovery:
                 elif journal.task is not Task.STAND_BY and journal.state is not State.ROLLED_BACK:
                     if journal.state not in IN_ROLLBACK:
                         journal.advance(Event.BEGIN_ROLLBACK)
-                    with record_failure(journal, "rollback"):
+                    with record_failure(journal, "rollback", has_driver=self._tools.has_driver):
                         PROCEDURES[journal.task].undo(self._work(journal))
                     journal.advance(Event.END_ROLLBACK)
 
@@ -362,7 +366,7 @@ class Recovery:
                 continue
             journal.add("began", step=step.name)
             start = work.clock.monotonic()
-            with record_failure(journal, step.name):
+            with record_failure(journal, step.name, has_driver=self._tools.has_driver):
                 result = procedure.acts[step.name](work)
             journal.add("done", step=step.name, seconds=round(work.clock.monotonic() - start, 3), result=result)
         control_plane.remove_empty(journal.plan.aside)
@@ -382,13 +386,15 @@ class Recovery:
                 "there is no interrupted recovery to resume",
                 where=str(standby.path),
                 why="this host is stopped only because somebody ran `backstay recover --stand-by` here",
-                next_step="to let this host join the recovered cluster, run `sudo backstay recover --join URL --founder ID` here; "
-                "the report of the first recovered host ends with this command. To start this host with its old data "
-                "instead, run `sudo backstay recover --rollback`",
+                next_step=advice(
+                    "to let this host join the recovered cluster, run `sudo backstay recover --join URL --founder ID` here; "
+                    "the report of the first recovered host ends with this command. To start this host with its old data "
+                    "instead, run `sudo backstay recover --rollback`"
+                ),
             )
         _refuse_rolling_back(earlier)
         if earlier.state is State.FINISHED:
-            with record_failure(standby, "start"):
+            with record_failure(standby, "start", has_driver=self._tools.has_driver):
                 started = leave_standby(work)
             standby.advance(Event.START_AGAIN)
             return RollbackReport(id=standby.plan.id, restored=(), kept=(), started=started, journal=str(standby.path))
@@ -474,8 +480,8 @@ def _instead_of_rollback(journal: RecoveryJournal) -> str:
     if journal.state is State.FINISHED:
         return ""
     if journal.task is Task.BOOTSTRAP and journal.result("exchange") is None:
-        return JOIN_IT
-    return TO_ITS_END
+        return advice(JOIN_IT)
+    return advice(TO_ITS_END)
 
 
 def _refuse_rolling_back(journal: RecoveryJournal) -> None:
@@ -484,7 +490,7 @@ def _refuse_rolling_back(journal: RecoveryJournal) -> None:
         raise errors.RECOVERY_UNFINISHED.error(
             f"the rollback of the recovery {journal.plan.id} has begun, but is not finished",
             where=str(journal.path),
-            next_step=FINISH_ROLLBACK,
+            next_step=advice(FINISH_ROLLBACK),
         )
 
 
@@ -506,5 +512,5 @@ def _refuse_without_old_data(journal: RecoveryJournal) -> None:
         raise errors.SOURCE_NOT_FOUND.error(
             f"cannot undo the recovery {journal.plan.id}, because somebody has deleted the old data",
             where=", ".join(missing),
-            next_step="to return to older data, recover from a backup: `sudo backstay recover --from FILE`",
+            next_step=advice("to return to older data, recover from a backup: `sudo backstay recover --from FILE`"),
         )

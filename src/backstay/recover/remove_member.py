@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from backstay import errors
 from backstay.cluster.membership import Membership
 from backstay.cluster.start_timeouts import WITHOUT_LEADER, after_election
-from backstay.errors.suggest import OWN, ROUTINE, Command, suggest
+from backstay.errors.suggest import OWN, ROUTINE, Command, advice, suggest
 from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions, Credentials
 from backstay.etcd.member_addresses import locate_members
@@ -73,7 +73,9 @@ def plan_leave(facts: HostFacts, name: str, clock: Clock) -> LeavePlan:
             f"cannot remove {name}, the last member",
             where=facts.etcd.endpoint,
             why="a cluster needs at least one member",
-            next_step="let another host join the cluster first: run `sudo backstay recover --join URL` on that host",
+            next_step=advice(
+                "let another host join the cluster first: run `sudo backstay recover --join URL` on that host"
+            ),
         )
     silent = [voter.name or hex_id(voter.member_id) for voter in voters if voter.member_id not in serving]
     if 2 * len(silent) >= len(voters):

@@ -10,7 +10,7 @@ from collections.abc import Iterable
 from backstay import errors
 from backstay.cluster.hash_check import REFUSED_AND_ALIVE
 from backstay.errors import BackstayError
-from backstay.errors.suggest import OWN, Command, suggest
+from backstay.errors.suggest import OWN, Command, advice, suggest
 from backstay.etcd.client import Client
 from backstay.etcd.connection_options import Credentials
 from backstay.etcd.member_addresses import own_urls_first
@@ -68,8 +68,12 @@ def ambiguous_rollback(plan: HostPlan, *, has_ended: bool) -> BackstayError:
         f"`{plan.cluster_name}` has been through the recovery {plan.id}, so you must say whether you want to undo that recovery",
         where=str(plan.data_directory),
         why="undoing it brings back the data from before the recovery, and loses all later writes",
-        next_step=f"to {now}, run `backstay recover --resume`; to return to the older data, run "
-        f"`{suggest(OWN, 'backstay recover --rollback --before {}', plan.id)}` here, and roll back all other hosts too",
+        next_step=advice(
+            "to {}, run `backstay recover --resume`; to return to the older data, run "
+            "`{suggest(OWN, 'backstay recover --rollback --before {}', plan.id)}` here, and roll back all other hosts too",
+            now,
+            suggest(OWN, "backstay recover --rollback --before {}", plan.id),
+        ),
     )
 
 

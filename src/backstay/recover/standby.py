@@ -14,7 +14,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from backstay import errors
-from backstay.errors.suggest import OWN, suggest
+from backstay.errors.suggest import OWN, advice, suggest
 from backstay.formats.membership import Member
 from backstay.recover.bootstrap.old_cluster import known_members, name_of, stored
 from backstay.recover.bootstrap.survivors import BOUND, RECOVERING, STANDING_BY, Survivor
@@ -107,17 +107,21 @@ def _copies_in(aside: Path, facts: HostFacts) -> tuple[str, ...]:
 
 def _rollback_notice(recovered: str, founder: str) -> str:
     if founder:
-        return (
-            f"the control plane of this host stays stopped until {founder} has created the new cluster and this host joins it; if "
-            f"{founder} cannot do that, `backstay recover --rollback` shows how to start this host again"
+        return advice(
+            "the control plane of this host stays stopped until {} has created the new cluster and this host joins it; if "
+            "{} cannot do that, `backstay recover --rollback` shows how to start this host again",
+            founder,
+            founder,
         )
     stands = "the control plane of this host stays stopped until this host creates or joins a cluster"
     if not recovered:
-        return f"{stands}; to start it again with its old data, run `backstay recover --rollback`"
+        return advice("{}; to start it again with its old data, run `backstay recover --rollback`", stands)
     back = suggest(OWN, "backstay recover --rollback --before {}", recovered)
-    return (
-        f"{stands}; to start it again with its present data, run `backstay recover --resume`, and with the data from before the "
-        f"recovery, `{back}`"
+    return advice(
+        "{}; to start it again with its present data, run `backstay recover --resume`, and with the data from before the "
+        "recovery, `{}`",
+        stands,
+        back,
     )
 
 

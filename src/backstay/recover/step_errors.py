@@ -7,6 +7,7 @@ from collections.abc import Iterator
 
 from backstay import errors
 from backstay.durable import target_error
+from backstay.errors.suggest import advice
 from backstay.host.member.data_dir_swap import RestoredDataLost
 from backstay.recover.join.steps import IncompleteCopy, LearnerRemoved
 from backstay.recover.journal import RecoveryJournal
@@ -24,15 +25,17 @@ _NEED_DECISION = (errors.FounderUnknown, errors.MembersRunning, LearnerRemoved)
 
 
 @contextlib.contextmanager
-def record_failure(journal: RecoveryJournal, step: str) -> Iterator[None]:
-    """Run one step in the `with` block."""
-    resume_advice = FINISH_ROLLBACK if journal.state in IN_ROLLBACK else _RESUME_OR_ROLL_BACK
+def record_failure(journal: RecoveryJournal, step: str, *, has_driver: bool) -> Iterator[None]:
+    """Run one step in the `with` block. With `has_driver`, the command for all hosts says how to go on, and this host does not."""
+    resume_advice = advice(FINISH_ROLLBACK if journal.state in IN_ROLLBACK else _RESUME_OR_ROLL_BACK)
     try:
         yield
     except errors.BackstayError as problem:
         _add_failure(journal, step, problem)
+        if has_driver:
+            raise
         if isinstance(problem, _NEED_DECISION):
-            problem.next_step += "; `backstay recover --rollback` restores the old state"
+            problem.next_step += advice("; `backstay recover --rollback` restores the old state")
         elif not isinstance(problem, (*_NEED_ROLLBACK, IncompleteCopy)):
             problem.next_step += f"; then {resume_advice}"
         raise
@@ -40,7 +43,7 @@ def record_failure(journal: RecoveryJournal, step: str) -> Iterator[None]:
         _add_failure(journal, step, problem)
         error = target_error(problem, journal.plan.data_directory)
         error.what += f" in the step `{step}` of the recovery"
-        error.next_step = resume_advice
+        error.next_step = error.next_step if has_driver else resume_advice
         raise error from problem
     except KeyboardInterrupt as problem:
         raise errors.INTERRUPTED.error(
@@ -51,8 +54,3 @@ def record_failure(journal: RecoveryJournal, step: str) -> Iterator[None]:
 def _add_failure(journal: RecoveryJournal, step: str, problem: Exception) -> None:
     with contextlib.suppress(errors.BackstayError):  # on a full disk, the error of the step is the one to report
         journal.add("failed", step=step, why=str(problem))
-
-
-def without_resume_advice(next_step: str) -> str:
-    """The remedy of a failed step alone, for a caller that has its own way to go on."""
-    return next_step.removesuffix(f"; then {_RESUME_OR_ROLL_BACK}").removesuffix(f"; then {FINISH_ROLLBACK}")

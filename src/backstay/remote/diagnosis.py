@@ -16,7 +16,7 @@ from backstay.doctor.priority import RULES
 from backstay.doctor.probes.gather import gather
 from backstay.errors import BackstayError
 from backstay.errors.findings import Finding, Severity
-from backstay.errors.suggest import OWN, Command, on_host, options, split_note, suggest
+from backstay.errors.suggest import OWN, Command, on_host, options, suggest, suggests
 from backstay.host.discovery import discover
 from backstay.recover.host.eligibility import external_etcd
 from backstay.recover.host.new_host import is_new
@@ -32,7 +32,10 @@ API_SERVER_ONLY, EMPTY, UNKNOWN = "API server only", "empty host", "unknown"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HostDiagnosis:
-    """The row of one host. `members` are those that its etcd lists, and `cluster` is the id of that cluster."""
+    """The row of one host. `members` are those that its etcd lists, and `cluster` is the id of that cluster.
+
+    `next_command` is typed on that host, and `next_command_by_ssh` on the administrator's machine.
+    """
 
     host: str
     member: str = ""
@@ -45,13 +48,10 @@ class HostDiagnosis:
     severity: Severity
     decision: str = ""
     next_command: str = ""
+    next_command_by_ssh: str = ""
+    needs_other_hosts: bool = False
+    """Whether the advice of this host is a recovery, or a look at another host."""
     findings: tuple[Finding, ...] = ()
-
-    @property
-    def needs_other_hosts(self) -> bool:
-        """Whether the advice of this host is a recovery, or a look at another host."""
-        advice = f"{self.next_command} {self.decision}"
-        return self.state == EMPTY or self.next_command.startswith("ssh ") or "backstay recover" in advice
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -73,9 +73,11 @@ def examine_host(session: Session, name: str, checks: tuple[str, ...], login: Lo
     try:
         facts = gather(search, host, session.clock, session.watch())
     except BackstayError as problem:
-        return replace(_failure(name, problem), state=EMPTY if is_new(discover(host.root)) else UNKNOWN)
+        failure = _failure(name, problem)
+        return replace(failure, state=EMPTY, needs_other_hosts=True) if is_new(discover(host.root)) else failure
     diagnosis = diagnose(run_checks([check for check in ALL if check.name in checks], facts), facts)
-    state = _state_of(facts)
+    state, command = _state_of(facts), diagnosis.next_command
+    is_recovery = any(suggests(text, "recover") for text in (command, diagnosis.decision))
     own = facts.own_answer if state != API_SERVER_ONLY else None
     return HostDiagnosis(
         host=name,
@@ -85,10 +87,12 @@ def examine_host(session: Session, name: str, checks: tuple[str, ...], login: Lo
         members=tuple(sorted(own.names)) if own else (),
         revision=facts.revision or None,
         cause=diagnosis.cause,
-        sentence=replace(diagnosis, summary=diagnosis.summary.partition(". Unknown: the state of")[0]).sentence,
+        sentence=replace(diagnosis, summary=diagnosis.own_summary or diagnosis.summary).sentence,
         severity=max((finding.severity for finding in diagnosis.findings), default=Severity.NOTE),
         decision=diagnosis.decision,
-        next_command=diagnosis.next_command,
+        next_command=command,
+        next_command_by_ssh=command if command.is_remote or not command.with_note("") else on_host(name, command),
+        needs_other_hosts=state == EMPTY or command.is_remote or is_recovery,
         findings=diagnosis.findings,
     )
 
@@ -138,10 +142,7 @@ def conclude(rows: Sequence[HostDiagnosis], hosts_option: Command) -> ClusterDia
         first.cause == "cluster-emptied" or any(row.state in (RUNS, DOWN, EMPTY) for row in rows)
     ):
         return answer(next_command=recover)
-    command = first.next_command
-    if split_note(command)[0] and not command.startswith("ssh "):
-        command = on_host(first.host, Command(command))
-    return answer(decision=first.decision, next_command=command)
+    return answer(decision=first.decision, next_command=first.next_command_by_ssh)
 
 
 def describe_split(rows: Sequence[HostDiagnosis]) -> str:
@@ -174,5 +175,10 @@ def _state_of(facts: Facts) -> str:
 def _failure(name: str, problem: BackstayError) -> HostDiagnosis:
     sentence = ": ".join(filter(None, (problem.what, problem.why)))
     return HostDiagnosis(
-        host=name, cause=problem.kind.code, sentence=sentence, severity=Severity.ERROR, decision=problem.next_step
+        host=name,
+        cause=problem.kind.code,
+        sentence=sentence,
+        severity=Severity.ERROR,
+        decision=problem.next_step,
+        needs_other_hosts=suggests(problem.next_step, "recover"),
     )

@@ -46,6 +46,11 @@ _SSH_OPTIONS = (
     "-oClearAllForwardings=yes",
     "-oRemoteCommand=none",
 )
+_OF_THE_CALLER = frozenset((
+    errors.USAGE, errors.HOST_REFUSED, errors.HOSTS_DIFFER, errors.NO_ETCD_FOUND, errors.KEY_UNAVAILABLE, errors.MEMBERS_RUNNING,
+    errors.ROLLBACK_REFUSED,
+))  # fmt: skip
+"""The remedy of these errors is to change the command that has called the host."""
 _LOGIN_SECONDS = 300.0
 _EXIT_SECONDS = 5.0
 _KEPT_BYTES = 2000
@@ -192,13 +197,17 @@ class RemoteHost(Closing):
             self._write("")
 
     def _error_of(self, fields: Mapping[str, str]) -> errors.BackstayError:
-        step = fields["next_step"]
-        return errors.catalogue()[fields["code"]].error(
+        kind = errors.catalogue()[fields["code"]]
+        return kind.error(
             f"{self.name}: {fields['what']}",
             where=fields["where"],
             why=fields["why"],
-            next_step=f"on {self.name}, {step}" if "`" in step and "--hosts" not in step else step,
+            next_step=self._located(kind, fields["next_step"]),
         )
+
+    def _located(self, kind: errors.ErrorKind, step: str) -> str:
+        """The next step of an error of the host, with the place where it is taken."""
+        return step if kind in _OF_THE_CALLER else f"on {self.name}, {step}"
 
     def _unreachable(self, what: str) -> errors.BackstayError:
         self._stderr_reader.join(_EXIT_SECONDS)

@@ -13,6 +13,7 @@ from backstay.config.model import Cluster
 from backstay.doctor.probes.gather import Search
 from backstay.durable import LocalDisk
 from backstay.errors.findings import Finding
+from backstay.errors.suggest import advice
 from backstay.etcd.connection_options import ConnectionOptions, Endpoint
 from backstay.history.fingerprint import Fingerprint
 from backstay.history.last_backups import LastBackup
@@ -81,7 +82,10 @@ def search_for(
     if places.repositories:
         notes = (
             *notes,
-            f"according to backstay.toml, the backups are in {', '.join(places.repositories)}; `backstay status` checks them",
+            advice(
+                "according to backstay.toml, the backups are in {}; `backstay status` checks them",
+                ", ".join(places.repositories),
+            ),
         )
     access = Access.from_arguments((), with_saved_variables(environment, host))
     if places.configuration is not None:

@@ -19,7 +19,6 @@ from backstay.config.model import Cluster, Form
 from backstay.crypto.key_slots import AgeIdentity
 from backstay.crypto.signatures import read_signing_keys
 from backstay.errors import BackstayError
-from backstay.errors.suggest import fragment
 from backstay.history.last_backups import LastBackup
 from backstay.host import Host, silent_mounts
 from backstay.host.discovery import EtcdHost, Installation
@@ -39,6 +38,7 @@ from backstay.recover.sources.candidate import (
 from backstay.recover.sources.directories import of_directory
 from backstay.recover.sources.reader import caught
 from backstay.recover.sources.repositories import Backups
+from backstay.recover.sources.source_options import SourceOptions
 from backstay.repository.archive.timeline import State
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.lineage.manifest import Manifest
@@ -182,7 +182,7 @@ class RecoverySources(Closing):
             f"this host has saved it to {newest.location}, but does not find it there"
         )
         stand_in = unreachable(newest.name, problem)
-        return [replace(stand_in, id=newest.id, options="--from FILE", remembered=newest, time=newest.time)]
+        return [replace(stand_in, id=newest.id, options=SourceOptions("FILE"), remembered=newest, time=newest.time)]
 
     def _why_silent(self, folder: Path | None) -> BackstayError | None:
         if folder is not None and silent_mounts.is_below(folder, self.silent):
@@ -213,7 +213,7 @@ class RecoverySources(Closing):
 
     def _unreachable(self, name: str, location: str, problem: BackstayError) -> list[Candidate]:
         """Stands for the backups at `location`, with the state of the last one that this host has made there and that has data."""
-        candidate = replace(unreachable(name, problem), options=fragment("--from {}", name))
+        candidate = replace(unreachable(name, problem), options=SourceOptions(name))
         for backups in self.own_backups:
             for backup in backups if _plain(backups[-1].location) == _plain(location) else ():
                 if not backup.fingerprint().is_empty:
@@ -388,7 +388,7 @@ class RecoverySources(Closing):
         sources, path = self._sources, Path(text)
         if text == LIVE:
             refuse_point(text, sources.at, sources.cluster)
-            live = Candidate(name=LIVE, kind=Kind.FILE, options=fragment("--from {}", LIVE), fetch=self._save_live)
+            live = Candidate(name=LIVE, kind=Kind.FILE, options=SourceOptions(LIVE), fetch=self._save_live)
             return Found([replace(live, time=self._clock.now())], is_exact=True)
         local = LocalSource(path, skip_hash_check, self.unpacking.log_of(path))
         whole = snapshot_files.of_file(local, changed(path))
@@ -400,7 +400,7 @@ class RecoverySources(Closing):
                 return Found([whole], is_exact=True, revision=int(sources.at) if sources.at else None)
         elif is_address(text):
             fetch = partial(self._download, text, skip_hash_check)
-            whole = replace(whole, name=text.partition("?")[0], options=fragment("--from {}", text), fetch=fetch)
+            whole = replace(whole, name=text.partition("?")[0], options=SourceOptions(text), fetch=fetch)
         elif "://" in text:
             open_direct(text).close()  # raises the error for the address of an etcd
         refuse_point(text, "", sources.cluster)

@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from enum import Enum
 
 from backstay import errors
-from backstay.errors.suggest import OWN, suggest
+from backstay.errors.suggest import OWN, advice, suggest
 from backstay.etcd.client import Client
 from backstay.etcd.messages.results import RangeResult
 from backstay.etcd.messages.transactions import Compare, Operation
@@ -171,8 +171,10 @@ def _require_keys(source: Source, selection: Selection, at: Revision) -> None:
         raise errors.KEY_NOT_FOUND.error(
             f"the source has no key {name if selection.pattern else f'that begins with {name}'}, so nothing was written",
             where=f"revision {at or source.revision}",
-            next_step="check the name with `backstay keys SOURCE --deleted`; if it is right, choose an older backup, or an older "
-            "revision with --revision",
+            next_step=advice(
+                "check the name with `backstay keys SOURCE --deleted`; if it is right, choose an older backup, or an older "
+                "revision with --revision"
+            ),
         )
 
 
@@ -181,8 +183,10 @@ def _require_foreign_to_kubernetes(item: KeyValue) -> None:
     if item.value.startswith(_ENCRYPTED) and not is_of_kubernetes:
         raise errors.KUBERNETES_KEY.error(
             f"the value of {key_text(item.key)} is encrypted, so nothing was written",
-            next_step="if `backstay serve` encrypted it, add --encryption-config with the key file of the store; "
-            "if an API server encrypted it, restore the object with `backstay kube restore SOURCE TYPE/NAME`",
+            next_step=advice(
+                "if `backstay serve` encrypted it, add --encryption-config with the key file of the store; "
+                "if an API server encrypted it, restore the object with `backstay kube restore SOURCE TYPE/NAME`"
+            ),
         )
     if is_of_kubernetes or item.value.startswith(_PROTOBUF):
         raise errors.KUBERNETES_KEY.error(

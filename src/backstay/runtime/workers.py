@@ -17,6 +17,7 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Protocol, TypeVar
 
 from backstay import errors
+from backstay.errors.known_values import with_known_values
 from backstay.telemetry.log import describe_failure
 
 _log = logging.getLogger(__name__)
@@ -50,7 +51,9 @@ class ThreadedWorkers:
             done.put((name, outcome(job)))
 
         for name, job in jobs.items():
-            threading.Thread(target=run, args=(name, job), name=f"backstay-copy-{name}", daemon=True).start()
+            threading.Thread(
+                target=run, args=(name, with_known_values(job)), name=f"backstay-copy-{name}", daemon=True
+            ).start()
         end = time.monotonic() + seconds
         found: dict[str, Result | errors.BackstayError] = {}
         while len(found) < len(jobs):
@@ -70,7 +73,7 @@ def of_all_clusters(jobs: Iterable[Callable[[], Result]]) -> list[Result]:
     """Run one job for each cluster, two at a time. Returns the results in the same order, or raises the first error."""
     pool = ThreadPoolExecutor(CLUSTERS_AT_ONCE, thread_name_prefix="backstay-cluster")
     try:
-        return list(pool.map(operator.call, jobs))
+        return list(pool.map(with_known_values(operator.call), jobs))
     finally:
         pool.shutdown(wait=False, cancel_futures=True)  # Ctrl-C does not wait for a storage that hangs
 

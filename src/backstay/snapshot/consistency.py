@@ -156,7 +156,7 @@ VALUES_SEALED = findings.declare(
     Severity.NOTE,
     "`backstay serve --encryption-config` encrypted the values in this snapshot. You can restore the snapshot without the "
     "encryption keys, but you need these keys to read the values.",
-    "keep the encryption keys as long as you keep this snapshot. To read a value, run `backstay get SNAPSHOT KEY "
+    "keep the encryption keys as long as you keep this snapshot. To read a value, run `backstay get SOURCE KEY "
     "--encryption-config FILE`",
 )
 SALVAGED = findings.declare(
@@ -164,7 +164,7 @@ SALVAGED = findings.declare(
     Severity.WARNING,
     "`backstay snapshot salvage` made this file from the readable parts of a damaged file. The result is consistent, but data may "
     "be missing.",
-    "use a backup that passes `backstay snapshot verify FILE` without this warning; if there is none, check the content: "
+    "use a backup that passes `backstay snapshot verify BACKUP` without this warning; if there is none, check the content: "
     "`backstay keys FILE`, `backstay kube get FILE pods -A`",
 )
 

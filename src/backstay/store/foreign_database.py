@@ -10,7 +10,8 @@ from backstay.store.overlap import applied_indexes, compare
 from backstay.store.state import EMPTY_STORE, StoreState
 
 NEXT_STEP_IF_FOREIGN = (
-    "restore a backup of this cluster together with this log: `backstay snapshot restore FILE --roll-forward DIR --data-dir NEW`; "
+    "restore a backup of this cluster together with this log: "
+    "`backstay snapshot restore BACKUP --roll-forward DIR --data-dir NEW`; "
     "if you have copied the database here, restore the backup that it came from"
 )
 

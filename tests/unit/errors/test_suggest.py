@@ -3,25 +3,26 @@
 from __future__ import annotations
 
 import os
-import re
 import shutil
 import subprocess
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
 
+from backstay.errors.known_values import Shell, known, typed_in
 from backstay.errors.suggest import (
     OWN,
     Command,
+    advice,
     arguments,
     fragment,
     on_host,
     options,
     quoted,
-    replace_unquoted,
-    split_note,
     suggest,
 )
+from backstay.runtime.workers import ThreadedWorkers
 from tests.support.typed_commands import arguments_of
 
 AWKWARD = (
@@ -90,13 +91,55 @@ def test_another_host_receives_the_same_words(tmp_path: Path) -> None:
 
 def test_a_comment_is_distinguished_from_a_value_that_looks_like_one() -> None:
     line = fragment("show {}", "a   # b", note="it's a note")
-    assert split_note(line) == ("show 'a   # b'", "   # it's a note")
-    assert split_note("show") == ("show", "")
+    assert (line.with_note(""), line.note) == ("show 'a   # b'", "it's a note")
 
 
-def test_the_words_of_a_value_are_not_replaced() -> None:
-    line = suggest(OWN, "sudo backstay recover --gone {}", "sudo backstay x")
-    assert replace_unquoted(line, re.compile("sudo "), "") == "backstay recover --gone 'sudo backstay x'"
+def test_a_pod_gets_the_statefulset_and_no_sudo_but_the_words_of_a_value_stay() -> None:
+    with typed_in(Shell(uses_sudo=False, statefulset="--statefulset shop/etcd")):
+        line = suggest(OWN, "sudo backstay recover --gone {}", "sudo backstay recover")
+        assert advice("run `sudo backstay snapshot save FILE`") == "run `backstay snapshot save FILE`"
+    assert line == "backstay recover --statefulset shop/etcd --gone 'sudo backstay recover'"
+
+
+def test_a_known_subject_replaces_only_the_placeholder_that_means_it() -> None:
+    template = (
+        "`backstay verify REPO --identity FILE`, `backstay config add --to REPO`, `backstay snapshot save FILE`, REPO"
+    )
+    with known(repository="my nas", file="a.db"):
+        assert advice(template) == template.replace("verify REPO", "verify 'my nas'")
+        assert suggest(OWN, "backstay keys {}", "FILE") == "backstay keys FILE"
+        assert ThreadedWorkers().work({"job": lambda: advice("`backstay keys FILE`")}, 60) == {
+            "job": "`backstay keys a.db`"
+        }
+    assert advice(template) == template
+
+
+def test_blocks_of_known_subjects_may_end_in_any_order() -> None:
+    with ExitStack() as first, ExitStack() as second:
+        first.enter_context(known(repository="near"))
+        second.enter_context(known(cluster="shop"))
+        first.close()
+        assert advice("`backstay list REPO --cluster NAME`") == "`backstay list REPO --cluster shop`"
+
+
+@pytest.mark.parametrize(
+    ("template", "added"),
+    [
+        ("sudo backstay run --now", " --config 'a b.toml' --state-dir state"),
+        ("backstay status", " --config 'a b.toml' --state-dir state"),
+        ("backstay config check", " --config 'a b.toml'"),
+        ("backstay list near --config other.toml", " --state-dir state"),
+        ("backstay snapshot verify a.db", ""),
+        ("backstay recover --help", ""),
+        ("backstay recover --hosts cp1", ""),
+        ("backstay init", ""),
+    ],
+)
+def test_a_command_repeats_the_options_that_it_needs_on_this_host(template: str, added: str) -> None:
+    with typed_in(Shell(config="a b.toml", state_directory="state")):
+        command = suggest(OWN, template)
+        assert command == template + added
+        assert on_host("cp2", command) == f"ssh cp2 {template}"
 
 
 def test_typing_a_command_runs_nothing_of_it(tmp_path: Path) -> None:

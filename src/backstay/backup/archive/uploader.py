@@ -21,6 +21,7 @@ from backstay.backup.archive.spool import Entry, Spool
 from backstay.backup.archive.storage_requests import size_in, store_again, store_new
 from backstay.backup.archive.trust import refresh_trust
 from backstay.crypto.object_encryption import EpochId
+from backstay.errors.suggest import advice
 from backstay.repository.repository import Repository
 from backstay.runtime.closeable import Closing
 from backstay.runtime.workers import unexpected
@@ -209,7 +210,10 @@ def _sent_of(entries: Sequence[Entry], stored: set[str]) -> set[str]:
 
 def _loss(what: str, problem: errors.BackstayError) -> errors.BackstayError:
     return errors.ARCHIVE_STOPPED.error(
-        f"{what} is missing or damaged in the storage, and backstay has failed to replace it. So backstay makes a new backup. "
-        "Afterwards, `backstay list REPO` shows whether the archive has a gap",
+        advice(
+            "{} is missing or damaged in the storage, and backstay has failed to replace it. So backstay makes a new backup. "
+            "Afterwards, `backstay list REPO` shows whether the archive has a gap",
+            what,
+        ),
         why=str(problem),
     )

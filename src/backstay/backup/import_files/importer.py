@@ -26,6 +26,8 @@ from backstay.backup.create import examine
 from backstay.backup.import_files.scan import UNAVAILABLE, BucketFolder, Candidate, FileRole, find_candidates
 from backstay.backup.import_files.timestamps import DateOrder, TimeSource, UnclearDate, dated_path
 from backstay.crypto.signatures import SigningKey
+from backstay.errors.known_values import known
+from backstay.errors.suggest import advice
 from backstay.repository import object_names
 from backstay.repository.lineage.catalogue import Catalogue, is_authorized, read_catalogue, read_manifest
 from backstay.repository.lineage.manifest import BACKUP, FileFacts, HashFacts, Manifest
@@ -242,7 +244,7 @@ def _import(
     unpacking: Unpacking,
 ) -> CommittedPoint:
     progress = writer.progress
-    with open_store(file.path, unpacking=unpacking) as store:
+    with known(file=str(file.path)), open_store(file.path, unpacking=unpacking) as store:
         inspection, _ = examine(store, progress, classifies=True)
         proven = inspection.hash_kv
         if proven is None:
@@ -250,7 +252,7 @@ def _import(
                 "cannot compute etcd's checksum of the keys and values (HashKV) for the snapshot, so the file was not "
                 "imported",
                 where=str(file.path),
-                next_step="run `backstay snapshot verify FILE` to see the damage, and import another snapshot",
+                next_step=advice("run `backstay snapshot verify FILE` to see the damage, and import another snapshot"),
             )
         progress.begin("computing the file", None)
         classification, built = compute(store, inspection.classification)

@@ -14,6 +14,8 @@ from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from typing import TypeVar
 
+from backstay.errors.known_values import with_known_values
+
 T = TypeVar("T")
 
 
@@ -29,7 +31,7 @@ def ahead(calls: Iterable[Callable[[], T]], at_once: int) -> Iterator[Callable[[
     with ThreadPoolExecutor(at_once, thread_name_prefix="reading-ahead") as pool:
         try:
             for call in calls:
-                waiting.append(pool.submit(call))
+                waiting.append(pool.submit(with_known_values(call)))
                 if len(waiting) == 2 * at_once:
                     yield waiting.popleft().result
             while waiting:

@@ -12,6 +12,7 @@ from backstay.cli.output.tables import pairs
 from backstay.copy.plan import CopyPlan, make_plan
 from backstay.copy.transfer import copy_repository
 from backstay.errors import ExitStatus
+from backstay.errors.suggest import OWN, suggest
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.resolve.repositories import copy_state, opened_store
 from backstay.resolve.repository_names import look_up
@@ -59,12 +60,12 @@ def command(call: RepositoryCall, *, target: str) -> int:
     if plan.absent:
         call.reporting.warn(
             f"the source repository lacks files that its backups need (number of missing files: {len(plan.absent)}), so the "
-            "copy lacks them too; run `backstay verify REPO --all` to see which backups are damaged"
+            f"copy lacks them too; run `{suggest(OWN, 'backstay verify {} --all', call.location)}` to see which backups are damaged"
         )
     if damaged := report.damaged_batches:
         call.reporting.warn(
             f"damaged files of the archive were not copied ({len(damaged)} in all, such as `{damaged[0]}`); to see whether any "
-            "changes are lost, run `backstay verify TARGET --all --identity FILE`"
+            f"changes are lost, run `{suggest(OWN, 'backstay verify {} --all --identity FILE', target)}`"
         )
     return ExitStatus.WARNINGS if damaged else ExitStatus.OK
 

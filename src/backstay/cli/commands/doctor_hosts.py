@@ -42,13 +42,17 @@ def show_diagnosis(call: Call, diagnosis: ClusterDiagnosis, *, verbose: bool, **
         "sentence": diagnosis.sentence,
         "decision": diagnosis.decision or None,
         "next_command": str(diagnosis.next_command),
-        "hosts": [
-            {**asdict(row), "severity": row.severity.name.lower(), "findings": findings_plain(row.findings)}
-            for row in diagnosis.hosts
-        ],
+        "hosts": [_row_plain(row) for row in diagnosis.hosts],
     }
     call.show(data, lambda: _text(diagnosis, verbose=verbose))
     return _STATUSES.get(diagnosis.severity, ExitStatus.OK)
+
+
+def _row_plain(row: HostDiagnosis) -> dict[str, object]:
+    fields = {
+        name: value for name, value in asdict(row).items() if name not in ("next_command_by_ssh", "needs_other_hosts")
+    }
+    return {**fields, "severity": row.severity.name.lower(), "findings": findings_plain(row.findings)}
 
 
 def _text(diagnosis: ClusterDiagnosis, *, verbose: bool) -> str:

@@ -18,6 +18,7 @@ from backstay.cli.options.sources import source_options
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.tables import pairs, printable
 from backstay.cli.output.terminal import terminal_text
+from backstay.errors.suggest import advice
 from backstay.formats.mvcc import KeyValue, Record
 from backstay.resolve.sources import Sources
 from backstay.resolve.store_keys import decrypted
@@ -94,7 +95,7 @@ def get(
     key, at = key_bytes(wanted), Revision(revision)
     if not key:
         raise errors.USAGE.error(
-            "the argument KEY is empty", next_step="specify a key; `backstay keys SOURCE` lists all keys"
+            "the argument KEY is empty", next_step=advice("specify a key; `backstay keys SOURCE` lists all keys")
         )
     if history and form == ValueForm.RAW.value:
         raise errors.USAGE.error(

@@ -13,6 +13,7 @@ from backstay.cli.options.shared import given_time, switch_option
 from backstay.cli.output.backups import time_plain
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.tables import columns
+from backstay.errors.suggest import advice
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.points.selection import choose_point
 from backstay.repository.retention.holds import LONGEST_REASON, Hold, put_hold, read_holds, release_hold
@@ -150,7 +151,7 @@ def remove(call: RepositoryCall, *, hold: str, reason: str) -> None:
             raise errors.USAGE.error(
                 f"no backup is protected by a hold with the id `{hold}`",
                 where=call.location,
-                next_step="list the ids with `backstay hold list REPO`",
+                next_step=advice("list the ids with `backstay hold list REPO`"),
             )
         ended = found[0]
         if not call.dry_run:

@@ -20,7 +20,7 @@ from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.tables import columns, pairs
 from backstay.crypto.key_slots import identity_of
 from backstay.durable import LocalDisk, write_durable
-from backstay.errors.suggest import OWN, suggest
+from backstay.errors.suggest import OWN, advice, suggest
 from backstay.resolve.configured_keys import existing_recipients, public_keys
 from backstay.resolve.new_repository import identity_text, make_repository
 
@@ -246,6 +246,8 @@ def _labelled(text: str, default: str) -> tuple[str, str]:
     if os.path.isfile(public):
         raise errors.RECIPIENT_INVALID.error(
             f"`{public}` is a file, but a recipient is a public key",
-            next_step="write the key itself, age1...; for a file with a secret key, use `backstay init REPO --identity FILE`",
+            next_step=advice(
+                "write the key itself, age1...; for a file with a secret key, use `backstay init REPO --identity FILE`"
+            ),
         )
     return label, public

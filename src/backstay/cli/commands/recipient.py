@@ -22,6 +22,7 @@ from backstay.cli.output.backups import time_plain
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.tables import columns, pairs
 from backstay.errors import ExitStatus
+from backstay.errors.suggest import advice
 from backstay.repository import object_names
 from backstay.repository.notes.recipient_proofs import last_proven, read_proofs
 from backstay.repository.repository import require_recipients
@@ -126,7 +127,9 @@ def add(call: RepositoryCall, *, label: str, public: str, root_key: Path, offlin
             raise errors.USAGE.error(
                 f"the repository already has a recipient with the name `{label}` or with this key",
                 where=call.location,
-                next_step="list the recipients with `backstay recipient list REPO`; for a new key, choose another name",
+                next_step=advice(
+                    "list the recipients with `backstay recipient list REPO`; for a new key, choose another name"
+                ),
             )
         require_root(opened, root)
         plan = plan_rewrap(opened, () if only_new else (recipient,), remove_stale=False)
@@ -178,7 +181,7 @@ def remove(call: RepositoryCall, *, label: str, root_key: Path, remove_slots_too
             raise errors.USAGE.error(
                 f"the repository has {f'{len(gone)} recipients' if gone else 'no recipient'} with the name or id `{label}`",
                 where=call.location,
-                next_step="give the id of one recipient from `backstay recipient list REPO`",
+                next_step=advice("give the id of one recipient from `backstay recipient list REPO`"),
             )
         rest = tuple(recipient for recipient in opened.trust.recipients if recipient not in gone)
         if opened.is_sealed:

@@ -22,6 +22,7 @@ from backstay.cli.output.tables import bullets
 from backstay.durable import scratch_directory
 from backstay.errors import ExitStatus
 from backstay.errors.findings import Severity
+from backstay.errors.suggest import advice
 from backstay.repair.apply import replace_files, write_off_backups, write_off_files
 from backstay.repair.transfer import transfer_backups
 from backstay.repository import object_names
@@ -311,7 +312,7 @@ def _as_data(planned: PlannedRepair, result: _Result, *, is_done: bool) -> dict[
 
 def _plan_text(planned: PlannedRepair) -> str:
     plan = planned.plan
-    holds = [f"{name}; see `backstay hold list REPO`" for name in plan.lost_holds]
+    holds: list[str] = [advice("{}; see `backstay hold list REPO`", name) for name in plan.lost_holds]
     sections = {
         "Replace these files": [f"{name}, from {store.location}" for name, store in sorted(plan.copy.items())],
         "Encrypt these key files again": sorted(plan.new_slots),

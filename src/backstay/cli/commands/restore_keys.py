@@ -13,6 +13,7 @@ from backstay.cli.context import Call, own_command
 from backstay.cli.options.sources import source_options
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.tables import printable
+from backstay.errors.suggest import advice
 from backstay.resolve.sources import Sources
 from backstay.resolve.store_keys import decrypted
 from backstay.restore.keys import KeyAction, KeyStep, plan_keys, write_keys
@@ -122,8 +123,10 @@ def command(
             f"{counted(len(left), 'key was', 'keys were')} not restored, because the etcd lease of each has expired or was "
             "revoked",
             why="not restored: " + ", ".join(left[:_MOST_NAMED]),
-            next_step="the program that held the lease normally writes such a key again. To see the old value, run "
-            "`backstay get SOURCE KEY`, and add any --at or --revision that you gave here",
+            next_step=advice(
+                "the program that held the lease normally writes such a key again. To see the old value, run "
+                "`backstay get SOURCE KEY`, and add any --at or --revision that you gave here"
+            ),
         )
 
 

@@ -14,6 +14,7 @@ from backstay.cli.output.archive_spans import spans_plain, spans_table
 from backstay.cli.output.backups import time_plain
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.tables import columns
+from backstay.errors.suggest import advice
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.repository import Repository
 from backstay.repository.trust.documents import TrustedWriter
@@ -81,7 +82,7 @@ def _first_revoked(since: tuple[str, ...]) -> dict[str, int]:
                 if found is None
                 else f"--from was given twice for ids that begin with {found[1]}",
                 where="--from",
-                next_step="copy the full id from `backstay list REPO`"
+                next_step=advice("copy the full id from `backstay list REPO`")
                 if found is None
                 else "with --from, give only the id of the oldest of these backups",
             )

@@ -14,7 +14,6 @@ from backstay.doctor.repairs.executor import Outcome
 from backstay.doctor.repairs.steps import Repair
 from backstay.doctor.rule import Check
 from backstay.errors.findings import Severity
-from backstay.errors.suggest import split_note
 from backstay.text.plural import counted
 
 COLUMNS = 100
@@ -25,8 +24,8 @@ _INDENT = " " * len("CAUSE: ")
 
 def as_text(facts: Facts, diagnosis: Diagnosis, outcome: Outcome | None, *, verbose: bool) -> str:
     """The answer in at most 15 lines. The last line is the bare command, which is never broken."""
-    command, note = split_note(diagnosis.next_command)
-    task = "; ".join(filter(None, (diagnosis.decision, note.removeprefix("   # "))))
+    command = diagnosis.next_command.with_note("")
+    task = "; ".join(filter(None, (diagnosis.decision, diagnosis.next_command.note)))
     answer = [
         *labelled("DONE", f"{outcome.state}: {outcome.proof}" if outcome is not None else "", 2),
         *labelled("OK" if diagnosis.cause == NONE else "CAUSE", diagnosis.summary, 4 if outcome is None else 3),

@@ -20,6 +20,7 @@ from backstay import errors
 from backstay.cluster.certificates import generate
 from backstay.cluster.certificates.generate import BACKDATED, Algorithm, PrivateKey
 from backstay.cluster.certificates.layout import AUTHORITY, KINDS, LOOPBACK_HOSTS, CertificateKind
+from backstay.errors.known_values import known
 
 SIZE_LIMIT_BYTES = 1 << 20
 MOST_DAYS = 36_500
@@ -88,6 +89,11 @@ def checked_hosts(hosts: tuple[str, ...]) -> tuple[str, ...]:
 
 def make_plan(wish: PkiOptions, now: datetime) -> PkiPlan:
     """The plan for `wish`. Raises `USAGE`, `PKI_UNFIT` and the errors of reading files."""
+    with known(certificates=str(wish.directory)):
+        return _make_plan(wish, now)
+
+
+def _make_plan(wish: PkiOptions, now: datetime) -> PkiPlan:
     for what, days in (("--days", wish.days), ("--ca-days", wish.authority_days)):
         if not 0 < days <= MOST_DAYS:
             raise errors.USAGE.error(

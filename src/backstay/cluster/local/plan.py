@@ -20,6 +20,7 @@ from backstay.cluster.local.cluster_json import FILE_NAME, SAFE_NAME, LocalClust
 from backstay.cluster.local.grow_source import GrownDirectory, read_directory
 from backstay.cluster.local.next_command import has_quorum, next_command, whole_members
 from backstay.durable import refuse_occupied
+from backstay.errors.known_values import known
 from backstay.snapshot import restore as snapshot_restore
 from backstay.snapshot.opened import Unpacking
 from backstay.snapshot.opened.data_directory import is_data_directory
@@ -190,11 +191,12 @@ def _going_on(cluster: LocalCluster, options: UpOptions) -> UpPlan:
     ]
     for flag, wanted, there in differences:
         if wanted is not None and wanted != there:
-            raise errors.CLUSTER_DIFFERS.error(
-                f"`{cluster.directory}` already contains a cluster with other settings",
-                where=str(cluster.directory),
-                why=f"{flag} specifies {_as_typed(wanted)}, but the existing cluster has {_as_typed(there)}",
-            )
+            with known(local_cluster=str(cluster.directory)):
+                raise errors.CLUSTER_DIFFERS.error(
+                    f"`{cluster.directory}` already contains a cluster with other settings",
+                    where=str(cluster.directory),
+                    why=f"{flag} specifies {_as_typed(wanted)}, but the existing cluster has {_as_typed(there)}",
+                )
     if not has_quorum(cluster):
         raise errors.CLUSTER_NOT_READY.error(
             "the cluster cannot start: too many members have lost their data",

@@ -14,6 +14,7 @@ from concurrent.futures import Future
 from typing import Generic, TypeVar
 
 from backstay.errors import BackstayError
+from backstay.errors.suggest import NO_COMMAND, Command
 from backstay.errors.unknown import Maybe, Unknown
 
 T = TypeVar("T")
@@ -31,7 +32,7 @@ _BUSY_SECONDS = 0.002
 class Probe(Generic[T]):
     """A function that runs in the background."""
 
-    def __init__(self, what: str, work: Callable[[], T], deadline: float, look: str) -> None:
+    def __init__(self, what: str, work: Callable[[], T], deadline: float, look: Command) -> None:
         self._what, self._deadline, self._look = what, deadline, look
         self._result: Future[T] = Future()
         self._thread = threading.Thread(target=contextvars.copy_context().run, args=(self._run, work), daemon=True)
@@ -73,7 +74,9 @@ class Probes:
     def __init__(self, seconds: float | None = None) -> None:
         self._deadline = time.monotonic() + (TOTAL_SECONDS if seconds is None else seconds)
 
-    def start(self, what: str, work: Callable[[], T], look: str = "", *, calls_program: bool = False) -> Probe[T]:
+    def start(
+        self, what: str, work: Callable[[], T], look: Command = NO_COMMAND, *, calls_program: bool = False
+    ) -> Probe[T]:
         """Begin to find out `what`. `look` is the command with which a person finds it out."""
         own_deadline = time.monotonic() + PROGRAM_SECONDS if calls_program else self._deadline
         return Probe(what, work, min(self._deadline, own_deadline), look)

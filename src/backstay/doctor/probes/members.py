@@ -201,7 +201,9 @@ def _ask_peer(member: Member, etcd: Installation, clock: Clock) -> Peer:
 def _peer(member: Member, etcd: Installation, why: str) -> Peer:
     url, name = _client_url(member, etcd), name_of(member)
     host = host_of(next(iter(member.peer_urls), url))
-    return Peer(name, host, url, False, Unknown(f"the state of {name}", why), is_unstarted=not member.name)
+    return Peer(
+        name, host, url, False, Unknown(f"the state of {name}", why, is_of_peers=True), is_unstarted=not member.name
+    )
 
 
 def _are_twins(one: Maybe[Answer], other: Maybe[Answer]) -> bool:

@@ -31,6 +31,7 @@ from backstay.doctor.repairs.etcd_start import is_in_vain, is_up
 from backstay.doctor.repairs.journal import KnownKeys, RepairJournal
 from backstay.doctor.repairs.steps import Machine, RenewKubeletCertificate, Repair, Restart, Step
 from backstay.errors import BackstayError
+from backstay.errors.suggest import advice
 from backstay.etcd.client import Client
 from backstay.host.api_server_readiness import Refusals
 from backstay.recover.journal import exclusive
@@ -143,8 +144,10 @@ class Executor:
             raise errors.REPAIR_REFUSED.error(
                 "this host has no repair to undo",
                 where=str(self.machine.host.path(journals.DIRECTORY)),
-                next_step="if you did not use sudo, try again with it. To undo `backstay recover` instead of `doctor --fix`, run "
-                "`sudo backstay recover --rollback`",
+                next_step=advice(
+                    "if you did not use sudo, try again with it. To undo `backstay recover` instead of `doctor --fix`, run "
+                    "`sudo backstay recover --rollback`"
+                ),
             )
         return journal
 

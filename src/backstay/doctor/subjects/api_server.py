@@ -14,7 +14,7 @@ from backstay.doctor.rule import Advice, Decision, check, rule
 from backstay.doctor.subjects.installation import CHECK_NOT_RUN
 from backstay.doctor.urls import host_of, port_of
 from backstay.errors.findings import Finding, Severity, declare
-from backstay.errors.suggest import READ_ONLY, suggest
+from backstay.errors.suggest import READ_ONLY, advice, suggest
 from backstay.errors.unknown import Unknown
 from backstay.host.control_plane import API_SERVER
 from backstay.host.discovery import HostFiles, Installation, static_pod, systemd
@@ -50,7 +50,7 @@ def readiness(facts: Facts) -> Iterator[Finding]:
     if (server := facts.api_server) is None:
         return
     if isinstance(server.settings, Unknown):
-        remedy = "correct this manifest of the API server; if only root can read it, run `sudo backstay doctor`"
+        remedy = advice("correct this manifest of the API server; if only root can read it, run `sudo backstay doctor`")
         yield CHECK_NOT_RUN.at("API server", server.settings.why, remedy=remedy)
     elif not server.is_running:
         yield API_SERVER_NOT_READY.at(

@@ -18,7 +18,7 @@ from backstay.doctor.subjects import disk
 from backstay.doctor.subjects.installation import CHECK_NOT_RUN
 from backstay.doctor.urls import ADVERTISED, DEFAULT_PEER_URL, urls_of
 from backstay.errors.findings import Finding, Severity, declare
-from backstay.errors.suggest import OWN, suggest
+from backstay.errors.suggest import OWN, advice, suggest
 from backstay.errors.unknown import known
 from backstay.formats import data_directory, startup_check
 from backstay.formats.data_directory import DIRECTORY_NO_MEMBER, DIRECTORY_PROXY
@@ -96,9 +96,9 @@ def database(facts: Facts) -> Iterator[Finding]:
     if not isinstance(stored, StoredFacts):
         return
     where = shown(stored.path)
-    problem, remedy = stored.problem, errors.FORMAT_INVALID.next_step if facts.is_of_snapshot else ""
+    problem, remedy = stored.problem, advice(errors.FORMAT_INVALID.next_step) if facts.is_of_snapshot else ""
     if isinstance(problem, errors.SourceUnreadable | errors.DirectoryInUse):
-        stop = _STOP_FIRST if isinstance(problem, errors.DirectoryInUse) else ""
+        stop = advice(_STOP_FIRST) if isinstance(problem, errors.DirectoryInUse) else ""
         yield CHECK_NOT_RUN.at("database and log", str(problem), remedy=stop)
     elif problem is not None and not isinstance(problem, errors.SourceNotFound):
         yield DATABASE_DAMAGED.at(where, str(problem), remedy=remedy)

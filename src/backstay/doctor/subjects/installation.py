@@ -10,7 +10,7 @@ from backstay.doctor.facts import Facts
 from backstay.doctor.repairs.steps import Move, Repair, RestartUnit
 from backstay.doctor.rule import Advice, Decision, check, manual, rule
 from backstay.errors.findings import Finding, Severity, declare
-from backstay.errors.suggest import OWN, READ_ONLY, Command, options, suggest
+from backstay.errors.suggest import OWN, READ_ONLY, Command, advice, options, suggest
 from backstay.errors.unknown import Unknown, known
 from backstay.host.discovery import InstallationKind, microk8s
 from backstay.text.values import hex_id
@@ -137,7 +137,7 @@ def masks(facts: Facts) -> Iterator[Finding]:
 def probes(facts: Facts) -> Iterator[Finding]:
     """These are warnings, because the exit status 0 means that doctor has looked at everything."""
     for unknown in facts.unknowns:
-        remedy = f"run `{unknown.look}`" if unknown.look else "run `sudo backstay doctor` again"
+        remedy = f"run `{unknown.look}`" if unknown.look else advice("run `sudo backstay doctor` again")
         yield replace(CHECK_NOT_RUN.at(unknown.what, unknown.why, remedy=remedy), severity=Severity.WARNING)
 
 
@@ -190,9 +190,10 @@ def recovery_open(facts: Facts, proof: Finding) -> Advice:
             return suggest(OWN, "sudo backstay recover --join {} --founder {}", peer.url, hex_id(min(peer.ids)))
         return recovery.join(facts, peer)
     alone = suggest(OWN, "sudo backstay recover{}", options("--gone", [peer.name for peer in facts.peers]))
-    task = (
+    task = advice(
         "this host stands by: run the --join command from the report of the first recovered host; if no other host is left, "
-        f"run `{alone}`; `sudo backstay recover --rollback` starts etcd as it was"
+        "run `{}`; `sudo backstay recover --rollback` starts etcd as it was",
+        alone,
     )
     return Decision(task, suggest(OWN, "sudo backstay recover --look"))
 

@@ -12,7 +12,7 @@ from backstay.doctor.repairs.steps import Promote, RemoveLearner, Repair, SetPee
 from backstay.doctor.rule import Advice, Decision, check, rule
 from backstay.doctor.urls import ADVERTISED, DEFAULT_PEER_URL, host_of, initial_cluster, urls_of
 from backstay.errors.findings import Finding, Severity, declare
-from backstay.errors.suggest import OWN, fragment, split_note, suggest
+from backstay.errors.suggest import OWN, Command, advice, fragment, suggest
 from backstay.errors.unknown import Unknown, known
 from backstay.etcd.messages.results import Member
 from backstay.formats.data_directory import DIRECTORY_NO_MEMBER
@@ -168,7 +168,7 @@ MEMBER_LIST_DAMAGED = declare(
     "etcd panics at each start, because the list of members in its data contradicts its write-ahead log. This can happen after "
     "a restore or a reset of the cluster, and through defects of etcd 3.5. The keys and values are not affected.",
     "if most members still work, run `sudo backstay recover --join URL` with the client URL of one of them. If this is the only "
-    "member, run `sudo backstay recover --from DIR`, where DIR is the data directory. That keeps all keys, and writes a new "
+    "member, run `sudo backstay recover --from DIR`. That keeps all keys, and writes a new "
     "list of members. Otherwise see `backstay recover --help`",
 )
 PEER_URL_DEFAULT = declare(
@@ -368,7 +368,7 @@ def _bring_data_back(facts: Facts, proof: Finding) -> Advice:
     """Other members may have newer data than the backup. If they share the loss, only a person can stop all of them."""
     own = facts.own_answer
     if own is not None and own.serves and len(own.members) > 1:
-        task = (
+        task = advice(
             "decide whether the whole cluster shall go back: the plan shows to what. For single objects, use `backstay kube "
             "restore`. If the change was intended, remove the hold that `backstay status` names after the next backup"
         )
@@ -391,14 +391,12 @@ def removed(facts: Facts, proof: Finding) -> Advice:
 @rule("data-apart", CLUSTER_MISMATCH, MEMBER_WENT_BACK, MEMBER_DIFFERS, explains=(MEMBER_BEHIND,))
 def data_apart(facts: Facts, proof: Finding) -> Advice:
     """Copy the data of the majority. If somebody has restored a backup here on purpose, that is not what they want."""
-    advice = _join_or_ask(facts, proof)
-    if isinstance(advice, str) and proof.code == CLUSTER_MISMATCH.code and (facts.revision or 0) > FIRST_REVISION:
+    joining = _join_or_ask(facts, proof)
+    if isinstance(joining, Command) and proof.code == CLUSTER_MISMATCH.code and (facts.revision or 0) > FIRST_REVISION:
         whole = suggest(OWN, "sudo backstay recover --from {}", facts.data_dir or "DIR")
-        why = (
-            f"this keeps the data of this host aside; if the whole cluster should return to that data instead: {whole}"
-        )
-        return fragment("{}", split_note(advice)[0], note=why)
-    return advice
+        why = "this keeps the data of this host aside; if the whole cluster should return to that data instead: {}"
+        return joining.with_note(advice(why, whole))
+    return joining
 
 
 def _join_or_ask(facts: Facts, proof: Finding) -> Advice:

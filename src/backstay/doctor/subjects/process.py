@@ -16,7 +16,7 @@ from backstay.doctor.rule import Advice, Decision, Rule, check, manual, rule
 from backstay.doctor.subjects import data
 from backstay.doctor.urls import port_of
 from backstay.errors.findings import Finding, FindingKind, Severity, declare
-from backstay.errors.suggest import OWN, READ_ONLY, Command, suggest
+from backstay.errors.suggest import OWN, READ_ONLY, Command, advice, suggest
 from backstay.errors.unknown import Unknown
 from backstay.host.discovery import InstallationKind
 
@@ -317,7 +317,7 @@ def credentials_refused(facts: Facts, proof: Finding) -> Advice:
     healths = facts.live.healths if facts.live is not None else ()
     if not any(isinstance(health.problem, REFUSED_AND_ALIVE) for health in healths):
         return Decision(proof.remedy, service.DOCTOR)
-    task = (
+    task = advice(
         "give the password of an etcd user. If nobody knows one, stop etcd, start a new cluster, and copy all keys into it: "
         '`backstay restore-keys OLD-DATA-DIR --prefix ""` needs no password'
     )

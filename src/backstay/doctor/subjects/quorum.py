@@ -14,7 +14,7 @@ from backstay.doctor.rule import Advice, Decision, check, manual, rule
 from backstay.doctor.subjects.process import REFUSALS
 from backstay.doctor.urls import ADVERTISED, DEFAULT_PEER_URL, host_of, initial_cluster, urls_of
 from backstay.errors.findings import Finding, Severity, declare
-from backstay.errors.suggest import OWN, READ_ONLY, suggest
+from backstay.errors.suggest import OWN, READ_ONLY, advice, suggest
 from backstay.errors.unknown import Unknown
 from backstay.etcd.connection_options import Endpoint
 from backstay.https.loopback import is_loopback
@@ -263,7 +263,10 @@ def _look_at_silent_member(facts: Facts) -> Decision | None:
         return Decision(task, service.doctor_on(hosts[0], facts))
     if not (hosts := hosts or [peer.host for peer in facts.peers if not peer.listens]):
         return None
-    task = f"run doctor on {listed(hosts)}, and start etcd there; replace a lost host with `sudo backstay recover --join URL`"
+    task = advice(
+        "run doctor on {}, and start etcd there; replace a lost host with `sudo backstay recover --join URL`",
+        listed(hosts),
+    )
     return Decision(task, service.doctor_on(hosts[0], facts))
 
 

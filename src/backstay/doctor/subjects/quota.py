@@ -10,7 +10,7 @@ from backstay.doctor.repairs.steps import Compact, Defragment, Repair
 from backstay.doctor.rule import Advice, Decision, check, rule
 from backstay.doctor.subjects.quorum import ALARM_CORRUPT
 from backstay.errors.findings import Finding, Severity, declare
-from backstay.errors.suggest import OWN, suggest
+from backstay.errors.suggest import OWN, advice, suggest
 from backstay.errors.unknown import Unknown, known
 from backstay.formats.schema import AlarmType
 from backstay.store.quota import quota_in
@@ -57,7 +57,7 @@ QUOTA_FORECAST = declare(
     "quota-forecast",
     Severity.WARNING,
     "If the database keeps growing at its present rate, it will reach its quota within two weeks. Then etcd refuses new data.",
-    "run `backstay keys FILE --sizes` on an old and a new backup to see what grows; then shrink the database with `sudo backstay "
+    "run `backstay keys BACKUP --sizes` on an old and a new backup to see what grows; then shrink the database with `sudo backstay "
     "defragment --compact`, or raise etcd's --quota-backend-bytes",
 )
 COMPACTION_STALLED = declare(
@@ -85,7 +85,7 @@ KEY_LARGE = declare(
     Severity.WARNING,
     "A value in etcd is larger than 512 KiB. Such a value slows down the requests that read it, including lists. By default, etcd "
     "refuses writes of more than 1.5 MiB.",
-    "look at the value with `backstay get FILE KEY --show-secrets`, where FILE is a backup; then split the object, or store its "
+    "look at the value with `backstay get BACKUP KEY --show-secrets`; then split the object, or store its "
     "data outside etcd",
 )
 
@@ -155,7 +155,7 @@ def exceeded(facts: Facts, proof: Finding) -> Advice:
     if is_compacted and any(limit and in_use >= CRITICAL_SHARE * limit for _, _, in_use, limit in _sizes(facts)):
         task = "the keys themselves fill the database: raise --quota-backend-bytes, or delete objects; then run doctor again"
         return Decision(task, suggest(OWN, "sudo backstay keys live --sizes"))
-    task = "start all members first; then `sudo backstay doctor --fix` frees space and disarms the alarm"
+    task = advice("start all members first; then `sudo backstay doctor --fix` frees space and disarms the alarm")
     return free_space(facts) or Decision(task, suggest(OWN, "sudo backstay ctl endpoint status --cluster -w table"))
 
 

@@ -62,7 +62,7 @@ V2_CONTENT = declare(
     "etcd 3.6 does not start, because the data still has keys of the old v2 API (`disallowed custom content in v2store`).",
     "choose one of two ways. (1) Go back to etcd 3.5 with --enable-v2, and delete the v2 keys (etcdctl 3.5 with "
     "ETCDCTL_API=2). Upgrade again only after each member has logged `saved snapshot`. (2) If the cluster has only one member, "
-    "stay with etcd 3.6, and run `sudo backstay recover --from DIR`, where DIR is the data directory. This command removes the "
+    "stay with etcd 3.6, and run `sudo backstay recover --from DIR`. This command removes the "
     "v2 keys, and keeps all other keys with their current values",
 )
 V2_CONTENT_AHEAD = declare(
@@ -78,7 +78,7 @@ DATA_NEWER = declare(
     Severity.ERROR,
     "etcd does not start, because its data was written by a newer release of etcd.",
     "start the newer release again; in a cluster of one member, you can instead convert the data with `sudo backstay recover "
-    "--from DIR`, where DIR is the data directory",
+    "--from DIR`",
 )
 LOG_TOO_OLD = declare(
     "log-too-old",
@@ -86,7 +86,7 @@ LOG_TOO_OLD = declare(
     "etcd 3.7 does not start, because the write-ahead log has entries in the format of etcd 3.5 (`unmarshal should never "
     "fail`).",
     "run etcd 3.6 until it logs `saved snapshot`, then start 3.7 again; in a cluster of one member, you can instead convert the "
-    "data with `sudo backstay recover --from DIR`, where DIR is the data directory",
+    "data with `sudo backstay recover --from DIR`",
 )
 LEARNERS_KEPT = declare(
     "learners-kept",

@@ -14,7 +14,7 @@ from backstay.doctor.rule import Advice, Decision, check, manual, rule
 from backstay.doctor.subjects.installation import CHECK_NOT_RUN
 from backstay.doctor.urls import ADVERTISED, host_of, urls_of
 from backstay.errors.findings import Finding, Severity, declare
-from backstay.errors.suggest import READ_ONLY, ROUTINE, fragment, options, suggest
+from backstay.errors.suggest import READ_ONLY, ROUTINE, advice, fragment, options, suggest
 from backstay.host.control_plane import ETCD
 from backstay.host.discovery import HostFiles, InstallationKind
 from backstay.host.member.kubelet import ClientCertificate
@@ -211,9 +211,9 @@ def expired(facts: Facts, proof: Finding) -> Advice:
             if own and own.parent.name == "etcd" and own.parents[1] != facts.root / "etc/kubernetes/pki"
             else []
         )
-        then = (
-            f"{'on each host, ' if facts.peers else ''}after the command below, run "
-            "`sudo backstay doctor --fix`, which restarts the static pods"
+        then = advice(
+            "{}after the command below, run `sudo backstay doctor --fix`, which restarts the static pods",
+            "on each host, " if facts.peers else "",
         )
         return suggest(ROUTINE, "sudo kubeadm certs renew all{}", options("--cert-dir", elsewhere), note=then)
     steps: list[Step] = [step for authority in authorities for step in sign_authority_again(authority.path, facts.now)]

@@ -8,7 +8,6 @@ A rejected token is renewed once. Several threads may share a `Caller`.
 from __future__ import annotations
 
 import logging
-import re
 from collections import deque
 from collections.abc import Iterator
 from dataclasses import dataclass, field
@@ -23,6 +22,7 @@ from backstay.etcd.messages import methods
 from backstay.etcd.messages.methods import CallShape, Method, Request, Response
 from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.etcd.transport.connection import Connection, RunningCall
+from backstay.etcd.transport.diagnosis import OtherScheme
 from backstay.etcd.transport.dialer import dial
 from backstay.runtime.clock import Clock, SystemClock
 from backstay.telemetry.log import log_request
@@ -31,7 +31,6 @@ _log = logging.getLogger(__name__)
 
 PASSED_OVER = (errors.EndpointUnreachable, errors.EndpointTls)
 """If an endpoint fails with one of these errors, nothing was sent to it, so the call goes to the next endpoint."""
-_ENDPOINTS = re.compile("(?<=--endpoints )[^`]+")
 
 
 @dataclass(slots=True)
@@ -299,10 +298,10 @@ def together(problems: list[errors.BackstayError]) -> errors.BackstayError:
 def _next_step(problems: list[errors.BackstayError]) -> str:
     """One next step for `problems`. If their next steps differ only in `--endpoints`, it has all these endpoints.
 
-    Otherwise, it is the usual next step for this kind of error.
+    If they differ in more, it is empty, which stands for the usual next step of this kind of error.
     """
     steps = [problem.next_step for problem in problems]
-    if len({_ENDPOINTS.sub("", step) for step in steps}) > 1:
-        return problems[0].kind.next_step
-    every = ",".join(url for step in steps for url in _ENDPOINTS.findall(step))
-    return _ENDPOINTS.sub(lambda _: every, steps[0])
+    corrected = [step for step in steps if isinstance(step, OtherScheme)]
+    if len(corrected) == len(steps) and len({step.task for step in corrected}) == 1:
+        return OtherScheme.of(corrected[0].task, (url for step in corrected for url in step.urls))
+    return steps[0] if len(set(steps)) == 1 else ""

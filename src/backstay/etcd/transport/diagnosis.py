@@ -9,8 +9,10 @@ from __future__ import annotations
 
 import socket
 import ssl
+from collections.abc import Iterable
 
 from backstay import errors
+from backstay.errors.suggest import fragment
 from backstay.etcd import timeouts
 from backstay.etcd.connection_options import Credentials, Endpoint
 from backstay.etcd.http2.frames import PREFACE, SETTINGS, settings
@@ -22,6 +24,21 @@ _CLIENT_CERTIFICATE_ALERTS = (
     "certificate required", "bad certificate", "unknown ca", "certificate unknown", "unsupported certificate",
     "certificate expired", "certificate revoked", "access denied", "handshake failure",
 )  # fmt: skip
+
+
+class OtherScheme(str):
+    """The next step for endpoints with the wrong scheme: what to do, and the corrected `urls`."""
+
+    task: str
+    urls: tuple[str, ...]
+
+    @classmethod
+    def of(cls, task: str, urls: Iterable[str]) -> OtherScheme:
+        """The step for these URLs."""
+        urls = tuple(urls)
+        step = cls(f"{task}: `{fragment('--endpoints {}', ','.join(urls))}`")
+        step.task, step.urls = task, urls
+        return step
 
 
 def explain(
@@ -59,7 +76,9 @@ def explain(
             f"{endpoint} uses TLS, but the client connected without TLS",
             where=str(endpoint),
             why="the port answered a TLS handshake",
-            next_step=f"write https:// and give --cacert, --cert and --key: `--endpoints https://{endpoint.address}`",
+            next_step=OtherScheme.of(
+                "write https:// and give --cacert, --cert and --key", [f"https://{endpoint.address}"]
+            ),
         )
     return errors.ENDPOINT_UNREACHABLE.error(
         f"{endpoint} accepts connections but does not answer like etcd",
@@ -117,7 +136,7 @@ def _speaks_plain_text(endpoint: Endpoint) -> bool:
 def _plain_text(endpoint: Endpoint, why: str) -> errors.BackstayError:
     return errors.ENDPOINT_TLS.error(
         f"{endpoint} does not use TLS", where=str(endpoint), why=why,
-        next_step=f"if this etcd is meant to run without TLS, write http://: `--endpoints http://{endpoint.address}`",
+        next_step=OtherScheme.of("if this etcd is meant to run without TLS, write http://", [f"http://{endpoint.address}"]),
     )  # fmt: skip
 
 

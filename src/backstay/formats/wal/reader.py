@@ -337,7 +337,7 @@ def _owner(metadata: Metadata | None) -> str:
 
 _RESTORE_SNAPSHOT = (
     "do not delete the directory. If most members still work, run `sudo backstay recover --join URL` with the client URL of "
-    "one of them. Otherwise restore the newest undamaged snapshot into a new directory; `backstay snapshot verify FILE` shows "
+    "one of them. Otherwise restore the newest undamaged snapshot into a new directory; `backstay snapshot verify BACKUP` shows "
     "whether a snapshot is damaged"
 )
 
@@ -369,7 +369,7 @@ LOG_ENDS_EARLY = findings.declare(
     "do not start etcd on this directory. There are three cases. (1) If most members still work, run `sudo backstay recover "
     "--join URL` with the client URL of one of them. (2) If a cluster of several members has lost its majority for good, create "
     "a new cluster from the best remaining data. `backstay recover --help` has an example with three hosts. (3) If the cluster "
-    "has only this member, build a new data directory NEW from the database in the broken directory DIR: `sudo backstay "
+    "has only this member, build a new data directory NEW from the database in the broken directory: `sudo backstay "
     "snapshot restore DIR/member/snap/db --skip-hash-check --data-dir NEW`. Add this member's --name, --initial-cluster and "
     "--initial-advertise-peer-urls, and then start etcd on NEW",
 )
@@ -399,7 +399,7 @@ LOG_SEGMENT_MISSING = findings.declare(
     Severity.ERROR,
     "A file of the write-ahead log (.wal) is missing; etcd refuses to start.",
     "put the missing file back. If the file is lost and most members still work, run `sudo backstay recover --join URL` with the "
-    "client URL of one of them. Otherwise restore the newest snapshot that passes `backstay snapshot verify FILE`",
+    "client URL of one of them. Otherwise restore the newest snapshot that passes `backstay snapshot verify BACKUP`",
 )
 LOG_SEGMENT_NAME = findings.declare(
     "log-segment-name",

@@ -20,6 +20,7 @@ from pathlib import Path
 from backstay import errors
 from backstay.durable import Disk
 from backstay.durable.rename import move
+from backstay.errors.suggest import advice
 
 
 class RestoredDataLost(errors.SourceNotFound):
@@ -31,7 +32,7 @@ class RestoredDataLost(errors.SourceNotFound):
         return cls(
             "the restored data has disappeared: it is neither in its temporary directory nor in etcd's data directory",
             where=f"{exchange.restored}, {exchange.live}",
-            next_step="undo this recovery with `backstay recover --rollback`, then begin a new one",
+            next_step=advice("undo this recovery with `backstay recover --rollback`, then begin a new one"),
         )
 
 

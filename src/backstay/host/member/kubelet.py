@@ -12,6 +12,7 @@ from typing import NamedTuple
 
 from cryptography import x509
 
+from backstay.errors.suggest import advice
 from backstay.errors.unknown import Maybe, Unknown
 from backstay.host import Host, UnitControl, UnitState
 from backstay.host.control_plane import KUBELET
@@ -143,7 +144,7 @@ def certificate_obstacles(host: Host, now: datetime) -> tuple[Obstacle, ...]:
         return ()
     day = f"{expired.certificate.not_valid_after_utc:%Y-%m-%d}"
     why = f"the kubelet's certificate {expired.path} expired on {day}, so the kubelet cannot start"
-    return (Obstacle(why=why, remedy="renew the kubelet's certificate: `sudo backstay doctor` shows how"),)
+    return (Obstacle(why=why, remedy=advice("renew the kubelet's certificate: `sudo backstay doctor` shows how")),)
 
 
 def runtime_obstacles(state: ImageState) -> Iterator[Obstacle]:

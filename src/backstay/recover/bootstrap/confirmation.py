@@ -12,7 +12,7 @@ from datetime import UTC, datetime
 
 from backstay import errors
 from backstay.errors import BackstayError
-from backstay.errors.suggest import OWN, fragment, options, suggest
+from backstay.errors.suggest import OWN, advice, fragment, options, suggest
 from backstay.recover.bootstrap.facts import RecoverFacts, refuse_healthy
 from backstay.recover.bootstrap.old_cluster import FIRST_REVISION, RunningMember, client_url_of, name_of
 from backstay.recover.bootstrap.survivors import DAMAGED, IN_USE, WHOLE, Survivor, best
@@ -161,7 +161,7 @@ def _vote_commands(facts: RecoverFacts, missing: tuple[str, ...], gone: set[str]
         enough = " (together with this host, more than half of the members are enough)"
     clocks = ""
     if any(given.host in missing and given.at <= facts.voter.voted_at for given in facts.votes):
-        clocks = (
+        clocks = advice(
             ". If a clock is or was wrong, first run `sudo backstay recover --look` here, and add its line to the command for the "
             "other hosts, with --seen: their lines then get a later time"
         )
@@ -179,9 +179,11 @@ def _vote_here(facts: RecoverFacts) -> str:
 def _vote_for(other: Survivor) -> str:
     """The commands by which another host founds the cluster."""
     vote = suggest(OWN, "sudo backstay recover --stand-by --for {}", other.name)
-    return (
-        f"run `{vote}` here, then `sudo backstay recover --seen 'LINE'` on {other.name}, with the "
-        "--seen option that the first command printed"
+    return advice(
+        "run `{}` here, then `sudo backstay recover --seen 'LINE'` on {}, with the "
+        "--seen option that the first command printed",
+        vote,
+        other.name,
     )
 
 
@@ -261,6 +263,9 @@ def _disagreement(facts: RecoverFacts) -> BackstayError | None:
         f"the data to recover differs from the data of {', '.join(facts.disagreeing)} at the same revision",
         where=facts.source.description,
         why="one of these copies was already wrong before the cluster was lost, and backstay cannot find out which copy",
-        next_step="compare the data (`backstay kube diff A B`, `backstay keys FILE`), then recover from the right data, and add "
-        f"{fragment('--cluster-name {}', facts.cluster_name)}",
+        next_step=advice(
+            "compare the data (`backstay kube diff A B`, `backstay keys FILE`), then recover from the right data, and add "
+            "{fragment('--cluster-name {}', facts.cluster_name)}",
+            fragment("--cluster-name {}", facts.cluster_name),
+        ),
     )

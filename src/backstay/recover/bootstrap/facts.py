@@ -15,7 +15,7 @@ from backstay.cluster.etcd_binary import EtcdProgram
 from backstay.cluster.hash_check import REFUSED_AND_ALIVE
 from backstay.cluster.start_timeouts import ELECTION_SECONDS, lasts, seconds_to_start
 from backstay.errors import BackstayError
-from backstay.errors.suggest import OWN, fragment, suggest
+from backstay.errors.suggest import OWN, advice, fragment, suggest
 from backstay.errors.unknown import Maybe, Unknown
 from backstay.etcd.connection_options import NO_CREDENTIALS, Credentials
 from backstay.etcd.health import check_health, serves_reads
@@ -233,7 +233,9 @@ def _refuse_serving(found: HostFacts, clock: Clock, choice: Choice) -> None:
             f"it is unknown whether the cluster of `{found.cluster_name}` is healthy, so backstay has not stopped it",
             where=found.etcd.endpoint,
             why=_describe_health(health),
-            next_step="give credentials that etcd accepts (--cacert, --cert and --key, or --user), or run `sudo backstay doctor`",
+            next_step=advice(
+                "give credentials that etcd accepts (--cacert, --cert and --key, or --user), or run `sudo backstay doctor`"
+            ),
         )
     if health:
         data = "this data already" if choice.is_named or choice.why_not_newest else "the newest data"
@@ -241,8 +243,10 @@ def _refuse_serving(found: HostFacts, clock: Clock, choice: Choice) -> None:
             f"there is nothing to recover: the cluster of `{found.cluster_name}` is healthy, and has {data}",
             where=found.etcd.endpoint,
             why="; but ".join(filter(None, (_describe_health(health), choice.why_not_newest))),
-            next_step="to return to other data, specify it with --from or --at. To keep this data after a loss, make a backup, "
-            "and remove the hold that `backstay status` then names",
+            next_step=advice(
+                "to return to other data, specify it with --from or --at. To keep this data after a loss, make a backup, "
+                "and remove the hold that `backstay status` then names"
+            ),
         )
 
 
@@ -270,8 +274,11 @@ def _refuse_running(found: HostFacts, clock: Clock, choice: Choice | None) -> No
         why=healthy or "etcd runs, but is not healthy: it has no quorum, has an alarm, or is still starting",
         next_step="no data is lost, so no recovery is needed; to return to older data, specify a backup with --from FILE"
         if healthy
-        else f"if `sudo backstay doctor` shows no better way, stop the control plane of this host with `{stand_by}`, then start "
-        "the recovery again",
+        else advice(
+            "if `sudo backstay doctor` shows no better way, stop the control plane of this host with `{}`, then start "
+            "the recovery again",
+            stand_by,
+        ),
     )
 
 

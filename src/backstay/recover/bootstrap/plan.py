@@ -13,7 +13,7 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.cluster.etcd_binary import EtcdProgram
-from backstay.errors.suggest import OWN, suggest
+from backstay.errors.suggest import OWN, advice, suggest
 from backstay.host.control_plane import API_SERVER, CONTROLLERS, ETCD
 from backstay.host.member.data_dir_swap import DirectoryExchange
 from backstay.recover.bootstrap.facts import RecoverFacts, RecoverOptions
@@ -424,9 +424,13 @@ def _of_others(facts: RecoverFacts) -> Iterator[str]:
         total = len(facts.old.others) + 1
         if looked <= total // 2:
             yield (
-                f"only the data of {looked} of {total} members was compared: writes that only the others have will "
-                "be lost; to prevent that, run `backstay recover --look` on each host whose disk is intact, and add each line that "
-                "was printed to this command, with --seen"
+                advice(
+                    "only the data of {} of {} members was compared: writes that only the others have will "
+                    "be lost; to prevent that, run `backstay recover --look` on each host whose disk is intact, and add each "
+                    "line that was printed to this command, with --seen",
+                    looked,
+                    total,
+                )
             )
     if facts.running:
         running = ", ".join(name_of(member.member) for member in facts.running)

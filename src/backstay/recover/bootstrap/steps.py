@@ -12,7 +12,7 @@ from dataclasses import asdict
 from backstay import errors
 from backstay.cluster.etcd_search import find_again
 from backstay.durable import remove_leftovers
-from backstay.errors.suggest import OWN, suggest
+from backstay.errors.suggest import OWN, advice, suggest
 from backstay.host.control_plane import API_SERVER, ETCD, Supervisor
 from backstay.host.member.data_dir_swap import remove_tree
 from backstay.recover.bootstrap import new_data, verify
@@ -60,9 +60,13 @@ def exchange(work: Work[RecoverPlan]) -> Result:
             f"etcd on {name} has started in the meantime, so the data of this host was not replaced",
             where=url,
             why="if this host started etcd too, there would be two clusters with different data",
-            next_step="first find out whether somebody has already recovered the cluster elsewhere. If so, run "
-            f"`sudo backstay recover --stand-by` here, and join that cluster. If not, run `{vote}` on {name}, and then "
-            "`sudo backstay recover --resume` here",
+            next_step=advice(
+                "first find out whether somebody has already recovered the cluster elsewhere. If so, run "
+                "`sudo backstay recover --stand-by` here, and join that cluster. If not, run `{}` on {}, and then "
+                "`sudo backstay recover --resume` here",
+                vote,
+                name,
+            ),
         )
     return control_plane.exchange(work)
 

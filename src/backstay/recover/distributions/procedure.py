@@ -13,7 +13,7 @@ from backstay.backup.companions.collect import collect_available
 from backstay.backup.companions.paths import ENCRYPTION
 from backstay.durable import Disk, durable_file, translated
 from backstay.errors import BackstayError
-from backstay.errors.suggest import ROUTINE, Command, fragment, quoted, suggest
+from backstay.errors.suggest import ROUTINE, Command, advice, fragment, quoted, suggest
 from backstay.host.discovery import EtcdHost, HostFiles
 from backstay.repository.points.companions import CompanionFile
 
@@ -102,8 +102,11 @@ class Reset:
         """A note for each EncryptionConfiguration that this host lacks, unless its path contains `restored`."""
         paths = (file.listed.path for file in self.companions if file.listed.kind == ENCRYPTION)
         return [
-            f"the API server needs {path}, which this host does not have: before the start, get this file from the backup with "
-            "`backstay restore REPO --companions DIR`"
+            advice(
+                "the API server needs {}, which this host does not have: before the start, get this file from the backup with "
+                "`backstay restore REPO --companions DIR`",
+                path,
+            )
             for path in paths
             if restored not in path and not self.files.may_exist(path)
         ]

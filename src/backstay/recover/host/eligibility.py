@@ -10,7 +10,7 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.errors import BackstayError
-from backstay.errors.suggest import fragment
+from backstay.errors.suggest import advice, fragment
 from backstay.etcd.connection_options import Endpoint
 from backstay.host import Host
 from backstay.host.discovery import EtcdHost, Installation, InstallationKind, microk8s
@@ -116,8 +116,10 @@ def refuse_unmounted(etcd: Installation) -> None:
             f"cannot replace the data of the container {etcd.container}",
             where=str(etcd.found_in),
             why=etcd.stop_problem or "its data is not on a volume, and is deleted with the container",
-            next_step="save the data first, with `sudo backstay snapshot save FILE` or as `sudo backstay doctor` says. Then "
-            "create a permanent container with a directory of this host as its volume, and recover that one",
+            next_step=advice(
+                "save the data first, with `sudo backstay snapshot save FILE` or as `sudo backstay doctor` says. Then "
+                "create a permanent container with a directory of this host as its volume, and recover that one"
+            ),
         )
     if lost:
         flag = lost[0]
@@ -126,8 +128,11 @@ def refuse_unmounted(etcd: Installation) -> None:
             f"etcd would not find the restored data, because the directory in --{flag} is not on a mounted volume",
             where=str(etcd.manifest),
             why=f"that directory ({path}) exists only inside the container, and is deleted with the container",
-            next_step=f"in this manifest, mount a volume at that directory, or correct --{flag}; `sudo backstay doctor` says "
-            "whether it can do that for you. Then run the same command again",
+            next_step=advice(
+                "in this manifest, mount a volume at that directory, or correct --{}; `sudo backstay doctor` says "
+                "whether it can do that for you. Then run the same command again",
+                flag,
+            ),
         )
 
 
@@ -174,14 +179,14 @@ def _refuse_foreign(discovery: EtcdHost) -> None:
                 f"on a host with {installation.kind.value}, backstay can only prepare a recovery",
                 where=str(installation.found_in),
                 why=_OWN_WAYS[installation.kind],
-                next_step=_PREPARE,
+                next_step=advice(_PREPARE),
             )
     if discovery.k0s is not None and discovery.k0s.has_etcd:
         raise errors.LAYOUT_UNSUPPORTED.error(
             "on a host with k0s, backstay can only prepare a recovery",
             where=discovery.k0s.data_dir,
             why="k0s manages its etcd itself, and has its own command to restore it",
-            next_step=_PREPARE,
+            next_step=advice(_PREPARE),
         )
     openshift = discovery.manifests / OPENSHIFT_MANIFEST
     if openshift.exists():
@@ -189,7 +194,7 @@ def _refuse_foreign(discovery: EtcdHost) -> None:
             "on a host with OpenShift, backstay can only prepare a recovery",
             where=str(openshift),
             why=_OWN_WAYS[InstallationKind.OPENSHIFT],
-            next_step=_PREPARE,
+            next_step=advice(_PREPARE),
         )
 
 
@@ -220,7 +225,9 @@ def _nothing_recoverable(discovery: EtcdHost) -> BackstayError:
             "cannot find out how etcd runs on this host",
             where=str(discovery.found[0].found_in),
             why="this host has the settings of an etcd, but no systemd unit and no container that runs it",
-            next_step="give etcd a systemd unit; or restore only the data: `backstay snapshot restore FILE --data-dir DIR`",
+            next_step=advice(
+                "give etcd a systemd unit; or restore only the data: `backstay snapshot restore FILE --data-dir DIR`"
+            ),
         )
     if kinds:
         manifest = discovery.manifests / KUBEADM_MANIFEST
@@ -234,8 +241,10 @@ def _nothing_recoverable(discovery: EtcdHost) -> BackstayError:
     return errors.NO_ETCD_FOUND.error(
         "no etcd was found on this host",
         details=f"looked for it in {', '.join(discovery.looked_at)}",
-        next_step="run the command on a control-plane host; to rebuild a lost host here, run `sudo backstay recover --from "
-        "REPO --identity KEYFILE`, where REPO is the repository with the lost host's backups, and add --join if the cluster "
-        "runs already; to restore only the data, use "
-        "`backstay snapshot restore FILE --data-dir DIR`",
+        next_step=advice(
+            "run the command on a control-plane host; to rebuild a lost host here, run `sudo backstay recover --from "
+            "REPO --identity KEYFILE`, where REPO is the repository with the lost host's backups, and add --join if the cluster "
+            "runs already; to restore only the data, use "
+            "`backstay snapshot restore FILE --data-dir DIR`"
+        ),
     )

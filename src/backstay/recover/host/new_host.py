@@ -20,6 +20,7 @@ from cryptography import x509
 
 from backstay import errors
 from backstay.durable import Disk, make_parents, translated, write_durable
+from backstay.errors.suggest import advice
 from backstay.etcd.connection_options import Credentials, Endpoint
 from backstay.host import Host, UnitState
 from backstay.host.control_plane import ETCD, KUBELET, Supervisor
@@ -114,9 +115,11 @@ def stage(companions: Sequence[CompanionFile], scratch: Path, host: Host, disk: 
     if etcd is None or etcd.data_dir is None:
         raise errors.COMPANIONS_MISSING.error(
             "this host has no control plane, and the backup lacks the manifests and certificates to install one",
-            next_step="copy /etc/kubernetes to this host from another backup, or from the disk of the old host if you can "
-            "still read that disk. Then run the same command again. To get only etcd's data, run `backstay restore REPO "
-            "--to FILE`",
+            next_step=advice(
+                "copy /etc/kubernetes to this host from another backup, or from the disk of the old host if you can "
+                "still read that disk. Then run the same command again. To get only etcd's data, run `backstay restore REPO "
+                "--to FILE`"
+            ),
         )
     missing = _missing_addresses(host, etcd)
     relocation = find_relocation(host, etcd.name, missing[0]) if len(missing) == 1 and etcd.manifest else None
@@ -137,7 +140,9 @@ def obstacles(host: Host, etcd: Installation) -> Iterator[Obstacle]:
     if etcd.manifest is None:
         yield Obstacle(
             f"etcd ran as {etcd.unit or etcd.kind.value}, and on a new host backstay starts only static pods",
-            "install etcd as it was; `backstay restore REPO --companions DIR` gets its settings and certificates",
+            advice(
+                "install etcd as it was; `backstay restore REPO --companions DIR` gets its settings and certificates"
+            ),
         )
     elif host.units is not None and host.units.state(KUBELET) is UnitState.ABSENT:
         yield Obstacle("this host has no kubelet", "install the kubelet, in the release that the cluster had")

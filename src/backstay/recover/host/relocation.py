@@ -24,7 +24,7 @@ from backstay.backup.companions.paths import ENCRYPTION, KUBECONFIG, PKI
 from backstay.backup.companions.places import keys_of
 from backstay.cluster.certificates import generate
 from backstay.cluster.certificates.layout import CertificateKind
-from backstay.errors.suggest import ROUTINE, suggest
+from backstay.errors.suggest import ROUTINE, advice, suggest
 from backstay.host import Host
 from backstay.host.api_server_readiness import DEFAULT_PORT
 from backstay.host.bootstrap_guard_manifest import guarded_manifest
@@ -134,8 +134,11 @@ def _new_certificates(
             raise errors.COMPANIONS_MISSING.error(
                 f"cannot issue a certificate for {relocation.address}, because the backup lacks the key of its CA",
                 where=path,
-                next_step=f"give this host the address {relocation.old_address}; or install the files that `backstay restore "
-                "REPO --companions DIR` writes, with certificates from your CA",
+                next_step=advice(
+                    "give this host the address {}; or install the files that `backstay restore "
+                    "REPO --companions DIR` writes, with certificates from your CA",
+                    relocation.old_address,
+                ),
             )
         issuer = generate.Issuer(certificates[authority], generate.read_key(contents[keys[authority]]))
         key = generate.new_key(generate.Algorithm.RSA_2048)

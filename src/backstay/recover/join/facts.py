@@ -15,7 +15,7 @@ from backstay.cluster.etcd_binary import version_numbers
 from backstay.cluster.hash_check import agreed
 from backstay.cluster.start_timeouts import WITHOUT_LEADER, after_election
 from backstay.errors import BackstayError
-from backstay.errors.suggest import OWN, Command, fragment, suggest
+from backstay.errors.suggest import OWN, Command, advice, fragment, suggest
 from backstay.etcd.client import Client
 from backstay.etcd.connection_options import NO_CREDENTIALS, ConnectionOptions, Credentials
 from backstay.etcd.health import EndpointHealth, check_health
@@ -115,8 +115,10 @@ def gather_join(
             "the cluster at this URL has no member except this host",
             where=options.url,
             why="to join, this host must copy all data from another member",
-            next_step="check the URL in --join: it must lead to a cluster that runs on another host. To recover a cluster of "
-            "only one member, run `sudo backstay recover` without --join",
+            next_step=advice(
+                "check the URL in --join: it must lead to a cluster that runs on another host. To recover a cluster of "
+                "only one member, run `sudo backstay recover` without --join"
+            ),
         )
     _refuse_halving(replaced, others)
     healths = _refuse_at_risk(others, options.url, credentials, clock)
@@ -163,9 +165,11 @@ def _no_answer_error(options: JoinOptions, problem: BackstayError) -> BackstayEr
             "the cluster has no majority, so it cannot accept a new member",
             where=options.url,
             why=problem.why or problem.what,
-            next_step="start the stopped members. If too many members are lost for good, create a new cluster. To begin, run "
-            "`sudo backstay recover --look` on each remaining host. The host that prints the highest `last=` then creates the new "
-            "cluster. For all steps, see docs/guide/three-members.md",
+            next_step=advice(
+                "start the stopped members. If too many members are lost for good, create a new cluster. To begin, run "
+                "`sudo backstay recover --look` on each remaining host. The host that prints the highest `last=` then creates "
+                "the new cluster. For all steps, see docs/guide/three-members.md"
+            ),
         )
     return problem
 

@@ -20,7 +20,7 @@ from backstay.cluster.hash_check import REFUSED_AND_ALIVE, agreed
 from backstay.cluster.learner_directory import write_joining_directory
 from backstay.cluster.membership import Membership
 from backstay.cluster.start_timeouts import newest_write, seconds_to_start
-from backstay.errors.suggest import OWN, suggest
+from backstay.errors.suggest import OWN, advice, suggest
 from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions
 from backstay.etcd.member_addresses import locate_members
@@ -56,8 +56,10 @@ def check(work: Work[JoinPlan]) -> Result:
             f"the cluster no longer has a member with the id {work.plan.founder}",
             where=work.plan.url,
             why=f"the ids of its members are {', '.join(known)}",
-            next_step="do not use `--resume`. Run `sudo backstay recover --stand-by`, then join again, and specify the id of a "
-            "present member of the recovered cluster with --founder",
+            next_step=advice(
+                "do not use `--resume`. Run `sudo backstay recover --stand-by`, then join again, and specify the id of a "
+                "present member of the recovered cluster with --founder"
+            ),
         )
     return {}
 
@@ -133,9 +135,11 @@ def _remove_if_different(work: Work[JoinPlan], membership: Membership, differenc
         where=work.plan.url,
         why=f"it has applied the whole log, but {difference}. This happens if etcd was once started on its database without "
         "the log",
-        next_step="the other members still have their data, but nobody can join them, so do not use `--resume`. End this join "
-        "with `sudo backstay recover --stand-by`. Then stop the clients, save a snapshot of another member, and recover all hosts "
-        "from that snapshot",
+        next_step=advice(
+            "the other members still have their data, but nobody can join them, so do not use `--resume`. End this join "
+            "with `sudo backstay recover --stand-by`. Then stop the clients, save a snapshot of another member, and recover "
+            "all hosts from that snapshot"
+        ),
     )
 
 
@@ -231,8 +235,12 @@ def _refuse_removed(membership: Membership, plan: JoinPlan) -> None:
     raise LearnerRemoved(
         f"{plan.cluster_name} was removed from the cluster while this host was joining",
         where=plan.url,
-        next_step="do not use `--resume`, which would wait forever; join again: `sudo backstay recover --stand-by`, then "
-        f"`{suggest(OWN, 'sudo backstay recover --join {} --founder {}', plan.url, founder)}`",
+        next_step=advice(
+            "do not use `--resume`, which would wait forever; join again: `sudo backstay recover --stand-by`, then "
+            "`sudo backstay recover --join {} --founder {}`",
+            plan.url,
+            founder,
+        ),
     )
 
 

@@ -10,6 +10,7 @@ from pathlib import Path
 
 from backstay.errors import BackstayError
 from backstay.history.last_backups import LastBackup
+from backstay.recover.sources.source_options import SourceOptions
 from backstay.recover.sources.unread_backup import UnreadBackup
 from backstay.repository.points.companions import CompanionFile
 from backstay.snapshot import restore as snapshot_restore
@@ -112,7 +113,7 @@ class Candidate:
 
     name: str
     kind: Kind
-    options: str
+    options: SourceOptions
     fetch: Callable[[NewDirectory], LocalSource]
     id: str = ""
     time: datetime | None = None
@@ -173,7 +174,7 @@ def unreachable(name: str, problem: BackstayError) -> Candidate:
     def fetch(_: NewDirectory) -> LocalSource:
         raise problem
 
-    return Candidate(name=name, kind=Kind.LOCATION, options="", fetch=fetch)
+    return Candidate(name=name, kind=Kind.LOCATION, options=SourceOptions(), fetch=fetch)
 
 
 def changed(path: Path) -> datetime | None:

@@ -13,7 +13,7 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.errors import BackstayError
-from backstay.errors.suggest import OWN, Command, fragment, suggest
+from backstay.errors.suggest import OWN, Command, advice, suggest
 from backstay.formats.recovery_record import RecoveryRecord
 from backstay.history.fingerprint import LASTING
 from backstay.history.heads import KnownState
@@ -23,6 +23,7 @@ from backstay.recover.sources.candidate import Candidate, Kind, LocalSource, Mem
 from backstay.recover.sources.comparison import EMPTY, Comparison
 from backstay.recover.sources.member import LocalMember
 from backstay.recover.sources.reader import Reading, caught
+from backstay.recover.sources.source_options import SourceOptions
 from backstay.recover.sources.unread_backup import UnreadBackup
 from backstay.repository.points.companions import CompanionFile
 from backstay.snapshot.opened import OpenedStore
@@ -60,6 +61,8 @@ class Choice:
     """The chosen source, verified unless it is `unread`. `rows` begin with it. `is_named` is true if the user has chosen it."""
 
     name: str
+    options: SourceOptions
+    """They choose exactly this source, even after `yesterday` has become another day."""
     local: LocalSource
     facts: SourceFacts
     last_entry: tuple[int, int]
@@ -149,6 +152,7 @@ def choose(comparison: Comparison, reading: Reading, *, is_named: bool, elsewher
     is_direct = reading.local.fetched is None and reading.local.rolled_with is None
     return Choice(
         name=reading.name,
+        options=reading.options,
         local=reading.local,
         facts=facts if is_direct else replace(facts, description=reading.name),
         last_entry=last_entry(reading.store, files) if files is not None else (0, 0),
@@ -175,10 +179,18 @@ def choice_of(local: LocalSource, store: OpenedStore, facts: SourceFacts, why_in
     files, name = local.files, str(local.path.absolute())
     time = _text(last_write(files) if files is not None else changed(local.path))
     kind = Kind.DIRECTORY if files is not None else Kind.FILE
-    row = SourceRow(name=name, kind=kind.value, options=fragment("--from {}", name), time=time, revision=facts.revision)
+    options = SourceOptions(name)
+    row = SourceRow(name=name, kind=kind.value, options=options.typed, time=time, revision=facts.revision)
     end = last_entry(store, files) if files else (0, 0)
     return Choice(
-        name=name, local=local, facts=facts, last_entry=end, why_incomplete=why_incomplete, rows=(row,), is_named=True
+        name=name,
+        options=options,
+        local=local,
+        facts=facts,
+        last_entry=end,
+        why_incomplete=why_incomplete,
+        rows=(row,),
+        is_named=True,
     )
 
 
@@ -252,13 +264,15 @@ def _nothing_found(comparison: Comparison) -> BackstayError:
         "this host has no usable data to recover from",
         why="\n".join(reasons[: 2 * RUNNERS_UP])
         or "there is no data directory, no repository in backstay.toml, and no snapshot in the usual directories",
-        next_step="specify a snapshot file or a repository: `sudo backstay recover --from SOURCE`; if other hosts have "
-        "members with data, `sudo backstay doctor` shows whether this host can join them",
+        next_step=advice(
+            "specify a snapshot file or a repository: `sudo backstay recover --from SOURCE`; if other hosts have "
+            "members with data, `sudo backstay doctor` shows whether this host can join them"
+        ),
     )
 
 
 def _command_for(comparison: Comparison, candidate: Candidate) -> Command:
-    return suggest(OWN, "sudo backstay recover {}", Command(row_of(comparison, candidate).options))
+    return suggest(OWN, "sudo backstay recover {}", options_of(comparison, candidate).typed)
 
 
 def _describe_lack(comparison: Comparison, other: Candidate, chosen: KnownState) -> str:
@@ -319,7 +333,7 @@ def _preview(comparison: Comparison, own: MemberFiles, reading: Reading, row: So
         row = replace(row, lost_revisions=added, lost_seconds=_seconds(row, last_write(own)) if added else 0)
     if not added:
         return row, f"rolling forward would add nothing: the log of {own.directory} has no later write"
-    command = suggest(OWN, "sudo backstay recover {} --roll-forward", Command(backup.options))
+    command = suggest(OWN, "sudo backstay recover {} --roll-forward", backup.options.typed)
     return row, (
         f"rolling forward would add {counted(added, 'revision')} from the log of {own.directory}, up to revision "
         f"{rolled.revision}; to keep these writes, run `{command}` instead"
@@ -348,19 +362,28 @@ def _rows(comparison: Comparison, chosen: Reading) -> list[SourceRow]:
 
 def row_of(comparison: Comparison, candidate: Candidate, chosen: Reading | None = None) -> SourceRow:
     """What is known about `candidate`, without reading it."""
-    known = chosen or comparison.reader.known(candidate)
-    reading = known if isinstance(known, Reading) and (chosen or candidate in comparison.states) else None
+    reading = chosen or _compared_reading(comparison, candidate)
     state = reading.state if reading else comparison.states.get(candidate)
     source = reading or candidate
     return SourceRow(
         name=source.name,
         kind="backup and log" if reading and reading.base else candidate.kind.value,
-        options=source.options,
+        options=source.options.typed,
         time=_text(source.time),
         revision=state.fingerprint.revision if state else candidate.revision,
         keys=state.fingerprint.key_count if state else candidate.keys,
         problem=comparison.problem_of(candidate),
     )
+
+
+def options_of(comparison: Comparison, candidate: Candidate) -> SourceOptions:
+    """The options that choose `candidate`."""
+    return (_compared_reading(comparison, candidate) or candidate).options
+
+
+def _compared_reading(comparison: Comparison, candidate: Candidate) -> Reading | None:
+    known = comparison.reader.known(candidate)
+    return known if isinstance(known, Reading) and candidate in comparison.states else None
 
 
 def _text(time: datetime | None) -> str:

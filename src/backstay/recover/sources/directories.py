@@ -7,13 +7,13 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from backstay.durable import is_temporary
-from backstay.errors.suggest import fragment
 from backstay.history.fingerprint import file_digest
 from backstay.host.control_plane import is_locked
 from backstay.host.silent_mounts import Mount, is_below
 from backstay.recover.bootstrap.old_cluster import stored_in
 from backstay.recover.log_end import last_write
 from backstay.recover.sources.candidate import Candidate, Kind, LocalSource, MemberFiles, changed
+from backstay.recover.sources.source_options import SourceOptions
 
 _UNFINISHED = ("recover-", ".quarantine")
 _REJECTED = ".recovered-"
@@ -44,7 +44,7 @@ def of_directory(files: MemberFiles, problem: str = "") -> Candidate:
     return Candidate(
         name=str(files.directory),
         kind=Kind.DIRECTORY,
-        options=fragment("--from {}", files.directory),
+        options=SourceOptions(str(files.directory)),
         time=last_write(files) or changed(files.database),
         fetch=lambda _: source,
         id=file_digest(files.directory.name, 0, revision),

@@ -11,12 +11,12 @@ from pathlib import Path
 from backstay import errors
 from backstay.blobs import BlobStore
 from backstay.durable import LocalDisk, durable_file
-from backstay.errors.suggest import fragment
 from backstay.history.fingerprint import file_digest
 from backstay.host import Host
 from backstay.host.silent_mounts import Mount, is_below
 from backstay.policy.plain_retention import Whose
 from backstay.recover.sources.candidate import Candidate, Kind, LocalSource, NewDirectory, unreachable
+from backstay.recover.sources.source_options import SourceOptions
 from backstay.restore import backup_files
 from backstay.rotate.destination import Destination, examine
 from backstay.rotate.file_names import AGE, HOLD_SUFFIX
@@ -43,7 +43,7 @@ def find_files(
 
 def of_file(source: LocalSource, time: datetime | None) -> Candidate:
     """The candidate for a file on this host."""
-    options = fragment("--from {}", source.path)
+    options = SourceOptions(str(source.path))
     return Candidate(name=str(source.path), kind=Kind.FILE, options=options, time=time, fetch=lambda _: source)
 
 
@@ -57,7 +57,7 @@ def find_plain_copies(store: BlobStore, location: str, cluster: str, unpacking: 
         candidate = Candidate(
             name=address,
             kind=Kind.FILE,
-            options=fragment("--from {}", address + mark + parameters),
+            options=SourceOptions(address + mark + parameters),
             fetch=partial(_download, store, copy.file.name, unpacking),
             id=file_digest(copy.file.name, size, copy.file.revision),
             time=copy.file.saved,

@@ -27,7 +27,6 @@ from backstay import errors
 from backstay.cluster.start_timeouts import lasts
 from backstay.durable import LocalDisk, require_room, scratch_directory, translated
 from backstay.errors import BackstayError
-from backstay.errors.suggest import Command, fragment
 from backstay.formats.mvcc import Record
 from backstay.formats.wal import parse_segment_name
 from backstay.history.fingerprint import Fingerprint, before_unused_bump, fingerprint_of
@@ -36,6 +35,7 @@ from backstay.history.relation import may_continue
 from backstay.host.control_plane import is_locked
 from backstay.recover.log_end import last_write, why_incomplete
 from backstay.recover.sources.candidate import Candidate, Kind, LocalSource, MemberFiles, NewDirectory, changed
+from backstay.recover.sources.source_options import SourceOptions
 from backstay.recover.sources.unread_backup import UnreadBackup
 from backstay.runtime.clock import Clock
 from backstay.runtime.closeable import Closing
@@ -104,11 +104,11 @@ class Reading:
         return replace(_state_of(self.candidate, fingerprint), base=base, is_partial=self.is_partial)
 
     @property
-    def options(self) -> Command:
+    def options(self) -> SourceOptions:
         """The options of `recover` that choose exactly this source."""
         files = self.candidate.files
         is_part = files is not None and (self.local.rolled_with is not None or self.local.path != files.directory)
-        return Command((self.base or self).candidate.options + (" --roll-forward" if is_part else ""))
+        return replace((self.base or self).candidate.options, rolls_forward=is_part)
 
 
 class Reader(Closing):
@@ -219,7 +219,7 @@ class Reader(Closing):
             write_at_revision(self.verify(self.read(whole)).store, revision, target, LocalDisk())
             return LocalSource(target, fetched=target.parent)
 
-        options = fragment("{} --at {}", Command(whole.options), str(revision))
+        options = replace(whole.options, at=str(revision))
         earlier = Candidate(
             name=f"{whole.name} at revision {revision}", kind=Kind.FILE, options=options, fetch=fetch, backup=whole
         )

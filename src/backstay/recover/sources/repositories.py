@@ -16,8 +16,8 @@ from backstay import errors
 from backstay.crypto.key_slots import AgeIdentity
 from backstay.crypto.object_encryption import ObjectClass
 from backstay.durable import LocalDisk
-from backstay.errors.suggest import fragment
 from backstay.recover.sources.candidate import Candidate, Kind, LocalSource, NewDirectory, unreachable
+from backstay.recover.sources.source_options import SourceOptions
 from backstay.recover.sources.unread_backup import open_unread
 from backstay.repository.archive.moments import open_chosen
 from backstay.repository.archive.timeline import State, Timeline
@@ -92,7 +92,7 @@ class Backups:
         return Candidate(
             name=f"{self.name}@{point.id}" + ("" if is_backup else f" at revision {revision}"),
             kind=Kind.BACKUP if state.window is None else Kind.ARCHIVE,
-            options=fragment("--from {} --at {}", self.name, point.id if is_backup else f"{point.id}@{revision}"),
+            options=SourceOptions(self.name, point.id if is_backup else f"{point.id}@{revision}"),
             fetch=partial(self._restore, state),
             id=point.id,
             time=state.time or state.since or (point.time if is_backup or state.window is not None else None),
@@ -119,7 +119,7 @@ class Backups:
         """The backups by history, in the order of the last backup of each."""
         try:
             histories: dict[str, Hashable] = dict(Timeline(self.repository, self.points).histories)
-        except (errors.KeyUnavailable, errors.ObjectDamaged):
+        except errors.ObjectDamaged:
             histories = {point.id: point.lineage for point in self.points}
         found: dict[Hashable, list[Manifest]] = {}
         for point in self.points:
@@ -138,7 +138,7 @@ class Backups:
         name = f"the archive of {self.name}"
         try:
             state, problem = timeline.newest()
-            locked = timeline.missing_key
+            locked = timeline.missing_key if timeline.is_locked(last) or timeline.locked_beyond(state) else None
         except errors.KeyUnavailable as caught:
             state, problem, locked = State(last), None, caught
         if problem is not None:
@@ -146,7 +146,7 @@ class Backups:
         if state.window is not None and state.revision is not None:
             yield self.candidate(state, backup if state.point is last else None)
         elif locked is not None and (end := timeline.archive_end().time) is not None and end > last.time:
-            options = fragment("--from {}", self.name)
+            options = SourceOptions(self.name)
             self.explain(locked)
             yield replace(unreachable(name, locked), kind=Kind.ARCHIVE, options=options, time=end, id=last.id)
 

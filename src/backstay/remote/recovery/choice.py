@@ -16,7 +16,7 @@ from backstay.history.heads import KnownState, contained_in, find_heads
 from backstay.history.relation import Relation, compare, unique_keys
 from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.recover.sources.choice import OtherHostSources, SourceRow
-from backstay.remote.recovery.plan import SourceOptions
+from backstay.recover.sources.source_options import SourceOptions
 from backstay.repository.points.source import RecordIndex
 
 

@@ -15,11 +15,11 @@ from datetime import UTC, datetime
 
 from backstay import errors
 from backstay.cluster.start_timeouts import ELECTION_SECONDS
-from backstay.errors.suggest import OWN, Command, options, suggest
+from backstay.errors.suggest import OWN, Command, advice, options, suggest
 from backstay.recover import JoinReport, RecoverReport
 from backstay.recover.host.plan import ID_FORMAT
+from backstay.recover.sources.source_options import SourceOptions
 from backstay.recover.states import Event, State
-from backstay.recover.step_errors import without_resume_advice
 from backstay.recover.votes import seconds_of
 from backstay.remote.hosts import Hosts
 from backstay.remote.lock import announce, lock_host
@@ -27,7 +27,7 @@ from backstay.remote.recovery import steps
 from backstay.remote.recovery.inspection import is_serving
 from backstay.remote.recovery.journal import HostProgress, read_progress, record_event, state_of_all, store_plan
 from backstay.remote.recovery.new_backups import start_new_backups
-from backstay.remote.recovery.plan import BEST_SOURCE, Action, ClusterPlan, PlannedHost, SourceOptions
+from backstay.remote.recovery.plan import BEST_SOURCE, Action, ClusterPlan, PlannedHost
 from backstay.remote.recovery.preview import read_files
 from backstay.remote.recovery.request import Request
 from backstay.runtime.clock import SystemClock
@@ -230,7 +230,7 @@ class Driver:
                 backup = self._hosts[name].call(steps.back_up, self._request.public)
                 backups += backup.saved
                 notes += [
-                    f"{name}: a new backup has failed, so run `sudo backstay run --now` there: {why}"
+                    advice("{}: a new backup has failed, so run `sudo backstay run --now` there: {}", name, why)
                     for why in backup.problems
                 ]
         return backups, notes
@@ -290,7 +290,7 @@ class Driver:
         try:
             yield
         except errors.BackstayError as problem:
-            problem.next_step = f"{without_resume_advice(problem.next_step)}\n{self._resume_advice()}"
+            problem.next_step += f"\n{self._resume_advice()}"
             raise
         except KeyboardInterrupt as problem:
             raise errors.INTERRUPTED.error(

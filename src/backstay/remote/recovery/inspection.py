@@ -37,11 +37,11 @@ from backstay.recover.host.new_host import is_new
 from backstay.recover.host.relocation import node_name
 from backstay.recover.log_end import last_entry
 from backstay.recover.sources.candidate import Candidate, Kind
-from backstay.recover.sources.choice import row_of
+from backstay.recover.sources.choice import options_of, row_of
 from backstay.recover.sources.comparison import Comparison
 from backstay.recover.sources.reader import LOCKED
+from backstay.recover.sources.source_options import SourceOptions
 from backstay.remote.recovery.choice import Inventory, LockedSource, Offer
-from backstay.remote.recovery.plan import SourceOptions
 from backstay.remote.recovery.request import Request, ThisHost
 from backstay.remote.session import Session
 from backstay.runtime.wait import poll
@@ -152,7 +152,7 @@ def _offer(comparison: Comparison, candidate: Candidate, *, is_head: bool) -> Of
     state, row = comparison.states[candidate], row_of(comparison, candidate)
     offer = Offer(
         row=row,
-        options=SourceOptions.of(row),
+        options=options_of(comparison, candidate),
         shared_name=candidate.shared_name,
         fingerprint=b"".join(encode_fingerprint(state.fingerprint)),
         is_head=is_head,

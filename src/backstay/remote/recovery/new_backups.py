@@ -9,7 +9,7 @@ from datetime import datetime
 
 from backstay import errors
 from backstay.crypto.signatures import SigningKey, read_signing_keys
-from backstay.errors.suggest import OWN, suggest
+from backstay.errors.suggest import OWN, advice, suggest
 from backstay.remote.deployment import deploy_host, plan_hosts, read_setup
 from backstay.remote.hosts import Hosts
 
@@ -36,7 +36,9 @@ def start_new_backups(
         started = [deploy_host(hosts[name], plans[name], setup, kits, credentials, now) for name in new]
     except errors.BackstayError as problem:
         return f"backups do not run yet on {names}: {problem}. Where you have backstay.toml, run `{command}`"
-    warnings = ", but with warnings: see `backstay status`" if any(result.has_warnings for result in started) else ""
+    warnings = (
+        advice(", but with warnings: see `backstay status`") if any(result.has_warnings for result in started) else ""
+    )
     return f"backups run again on {names}{warnings}. Revoke the keys of the lost hosts with `backstay revoke`"
 
 

@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-import shlex
 from dataclasses import dataclass
 from enum import StrEnum
 from pathlib import Path
 
-from backstay.errors.suggest import Command, fragment, options
 from backstay.recover.sources.choice import OtherHostSources, SourceRow
+from backstay.recover.sources.source_options import SourceOptions
 
 
 class Action(StrEnum):
@@ -18,29 +17,6 @@ class Action(StrEnum):
     BOOTSTRAP = "bootstrap"
     JOIN = "join"
     RESTART_API_SERVER = "restart-api-server"
-
-
-@dataclass(frozen=True, slots=True)
-class SourceOptions:
-    """The values of --from, --at and --roll-forward."""
-
-    text: str = ""
-    at: str = ""
-    rolls_forward: bool = False
-
-    @classmethod
-    def of(cls, row: SourceRow) -> SourceOptions:
-        """The options that choose exactly the source in `row`, even after `yesterday` has become another day."""
-        words = shlex.split(row.options)
-        values = dict(zip(words[::2], words[1::2], strict=False))
-        return cls(values["--from"], values.get("--at", ""), "--roll-forward" in words)
-
-    def on(self, host: str) -> Command:
-        """As a person types them together with --hosts."""
-        at = options("--at", [self.at] if self.at else [])
-        return fragment(
-            "--from {}{}{}", f"{host}:{self.text}", at, Command(" --roll-forward" if self.rolls_forward else "")
-        )
 
 
 BEST_SOURCE = SourceOptions()

@@ -13,25 +13,17 @@ from urllib.parse import urlsplit
 
 from backstay import errors
 from backstay.errors import BackstayError
-from backstay.errors.suggest import OWN, Command, on_host, options, suggest
-from backstay.recover import RecoverPlan
+from backstay.errors.suggest import OWN, Command, advice, on_host, options, suggest
 from backstay.recover.bootstrap.old_cluster import name_of
 from backstay.recover.sources.candidate import Kind
 from backstay.recover.sources.choice import Ask, source_unclear
 from backstay.recover.sources.reader import LOCKED
+from backstay.recover.sources.source_options import SourceOptions
 from backstay.remote.hosts import Hosts
 from backstay.remote.recovery.choice import ClusterSources, HostSource, Inventory, describe
 from backstay.remote.recovery.inspection import HostState, Role, inspect_host, is_serving, list_sources
-from backstay.remote.recovery.plan import (
-    BEST_SOURCE,
-    Action,
-    ClusterPlan,
-    PlannedHost,
-    PlannedSource,
-    RemovedMember,
-    SourceOptions,
-)
-from backstay.remote.recovery.preview import preview_bootstrap, preview_host, read_files
+from backstay.remote.recovery.plan import BEST_SOURCE, Action, ClusterPlan, PlannedHost, PlannedSource, RemovedMember
+from backstay.remote.recovery.preview import Preview, preview_bootstrap, preview_host, read_files
 from backstay.remote.recovery.request import Request
 from backstay.remote.ssh import RemoteHost
 from backstay.text.values import hex_id
@@ -185,10 +177,10 @@ class Planner:
         return replace(plan, notices=self._preview_others(plan, kept, BEST_SOURCE))
 
     def _plan_bootstrap(self, places: Sequence[str], wanted: SourceOptions) -> ClusterPlan:
-        founder, preview = self._find_founder(places, wanted)
+        founder, (preview, exact) = self._find_founder(places, wanted)
         self._refuse_strangers(founder, [other.url for other in preview.addresses])
         source = PlannedSource(
-            options=wanted if preview.adopts_log and not wanted.at else SourceOptions.of(preview.sources[0]),
+            options=wanted if preview.adopts_log and not wanted.at else exact,
             row=preview.sources[0],
             revision=preview.revision_before,
             is_complete=not preview.why_incomplete,
@@ -213,12 +205,13 @@ class Planner:
             )
         return replace(plan, notices=(*notices, *self._preview_others(plan, founder, source.options)))
 
-    def _find_founder(self, places: Sequence[str], wanted: SourceOptions) -> tuple[str, RecoverPlan]:
+    def _find_founder(self, places: Sequence[str], wanted: SourceOptions) -> tuple[str, Preview]:
         """The first host that can read the source. The secrets are sent only if none can without them."""
         answers = self._hosts.attempt(partial(self._preview, wanted=wanted), places)
         previews = {name: answer for name, answer in answers.items() if not isinstance(answer, BackstayError)}
-        if len({plan.revision_before for plan in previews.values() if plan.sources[0].kind == Kind.FILE.value}) > 1:
-            lines = [f"{plan.source} on {name}: revision {plan.revision_before}" for name, plan in previews.items()]
+        plans = {name: preview.plan for name, preview in previews.items()}
+        if len({plan.revision_before for plan in plans.values() if plan.sources[0].kind == Kind.FILE.value}) > 1:
+            lines = [f"{plan.source} on {name}: revision {plan.revision_before}" for name, plan in plans.items()]
             raise self._unclear(lines, [wanted.on(name) for name in previews])
         if previews:
             return next(iter(previews.items()))
@@ -226,9 +219,7 @@ class Planner:
         absent = (errors.SourceNotFound, errors.RepositoryMissing)
         name = min(problems, key=lambda name: (isinstance(problems[name], absent), isinstance(problems[name], LOCKED)))
         if isinstance(problems[name], absent) and self._hosts.statefulset:
-            problems[
-                name
-            ].next_step = (
+            problems[name].next_step = advice(
                 "name a bucket, or a snapshot file on this machine: `backstay restore REPO --to FILE` writes one"
             )
         elif isinstance(problems[name], absent):
@@ -245,7 +236,7 @@ class Planner:
         self._with_secrets.add(name)
         return name, self._preview(self._hosts[name], wanted)
 
-    def _preview(self, host: RemoteHost, wanted: SourceOptions) -> RecoverPlan:
+    def _preview(self, host: RemoteHost, wanted: SourceOptions) -> Preview:
         seen = tuple(state.line for name, state in self._states.items() if name != host.name and state.line is not None)
         accounted_for = self._plan_of({}).accounted_for
         elsewhere = self._sources.seen_from(host.name)

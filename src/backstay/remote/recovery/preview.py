@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 from contextlib import contextmanager
 from pathlib import Path
+from typing import NamedTuple
 
 from backstay import errors
 from backstay.backup.companions.collect import collect
@@ -20,12 +21,19 @@ from backstay.recover.first_member import Vote, missing_votes
 from backstay.recover.host import new_host
 from backstay.recover.host.eligibility import external_etcd
 from backstay.recover.sources.choice import OtherHostSources
+from backstay.recover.sources.source_options import SourceOptions
 from backstay.recover.standby import later_than
 from backstay.remote.recovery.api_servers import ApiServerHost, find_api_components
-from backstay.remote.recovery.plan import SourceOptions
 from backstay.remote.recovery.request import Request, ThisHost
 from backstay.remote.session import Session
 from backstay.repository.points.companions import CompanionFile
+
+
+class Preview(NamedTuple):
+    """The plan of the first host, and the options that choose exactly its source."""
+
+    plan: RecoverPlan
+    source: SourceOptions
 
 
 def preview_bootstrap(
@@ -35,11 +43,11 @@ def preview_bootstrap(
     elsewhere: OtherHostSources,
     seen: tuple[Survivor, ...],
     accounted_for: tuple[str, ...],
-) -> RecoverPlan:
+) -> Preview:
     """The plan as it will be when the hosts in `seen` have stopped. Raises as `recover` does on one host."""
     with planned_bootstrap(session, request, source, elsewhere, seen, is_preview=True) as (facts, plan):
         refuse_missing_members(facts, accounted_for)
-        return plan
+        return Preview(plan, facts.choice.options)
 
 
 def preview_host(

@@ -14,8 +14,9 @@ from backstay.recover import Recovery, RecoveryTools, gather_host
 from backstay.recover.host.facts import HostFacts, files_of
 from backstay.recover.host.new_host import FilesOfNewHost
 from backstay.recover.sources.choice import NO_OTHER_HOSTS, OtherHostSources
+from backstay.recover.sources.source_options import SourceOptions
 from backstay.remote.login import Login
-from backstay.remote.recovery.plan import BEST_SOURCE, SourceOptions
+from backstay.remote.recovery.plan import BEST_SOURCE
 from backstay.remote.session import Session
 from backstay.resolve.clusters import given_credentials
 from backstay.resolve.login import with_configured_login
@@ -56,7 +57,12 @@ class ThisHost:
         self._session, self._request = session, request
         self.progress = session.watch()
         tools = RecoveryTools(
-            session.host, session.disk, session.clock, self.progress, skip_preflight=request.skip_preflight
+            session.host,
+            session.disk,
+            session.clock,
+            self.progress,
+            skip_preflight=request.skip_preflight,
+            has_driver=True,
         )
         self.stopped = Recovery(tools).stopped()
         self.sources = self._sources()

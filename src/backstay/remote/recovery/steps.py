@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from typing import TypeVar
 
 from backstay import errors
+from backstay.errors.suggest import advice
 from backstay.recover import (
     JoinPlan,
     JoinReport,
@@ -140,7 +141,7 @@ def check_rollback(session: Session, request: Request, gone: tuple[str, ...], ab
         if later := [name_of(member) for member in members if member.name and member.name not in stopping]:
             raise errors.ROLLBACK_REFUSED.error(
                 f"{', '.join(later)} joined the cluster after this recovery, and would keep the recovered data",
-                next_step="remove each of these members first: `sudo backstay recover --leave NAME`",
+                next_step=advice("remove each of these members first: `sudo backstay recover --leave NAME`"),
             )
 
 
@@ -196,5 +197,5 @@ def _overtaken(other: RecoveryJournal) -> errors.BackstayError:
     return errors.RECOVERY_OVERTAKEN.error(
         f"somebody has begun another recovery on this host since: {other.plan.id}",
         where=str(other.path),
-        next_step="undo it with `sudo backstay recover --rollback`, or go on host by host",
+        next_step=advice("undo it with `sudo backstay recover --rollback`, or go on host by host"),
     )

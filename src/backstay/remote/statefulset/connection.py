@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import re
 import shutil
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
@@ -16,14 +15,13 @@ from backstay import errors
 from backstay.cluster.etcd_binary import version_numbers
 from backstay.deploy.service_pod import BACKUPS
 from backstay.errors import BackstayError
-from backstay.errors.suggest import READ_ONLY, Command, fragment, options, suggest
+from backstay.errors.suggest import READ_ONLY, Command, advice, fragment, options, suggest
 from backstay.etcd.connection_options import Endpoint
 from backstay.host.pod import PodRequest
 from backstay.kube.api_server.client import ApiServer
 from backstay.kube.api_server.kubeconfig import read_access
 from backstay.kube.safe_access import mapping, mappings, text
 from backstay.kube.values import JsonObject
-from backstay.recover.step_errors import without_resume_advice
 from backstay.remote.hosts import Hosts
 from backstay.remote.ssh import Caller, RemoteHost
 from backstay.remote.statefulset.backups import BackupCronJob, find_cronjob
@@ -38,7 +36,6 @@ _SIDECARS_SINCE = (1, 29)
 _SELECTED_NODE = "volume.kubernetes.io/selected-node"
 _HOPELESS = ("ImagePullBackOff", "InvalidImageName", "CrashLoopBackOff")
 _USE_A_FILE = "To use one, restore it to a file on this machine, and name that file with --from"
-_COMMAND_ON_HOST = re.compile(r"(?:sudo )?(backstay (?:doctor|recover))\b(?! --statefulset)")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -62,10 +59,6 @@ class Target:
         image = options("--image", filter(None, [self.image]))
         return fragment("--statefulset {}{}{}", self.reference, self.cluster_options, image)
 
-    def adapt(self, advice: str) -> str:
-        """`advice` for a host, with the commands for this StatefulSet."""
-        return _COMMAND_ON_HOST.sub(lambda found: f"{found[1]} {self.option}", advice)
-
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Volumes:
@@ -81,18 +74,16 @@ class Volumes:
 
 
 class _JobSession(RemoteHost):
-    def __init__(self, name: str, command: Sequence[str], caller: Caller, target: Target, control: PodControl) -> None:
-        self._target, self._control = target, control
+    def __init__(self, name: str, command: Sequence[str], caller: Caller, control: PodControl) -> None:
+        self._control = control
         super().__init__(name, command, caller)
 
     def _carry_out(self, request: str) -> None:
         actions = {PodRequest.STOP: self._control.stop, PodRequest.START: self._control.start}
         actions[PodRequest(request)](self.name)
 
-    def _error_of(self, fields: Mapping[str, str]) -> BackstayError:
-        problem = super()._error_of(fields)
-        problem.next_step = self._target.adapt(without_resume_advice(fields["next_step"]))
-        return problem
+    def _located(self, kind: errors.ErrorKind, step: str) -> str:
+        return step  # the commands of a pod are typed on this machine
 
     def _unreachable(self, what: str) -> BackstayError:
         problem = super()._unreachable(what)
@@ -181,7 +172,7 @@ class _Connector:
             "backstay",
             "--remote-session",
         ]
-        session = self._cleanup.enter_context(_JobSession(name, command, self._caller, self._target, self._control))
+        session = self._cleanup.enter_context(_JobSession(name, command, self._caller, self._control))
         self._states[name] = session.call(enter_pod, self._describe(name))
         self._control.nodes[name] = text(pod, "spec", "nodeName")
         if self._states[name].is_held:
@@ -195,7 +186,7 @@ class _Connector:
                 raise errors.LAYOUT_UNSUPPORTED.error(
                     f"no Job can mount the claim {claim} beside {name}",
                     why="its access mode is ReadWriteOncePod",
-                    next_step="restore each volume by hand, with `backstay restore REPO --to DIR/`",
+                    next_step=advice("restore each volume by hand, with `backstay restore REPO --to DIR/`"),
                 )
             if not modes:
                 raise errors.HOST_UNREACHABLE.error(
@@ -267,6 +258,7 @@ class _Connector:
         endpoints = self._job.cronjob.endpoints if self._job.cronjob else ()
         return PodDescription(
             name=name,
+            statefulset=self._target.option,
             address=f"{name}.{text(self._set.manifest, 'spec', 'serviceName')}.{self._set.namespace}.svc",
             image=etcd["image"],
             words=words_of(etcd),

@@ -13,7 +13,7 @@ from backstay.doctor.repairs.executor import Executor, Verdict
 from backstay.doctor.repairs.steps import Machine
 from backstay.doctor.subjects import data, disk, installation, members, process, quorum, quota, releases, tls
 from backstay.errors.findings import Severity
-from backstay.errors.suggest import OWN, READ_ONLY, Command, suggest
+from backstay.errors.suggest import OWN, READ_ONLY, Command, fragment, suggest
 from backstay.kube.safe_access import mapping, text
 from backstay.recover.bootstrap.old_cluster import FIRST_REVISION
 from backstay.recover.states import State
@@ -83,9 +83,8 @@ def diagnose_statefulset(volumes: Volumes, checks: Sequence[str], login: Login) 
     recover = suggest(OWN, "backstay recover {}", volumes.target.option)
     if option := _option_to_finish(volumes):
         cause = installation.recovery_open.cause
-        return answer(
-            cause=cause, sentence="A recovery is not finished", next_command=recover + option, severity=Severity.ERROR
-        )
+        finish = fragment("{}{}", recover, option)
+        return answer(cause=cause, sentence="A recovery is not finished", next_command=finish, severity=Severity.ERROR)
     if split := describe_split(rows):
         return answer(cause=members.two_clusters.cause, sentence=split, next_command=recover, severity=Severity.ERROR)
     if first.cause == NONE and volumes.cronjob and all(row.revision == FIRST_REVISION for row in rows):
@@ -162,7 +161,7 @@ def _for_pod(row: HostDiagnosis, volumes: Volumes) -> HostDiagnosis:
         row = replace(row, decision="", next_command=suggest(OWN, "backstay recover {}", target.option))
     elif row.cause == quota.exceeded.cause:
         fix = "" if row.decision else suggest(OWN, "backstay doctor {} --fix", target.option)
-        row = replace(row, decision=target.adapt(row.decision), next_command=fix)
+        row = replace(row, next_command=fix)
     elif row.cause == process.credentials_refused.cause:
         login = suggest(OWN, "backstay doctor {} --user root", target.option)
         row = replace(
@@ -171,13 +170,7 @@ def _for_pod(row: HostDiagnosis, volumes: Volumes) -> HostDiagnosis:
     elif row.cause != NONE:
         row = _with_look(row, volumes)
     remedy = row.decision or f"run `{row.next_command}`"
-    findings = (
-        replace(
-            found,
-            remedy=remedy if found.severity is Severity.ERROR else target.adapt(found.remedy).replace("sudo ", ""),
-        )
-        for found in row.findings
-    )
+    findings = (replace(found, remedy=remedy) if found.severity is Severity.ERROR else found for found in row.findings)
     return replace(row, findings=tuple(findings))
 
 

@@ -8,9 +8,10 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.recover import JoinReport
+from backstay.recover.sources.source_options import SourceOptions
 from backstay.recover.states import State
 from backstay.remote.recovery.driver import Driver
-from backstay.remote.recovery.plan import Action, ClusterPlan, SourceOptions
+from backstay.remote.recovery.plan import Action, ClusterPlan
 from backstay.remote.recovery.request import Request
 from backstay.remote.ssh import RemoteHost
 from backstay.remote.statefulset.backups import start_backup

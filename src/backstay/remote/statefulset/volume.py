@@ -11,6 +11,7 @@ from pathlib import Path, PurePosixPath
 
 from backstay import errors
 from backstay.durable import translated
+from backstay.errors.known_values import Shell, typed_in
 from backstay.host.control_plane import is_locked
 from backstay.host.discovery import Installation, command_lines, discover, etcd_flags
 from backstay.host.discovery.statefulset_pod import FILE, PodSettings
@@ -30,9 +31,13 @@ _REACH_SECONDS = 45.0
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PodDescription:
-    """What the variables of the Job do not say. `volumes` are the mount points of the pod's own claims."""
+    """What the variables of the Job do not say. `volumes` are the mount points of the pod's own claims.
+
+    `statefulset` has the options with which the administrator has named the StatefulSet.
+    """
 
     name: str
+    statefulset: str
     address: str
     image: str
     words: tuple[str, ...]
@@ -52,6 +57,7 @@ class VolumeState:
 def enter_pod(session: Session, pod: PodDescription) -> VolumeState:
     """The first call of a session. Raises `LAYOUT_UNSUPPORTED` and `HOST_UNREACHABLE`."""
     host = session.host
+    session.until_exit.enter_context(typed_in(Shell(uses_sudo=False, statefulset=pod.statefulset)))
     session.until_exit.enter_context(hold_open(host.root))
     flags = _flags(pod, {**session.environment, "HOSTNAME": pod.name})
     settings = PodSettings(address=pod.address, image=pod.image, flags=flags, aliases=pod.aliases)

@@ -20,6 +20,7 @@ from pathlib import Path
 from backstay import errors
 from backstay.errors import FormatError, findings
 from backstay.errors.findings import Finding, Severity
+from backstay.errors.suggest import advice
 from backstay.formats import bbolt, schema, wal
 from backstay.formats.bbolt import Database
 from backstay.formats.raft import EntryType, LogEntry
@@ -48,7 +49,7 @@ LOG_ENTRY_UNUSABLE = findings.declare(
     "backstay cannot apply an entry of the write-ahead log: the entry cannot be decoded, has an unknown request, or needs a "
     "record that the database does not have. etcd panics on such an entry. Later entries were not read.",
     "do not delete the directory. If most members still work, run `sudo backstay recover --join URL` with the client URL of "
-    "one of them. Otherwise restore the newest undamaged snapshot into a new directory; `backstay snapshot verify FILE` shows "
+    "one of them. Otherwise restore the newest undamaged snapshot into a new directory; `backstay snapshot verify BACKUP` shows "
     "whether a snapshot is damaged",
 )
 PASSWORD_LOST = findings.declare(
@@ -99,9 +100,9 @@ def open_directory(
                 else f"`{path}` has no database, and its log does not have all the data",
                 where=str(path),
                 why=mismatch,
-                next_step=(NEXT_STEP_IF_FOREIGN if foreign else "")
+                next_step=(advice(NEXT_STEP_IF_FOREIGN) if foreign else "")
                 if file is not None
-                else "restore the newest undamaged snapshot into a new directory; `backstay snapshot verify FILE` shows whether "
+                else "restore the newest undamaged snapshot into a new directory; `backstay snapshot verify BACKUP` shows whether "
                 "a snapshot is damaged",
             )
         if file is None:

@@ -13,7 +13,7 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
-from backstay.errors.suggest import OWN, Word, suggest
+from backstay.errors.suggest import OWN, Word, fragment, suggest
 
 HEAD_BYTES = 512
 """How many bytes of a file are needed to recognise it. The signature of a tar archive begins at byte 257."""
@@ -53,12 +53,12 @@ _INCREMENT = re.compile(r"Incr-\d+-\d+-\d+")
 _OTHERS: tuple[tuple[re.Pattern[bytes], str, str], ...] = tuple(
     (re.compile(pattern, re.DOTALL), what, step)
     for pattern, what, step in (
-        (rb"7z\xbc\xaf\x27\x1c", "a 7-Zip archive", "unpack it with `7z x FILE`, and specify the unpacked file"),
-        (rb"Rar!\x1a\x07", "a RAR archive", "unpack it with `unrar x FILE`, and specify the unpacked file"),
-        (rb"\x04\x22\x4d\x18", "compressed with lz4", "unpack it with `lz4 -d FILE`, and specify the unpacked file"),
-        (rb"\x89LZO\x00", "compressed with lzop", "unpack it with `lzop -d FILE`, and specify the unpacked file"),
-        (rb"LZIP", "compressed with lzip", "unpack it with `lzip -d FILE`, and specify the unpacked file"),
-        (rb"\x1f\x9d", "compressed with compress", "unpack it with `uncompress FILE`, and specify the unpacked file"),
+        (rb"7z\xbc\xaf\x27\x1c", "a 7-Zip archive", "unpack it with `7z x {}`, and specify the unpacked file"),
+        (rb"Rar!\x1a\x07", "a RAR archive", "unpack it with `unrar x {}`, and specify the unpacked file"),
+        (rb"\x04\x22\x4d\x18", "compressed with lz4", "unpack it with `lz4 -d {}`, and specify the unpacked file"),
+        (rb"\x89LZO\x00", "compressed with lzop", "unpack it with `lzop -d {}`, and specify the unpacked file"),
+        (rb"LZIP", "compressed with lzip", "unpack it with `lzip -d {}`, and specify the unpacked file"),
+        (rb"\x1f\x9d", "compressed with compress", "unpack it with `uncompress {}`, and specify the unpacked file"),
         (rb"\xff\x06\x00\x00sNaPpY", "compressed with snappy", "unpack it, and specify the unpacked file"),
         (rb"Salted__", "encrypted with openssl", "decrypt it with `openssl enc -d`, and specify the decrypted file"),
         (rb"\$ANSIBLE_VAULT;", "encrypted with ansible-vault", "decrypt it with `ansible-vault decrypt`"),
@@ -129,8 +129,9 @@ def is_increment(name: str) -> bool:
     return _INCREMENT.match(name) is not None
 
 
-def described(head: bytes, name: str) -> tuple[str, str]:
+def described(head: bytes, path: Path) -> tuple[str, str]:
     """The kind of a file that is not a database, and the next step for the user; both are empty if the kind is unknown."""
+    name = path.name
     if is_increment(name):
         return (
             "an incremental backup of etcd-backup-restore, which contains only the events since a full snapshot",
@@ -143,7 +144,7 @@ def described(head: bytes, name: str) -> tuple[str, str]:
         )
     for pattern, what, step in _OTHERS:
         if pattern.match(head):
-            return what, step
+            return what, step.format(fragment("{}", path))
     if head and _is_text(head):
         return "text", ""
     return "", ""

@@ -95,7 +95,7 @@ def snapshot_of(folder: Path) -> Path:
 def _judged(head: bytes, name: str) -> tuple[bool | None, str]:
     if is_database(head):
         return True, ""
-    what, _ = described(head, name)
+    what, _ = described(head, Path(name))
     return (False, what) if what else (None, "")
 
 

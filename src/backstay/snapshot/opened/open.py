@@ -15,7 +15,6 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.errors import FormatError
-from backstay.errors.suggest import fragment
 from backstay.formats import schema
 from backstay.formats.bbolt import open_database
 from backstay.snapshot.opened.file_type import HEAD_BYTES, described, is_increment, packing
@@ -93,7 +92,7 @@ def open_file(path: Path, *, refuse_in_use: bool = False, unpacking: Unpacking |
         try:
             store = OpenedStore(path, open_database(file.buffer), [file], place=Path(f"/dev/fd/{file.descriptor}"))
         except FormatError as problem:
-            if described(head, path.name)[0]:
+            if described(head, path)[0]:
                 raise _no_snapshot(path, head) from problem
             raise FormatError(problem.what, offset=problem.offset, where=str(path), why=problem.why) from problem
         opened.pop_all()
@@ -117,9 +116,9 @@ def unpacked_file(file: MappedFile, unpacking: Unpacking) -> MappedFile:
 
 
 def _no_snapshot(path: Path, head: bytes) -> errors.NoSnapshot:
-    what, next_step = described(head, path.name)
+    what, next_step = described(head, path)
     return errors.NoSnapshot(
         f"`{path.name}` is not a snapshot: it is {what}",
         where=str(path),
-        next_step=next_step.replace("FILE", fragment("{}", path)),
+        next_step=next_step,
     )

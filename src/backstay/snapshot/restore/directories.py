@@ -24,6 +24,7 @@ from backstay.durable import (
     translated,
 )
 from backstay.errors import BackstayError
+from backstay.errors.suggest import advice
 from backstay.snapshot.restore.plan import Target
 from backstay.snapshot.restore.wal import LOG_NAME
 
@@ -52,7 +53,7 @@ def refuse_occupied_targets(targets: tuple[Target, ...], parent: Path | None) ->
                 refuse_occupied(path)
         except (BackstayError, OSError) as problem:
             what = f'{flag} "{path}" ' + ("exists" if flag == "wal-dir" else "not empty or could not be read")
-            step = _BESIDE if os.path.isdir(path / "member") else ""
+            step = advice(_BESIDE) if os.path.isdir(path / "member") else ""
             raise errors.TARGET_EXISTS.error(what, where=str(path), why=str(problem), next_step=step) from problem
 
 

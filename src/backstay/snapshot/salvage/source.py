@@ -14,7 +14,6 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.errors import FormatError
-from backstay.errors.suggest import fragment
 from backstay.formats.bbolt import Buffer, Database
 from backstay.formats.bbolt.damaged_file import open_remains
 from backstay.formats.wal import Segment
@@ -65,12 +64,12 @@ def open_damaged(path: Path, unpacking: Unpacking) -> Iterator[DamagedStore]:
         try:
             database = open_remains(file.buffer)
         except FormatError as problem:
-            what, next_step = described(head, path.name)
+            what, next_step = described(head, path)
             raise errors.NoSnapshot(
                 f"`{path.name}` contains no part of a database" + (f": it is {what}" if what else ""),
                 where=str(path),
                 why=problem.why or problem.what,
-                next_step=next_step.replace("FILE", fragment("{}", path)),
+                next_step=next_step,
             ) from problem
         directory = data_directory_of(path)
         notes = [] if directory is None else [f"only the database was read: specify {directory} to use its log too"]

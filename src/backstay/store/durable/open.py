@@ -23,7 +23,7 @@ from backstay import errors
 from backstay.durable import translated
 from backstay.errors import FormatError
 from backstay.errors.findings import Finding, Severity
-from backstay.errors.suggest import OWN, options, suggest
+from backstay.errors.suggest import OWN, advice, options, suggest
 from backstay.formats.bbolt import Database
 from backstay.formats.data_directory import DATABASE, FIRST_SEGMENT, MEMBER, SNAP, WAL
 from backstay.formats.encryption_metadata import name_of
@@ -184,7 +184,8 @@ def _read(directory: Path, opened: contextlib.ExitStack) -> tuple[Database, Stor
     with _errors_name(path):
         state = load_state(database)
     if log.entries and (why := why_foreign(state, log)):
-        raise _mismatch(directory, why, NEXT_STEP_IF_FOREIGN)
+        with known(directory=str(directory)):
+            raise _mismatch(directory, why, advice(NEXT_STEP_IF_FOREIGN))
     release_pages(database.buffer)
     replay(state, log.entries, wal_dir)
     return database, state, log
@@ -207,8 +208,10 @@ def _refuse_lost_log(directory: Path) -> None:
             f"the write-ahead log of `{directory}` is missing",
             where=str(wal_dir),
             why="the directory contains no .wal files" if wal_dir.is_dir() else "the directory does not exist",
-            next_step="copy the .wal files back if you still have them, "
-            "or restore a snapshot: `backstay snapshot restore FILE --data-dir NEW/`",
+            next_step=advice(
+                "copy the .wal files back if you still have them, "
+                "or restore a snapshot: `backstay snapshot restore FILE --data-dir NEW/`"
+            ),
         )
 
 
@@ -227,7 +230,7 @@ def _refuse_lost_database(member: Path) -> None:
             f"the database of `{member.parent}` is missing",
             where=str(path),
             why="the write-ahead log lacks the oldest changes, so backstay cannot rebuild the database from it",
-            next_step="restore a snapshot: `backstay snapshot restore FILE --data-dir NEW/`",
+            next_step=advice("restore a snapshot: `backstay snapshot restore FILE --data-dir NEW/`"),
         )
 
 

@@ -26,6 +26,7 @@ from backstay.cli.options.statefulset import statefulset_options
 from backstay.cli.output.result import show_text
 from backstay.cluster.etcd_search import find_etcd_on
 from backstay.durable import LocalDisk
+from backstay.errors.suggest import advice
 from backstay.host import LocalHost
 from backstay.host.discovery import discover
 from backstay.recover import JoinOptions, RecoverOptions, Recovery, RecoveryTools, gather_host, look, parse_survivor
@@ -297,8 +298,10 @@ def command(
             call.show({"survivor": str(seen_here)}, lambda: str(seen_here))
             if seen_here.state == RUNNING:
                 call.reporting.note(
-                    "backstay could not check the data of this host, because etcd is running; `sudo backstay recover --stand-by` "
-                    "stops the control plane of this host, and checks the data"
+                    advice(
+                        "backstay could not check the data of this host, because etcd is running; "
+                        "`sudo backstay recover --stand-by` stops the control plane of this host, and checks the data"
+                    )
                 )
         elif stand_by or leave_name:
             conversation.stand_by(data_dir, leave_name or "", whom or "", answers)

@@ -23,10 +23,11 @@ from backstay.cli.options.hosts import caller_of, connected_hosts, refuse_other_
 from backstay.crypto.key_services import IDENTITY_WORD
 from backstay.deploy.environment import storage_variables
 from backstay.errors.suggest import fragment
+from backstay.recover.sources.source_options import SourceOptions
 from backstay.remote.hosts import Hosts
 from backstay.remote.login import Login
 from backstay.remote.recovery.driver import Driver
-from backstay.remote.recovery.plan import ClusterPlan, SourceOptions
+from backstay.remote.recovery.plan import ClusterPlan
 from backstay.remote.recovery.planner import Planner
 from backstay.remote.recovery.request import Request
 from backstay.remote.statefulset.connection import Target, connect

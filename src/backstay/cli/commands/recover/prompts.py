@@ -19,6 +19,7 @@ from backstay.cli.hangup import outliving_the_terminal
 from backstay.cli.output.result import show_text
 from backstay.cli.output.tables import printable
 from backstay.durable import LocalDisk
+from backstay.errors.suggest import advice
 from backstay.etcd.connection_options import NO_CREDENTIALS, Credentials
 from backstay.host import LocalHost
 from backstay.recover import (
@@ -209,7 +210,8 @@ class Conversation:
             self.call.reporting.note(f"{report.next_hosts[0]} can join now: {report.next_command}")
         backup = back_up_recovered(self.sources, self.host, self.call.reporting)
         failed = (
-            f"a new backup has failed, so repeat it with `sudo backstay run --now`: {why}" for why in backup.problems
+            advice("a new backup has failed, so repeat it with `sudo backstay run --now`: {}", why)
+            for why in backup.problems
         )
         notes = (*report.notes, *failed)
         if isinstance(report, JoinReport):

@@ -1,0 +1,97 @@
+"""The values that suggested commands get without being told: what the running command works on, and how it was started.
+
+Code that finds a damaged object does not know under which name the user has given the repository. The caller that does says so:
+
+    with known(repository="near"):
+        verify(repository)          # its errors and findings suggest `backstay repair near`
+
+A new thread knows nothing, unless its function is wrapped in `with_known_values`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
+from typing import NamedTuple, ParamSpec, TypedDict, TypeVar, Unpack
+
+Arguments = ParamSpec("Arguments")
+Result = TypeVar("Result")
+
+
+class Subjects(TypedDict, total=False):
+    """What the work is about, as the user would type it. An empty value means that there are several."""
+
+    cluster: str
+    repository: str
+    source: str
+    """Whatever `backstay keys` can read."""
+    file: str
+    """A snapshot that is read."""
+    directory: str
+    """A data directory that is read."""
+    certificates: str
+    """The directory of `pki`."""
+    local_cluster: str
+    """The directory of `cluster up`."""
+    download: tuple[str, str]
+    """A temporary copy of a file in a bucket, and the address of that file."""
+
+
+class Shell(NamedTuple):
+    """Where a command is typed, and the options that it needs there to mean what the running command means."""
+
+    program: str = "backstay"
+    uses_sudo: bool = True
+    config: str = ""
+    state_directory: str = ""
+    statefulset: str = ""
+    """For advice from a pod: the options with which `doctor` and `recover` reach it, already quoted."""
+
+
+_subjects: ContextVar[tuple[Subjects, ...]] = ContextVar("subjects", default=())
+_shell: ContextVar[Shell | None] = ContextVar("shell", default=None)
+
+
+def known_subjects() -> Subjects:
+    """The subjects of all `known` blocks around the caller. The innermost block wins."""
+    merged: Subjects = {}
+    for subjects in _subjects.get():
+        merged |= subjects
+    return merged
+
+
+def current_shell() -> Shell:
+    """The shell of the innermost `typed_in` block."""
+    return _shell.get() or Shell()
+
+
+@contextmanager
+def known(**subjects: Unpack[Subjects]) -> Iterator[None]:
+    """Commands that are suggested in this block name these subjects. Blocks may end in any order, and in another thread."""
+    _subjects.set((*filter(None, _subjects.get()), subjects))
+    try:
+        yield
+    finally:
+        subjects.clear()  # type: ignore[attr-defined]  # every key is optional
+
+
+@contextmanager
+def typed_in(shell: Shell) -> Iterator[None]:
+    """Commands that are suggested in this block are written for `shell`."""
+    token = _shell.set(shell)
+    try:
+        yield
+    finally:
+        _shell.reset(token)
+
+
+def with_known_values(function: Callable[Arguments, Result]) -> Callable[Arguments, Result]:
+    """`function` for another thread, where it knows what the caller knows now."""
+    subjects, shell = known_subjects(), current_shell()
+
+    def call(*arguments: Arguments.args, **keywords: Arguments.kwargs) -> Result:
+        with known(**subjects), typed_in(shell):
+            return function(*arguments, **keywords)
+
+    return call

@@ -1,0 +1,28 @@
+"""The options of `recover` that choose one source. Journals of --hosts store them, so a new field needs a default."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+
+from backstay.errors.suggest import Command, fragment, options
+
+
+@dataclass(frozen=True, slots=True)
+class SourceOptions:
+    """The values of --from, --at and --roll-forward."""
+
+    text: str = ""
+    at: str = ""
+    rolls_forward: bool = False
+
+    @property
+    def typed(self) -> Command:
+        """As a person types them; empty if no source is named."""
+        if not self.text:
+            return Command("")
+        at = options("--at", [self.at] if self.at else [])
+        return fragment("--from {}{}{}", self.text, at, Command(" --roll-forward" if self.rolls_forward else ""))
+
+    def on(self, host: str) -> Command:
+        """As a person types them together with --hosts."""
+        return replace(self, text=f"{host}:{self.text}").typed
