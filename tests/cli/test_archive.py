@@ -60,7 +60,7 @@ def test_verify_and_list_name_a_missing_file_of_the_archive(cli: ArchiveCli) -> 
     assert status == 4
     for said in (text, cli("list")[1], cli("list", "--archive")[1]):
         assert missing.rpartition("-")[2] in said
-        assert "run `backstay backup REPO`" in said
+        assert "run `backstay backup " in said
 
 
 def test_a_restore_without_a_time_returns_and_describes_the_newest_state(cli: ArchiveCli, tmp_path: Path) -> None:

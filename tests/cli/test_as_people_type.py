@@ -228,9 +228,9 @@ def test_a_passphrase_that_is_missing_is_named_and_docker_may_keep_its_quotes(us
 def test_a_host_that_lost_its_state_gets_a_new_key_by_the_printed_command(user: UserSession) -> None:
     (user.root / "state").rename(user.root / "lost")
     said = user.type("backup", "near", "--from", "backup.db", "--cluster", "shop", status=7)[1]
-    assert "`backstay admit REPO --root-key KIT`" in said
+    assert "`backstay admit near --root-key KIT`" in said
     assert (
-        "if that key is lost and not yet revoked, run `backstay revoke REPO"
+        "if that key is lost and not yet revoked, run `backstay revoke near"
         in user.type("admit", "near", "--root-key", "kit.txt")[1]
     )
     user.type("backup", "near", "--from", "backup.db", "--cluster", "shop")

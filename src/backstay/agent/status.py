@@ -16,19 +16,26 @@ from backstay.agent.destination import POINTS_DISPUTED, CopyState, Verified
 from backstay.agent.objectives import OVERDUE_AFTER, Promised
 from backstay.errors import ExitStatus
 from backstay.errors.findings import Finding, Severity, declare
+from backstay.errors.known_values import known
+from backstay.errors.suggest import advice
 from backstay.policy.schedule import Run
 from backstay.policy.three_two_one import CopyStorage, missing
 from backstay.repository.points.name_conflicts import NAME_SHARED
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.text.values import span_text
 
-_LET_MAINTAIN = (
-    "add the line `maintain = true` below [clusters.NAME] in backstay.toml. Then `backstay run` makes drills, and "
+_ADD_MAINTAIN = (
+    "add the line `maintain = true` below [clusters.{}] in backstay.toml. Then `backstay run` makes drills, and "
     "deletes expired backups. Or let another host do both. On that host, run `backstay admit REPO --maintainer --root-key KIT`, "
     "and then `backstay run --identity FILE`, where FILE has the private key of the backups"
 )
+_LET_MAINTAIN = _ADD_MAINTAIN.format("NAME")
 _ASK_RUN = (
     "run `backstay run --now` on the host that makes the backups: it tests and deletes, or prints why it does not"
+)
+REVOKE_SILENT = (
+    "check that host and its timer; if it is gone for good, run `backstay revoke REPO {} --root-key KIT` for each "
+    "repository"
 )
 
 RPO_BREACHED = declare(
@@ -148,7 +155,7 @@ HOST_SILENT = declare(
     "host-silent",
     Severity.WARNING,
     "A host that took turns with this one no longer runs backstay. The other hosts make its backups.",
-    "check that host and its timer; if it is gone for good, run `backstay revoke REPO HOST --root-key KIT` for each repository",
+    REVOKE_SILENT.format("HOST"),
 )
 TROUBLE_OPEN = declare(
     "trouble-open",
@@ -193,6 +200,7 @@ _STATUSES = (
     (NOTHING_SAVED.code, ExitStatus.NOT_RESTORABLE),
 )
 """The exit status of each finding, the worst first."""
+_REPOSITORY = "repository"
 ENOUGH_COPIES = 2
 """With this many up-to-date copies, no single failure loses the backups."""
 
@@ -290,18 +298,24 @@ def judge(
     next_start: datetime | None = None,
 ) -> ClusterStatus:
     """Compare the state of `copies` with the promise."""
+    first = next((copy.name for copy in copies if copy.form == _REPOSITORY), "")
+    with known(cluster=cluster, repository=first):
+        return _judge(cluster, promised, copies, now, next_start)
+
+
+def _judge(
+    cluster: str, promised: Promised | None, copies: Sequence[CopyStatus], now: datetime, next_start: datetime | None
+) -> ClusterStatus:
     found = [finding for copy in copies if copy.state is not None for finding in copy.state.breaks]
     newest = _newest(copies)
     for copy in copies:
-        found += _copy_findings(copy, promised, newest, now)
-        found += [_attempts_finding(copy.name, copy.attempts)] if copy.attempts is not None else []
+        with known(repository=copy.name if copy.form == _REPOSITORY else ""):
+            found += _copy_findings(copy, promised, newest, now)
+        found += [_attempts_finding(copy, copy.attempts)] if copy.attempts is not None else []
     if newest is None and any(copy_status.state is not None for copy_status in copies):
-        found.append(
-            NOTHING_SAVED.at(
-                cluster,
-                f"repositories that could be read: {sum(copy_status.state is not None for copy_status in copies)}",
-            )
-        )
+        read = [copy.name for copy in copies if copy.state is not None]
+        where = "yet" if len(read) == len(copies) else f"in {' or '.join(read)}"
+        found.append(NOTHING_SAVED.at(cluster, f"there is no backup {where}"))
     wanted: tuple[str, ...] = ()
     if promised is not None:
         status = ClusterStatus(
@@ -330,16 +344,19 @@ def judge(
     )
 
 
-def _attempts_finding(name: str, attempts: FailedAttempts) -> Finding:
+def _attempts_finding(copy: CopyStatus, attempts: FailedAttempts) -> Finding:
     kind = errors.catalogue().get(attempts.code)
     evidence = f"the last backup failed at {attempts.time:%Y-%m-%d %H:%M} UTC with the error {attempts.code}"
     if attempts.count > 1:
         evidence = f"{evidence}; at least {attempts.count} attempts in a row have failed"
-    return ATTEMPT_FAILED.at(
-        name,
-        evidence,
-        remedy="" if kind is None else f"run `backstay run --now` to try again and see the details. {kind.meaning}",
-    )
+    again = "run `backstay run --now --cluster NAME` to try again and see the details. {}"
+    remedy = _absence_remedy(copy) or ("" if kind is None else advice(again, kind.meaning))
+    return ATTEMPT_FAILED.at(copy.name, evidence, remedy=remedy)
+
+
+def _absence_remedy(copy: CopyStatus) -> str:
+    """What to do about a repository that is not at its location, such as mounting it; empty for any other state."""
+    return copy.failure.next_step if isinstance(copy.failure, errors.RepositoryMissing | errors.StorageAbsent) else ""
 
 
 def _as_note_if(finding: Finding, *, is_advice: bool) -> Finding:
@@ -372,7 +389,9 @@ def _copy_findings(
 ) -> list[Finding]:
     if copy.failure is not None:
         tampered = copy.failure.kind.exit_status in (ExitStatus.TAMPERED, ExitStatus.VERIFICATION_FAILED)
-        return [(COPY_TAMPERED if tampered else COPY_UNREACHABLE).at(copy.name, str(copy.failure))]
+        if tampered:
+            return [COPY_TAMPERED.at(copy.name, str(copy.failure))]
+        return [COPY_UNREACHABLE.at(copy.name, str(copy.failure), remedy=_absence_remedy(copy))]
     state = copy.state
     found = list[Finding]()
     assert state is not None
@@ -418,7 +437,7 @@ def _copy_findings(
             else f"the newest backup is {span_text(newest - state.newest)} older than in another repository"
         )
         found.append(COPY_BEHIND.at(copy.name, since))
-    if promised.has_archive and copy.form == "repository":
+    if promised.has_archive and copy.form == _REPOSITORY:
         if state.archive_problem:
             found.append(ARCHIVE_FAILING.at(copy.name, state.archive_problem))
         elif state.archived is None:
@@ -465,4 +484,4 @@ def _promise_findings(status: ClusterStatus, promised: Promised) -> list[Finding
 
 def _remedy(promised: Promised) -> str:
     """What to do if nobody drills or deletes."""
-    return _ASK_RUN if promised.maintains else _LET_MAINTAIN.replace("NAME", promised.cluster)
+    return advice(_ASK_RUN) if promised.maintains else advice(_ADD_MAINTAIN, promised.cluster)

@@ -25,11 +25,12 @@ from backstay.agent.maintainer import MaintenanceReport
 from backstay.agent.objectives import Promised
 from backstay.agent.scheduled_retention import RETENTION_WAITS
 from backstay.agent.scheduler import AgentReport, CopyOutcome
-from backstay.agent.status import HOST_SILENT, RTO_BREACHED, RUN_KILLED, TROUBLE_OPEN, UNIT_FAILED
+from backstay.agent.status import HOST_SILENT, REVOKE_SILENT, RTO_BREACHED, RUN_KILLED, TROUBLE_OPEN, UNIT_FAILED
 from backstay.backup.companions.collect import LACKS
 from backstay.backup.create import SLOT_MISSING
 from backstay.blobs.capability_probe import STORE_EXPIRES_OBJECTS
 from backstay.errors.findings import Finding, Severity
+from backstay.errors.suggest import advice
 from backstay.repository.notes.turns import Heartbeat
 from backstay.repository.retention.break_holds import HISTORY_BREAK
 from backstay.retention.object_lock import NOT_LOCKED
@@ -142,10 +143,12 @@ def of_failed_run(finding: Finding, copies: Iterable[str]) -> Trouble:
 
 def of_silent_hosts(heartbeats: Iterable[Heartbeat]) -> Trouble:
     """The trouble with the hosts that have sent no heartbeat after these."""
-    return Trouble.of(
-        (HOST_SILENT.code, f"{last.host} has not run since {last.time:%Y-%m-%d %H:%M} UTC\nNext: {HOST_SILENT.remedy}")
-        for last in heartbeats
-    )
+
+    def problem(last: Heartbeat) -> tuple[str, str]:
+        remedy = advice(REVOKE_SILENT, last.host)
+        return HOST_SILENT.code, f"{last.host} has not run since {last.time:%Y-%m-%d %H:%M} UTC\nNext: {remedy}"
+
+    return Trouble.of(map(problem, heartbeats))
 
 
 def troubled_copies(state: Path, cluster: str, copies: Collection[str]) -> Collection[str]:

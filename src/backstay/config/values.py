@@ -130,15 +130,31 @@ def schedule(value: object) -> CronSchedule:
     written = text(value, expected)
     setting, _, rest = written.strip().partition(" ")
     if "=" in setting:
-        hint = f'write schedule = "{rest}" and timezone = "{setting.partition("=")[2]}"'
+        zone_name = setting.partition("=")[2]
+        hint = f'write "{rest}", and give the zone apart: timezone = "{zone_name}" in backstay.toml, or with --timezone'
         raise Wrong("the schedule contains a time zone", expected, hint)
     try:
         return CronSchedule.parse(written)
     except ValueError as problem:
-        every = interval_of(written) or (written.strip() if re.fullmatch(r" *[0-9]+ ?[mhdw] *", written) else "")
-        is_interval = every and ":" not in written
-        hint = f'write every = "{every}" instead' if is_interval else 'write "0 2 * * *" for every night at 02:00'
-        raise Wrong(f"{shown(written)} is not a schedule: {problem}", expected, hint) from None
+        raise Wrong(
+            f"{shown(written)} is not a schedule: {problem}", expected, _meant_schedule(written.strip())
+        ) from None
+
+
+def _meant_schedule(written: str) -> str:
+    """What to write instead. The hint must also fit `config init --schedule`."""
+    if clock := re.fullmatch(r"(0?[1-9]|1[0-2])(?:[:.]([0-5][0-9]))? ?([ap])\.?m\.?", written, re.IGNORECASE):
+        return f'write "{int(clock[1]) % 12 + 12 * (clock[3].lower() == "p"):02}:{clock[2] or "00"}"'
+    if clock := re.fullmatch(r"([01]?[0-9]|2[0-3])(?:[.h]?([0-5][0-9]))?", written):
+        return f'write "{int(clock[1]):02}:{clock[2] or "00"}"'
+    every = written.replace(" ", "") if re.fullmatch(r"[0-9]+ ?[mhdw]", written) else interval_of(written)
+    if not every or ":" in written:
+        return 'write "0 2 * * *" for every night at 02:00'
+    crons = {"1d": "0 2 * * *", "1w": "0 2 * * 0", "7d": "0 2 * * 0"}
+    crons |= {f"{hours}h": f"0 */{hours} * * *" for hours in (1, 2, 3, 4, 6, 8, 12)}
+    crons |= {f"{minutes}m": f"*/{minutes} * * * *" for minutes in (2, 5, 10, 15, 20, 30)}
+    interval = f'in backstay.toml, a tier can have every = "{every}" instead of a schedule'
+    return f'write "{crons[every]}"; or, {interval}' if every in crons else interval
 
 
 def zone(value: object) -> tzinfo:

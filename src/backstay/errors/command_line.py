@@ -37,8 +37,7 @@ class Interrupted(BackstayError):
         exit_status=ExitStatus.INTERRUPTED,
         side=Side.YOU,
         meaning="The command was interrupted before it had finished.",
-        next_step="run the command again. After an interrupted `recover`, continue with `backstay recover --resume`, or undo it "
-        "with `backstay recover --rollback`",
+        next_step="run the command again",
     )
 
 

@@ -11,7 +11,8 @@ class RepositoryMissing(BackstayError):
         exit_status=ExitStatus.NO_REPOSITORY,
         side=Side.YOU,
         meaning="This location has no repository of backups: the file `backstay.json` is missing.",
-        next_step="check the location, or create a repository there with `backstay init REPO --new-identity FILE`",
+        next_step="check the location; if it is on a disk or share, mount that first. Only in a new location, create a repository "
+        "with `backstay init REPO --new-identity FILE`",
     )
 
 

@@ -128,7 +128,8 @@ class StorageAbsent(BackstayError):
         exit_status=ExitStatus.STORAGE,
         side=Side.YOU,
         meaning="The directory or bucket for the backups does not exist.",
-        next_step="create the directory or bucket, mount the file system that has it, or correct the location",
+        next_step="mount the file system that has the directory, or correct the location; if it is new, create the "
+        "directory or bucket",
     )
 
 

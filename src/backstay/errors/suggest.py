@@ -128,9 +128,9 @@ class _Call(NamedTuple):
         if rest or self.name in _COMPLETE_ALONE:
             has_state = self.name.partition(" ")[0] in WITH_STATE
             if shell.config and (has_state or self.name in WITH_CONFIG) and "--config" not in self.options:
-                line += f" --config {_word(shell.config)}"
+                line += " --config " + _word(shell.config)
             if shell.state_directory and has_state and "--state-dir" not in self.options:
-                line += f" --state-dir {_word(shell.state_directory)}"
+                line += " --state-dir " + _word(shell.state_directory)
         return line
 
 
@@ -142,7 +142,7 @@ class _Remote(NamedTuple):
 
     def written(self, shell: Shell) -> str:
         line = _written(self.parts, Shell())
-        return f"ssh {_word(self.host)} {line if _PLAIN.fullmatch(line) else quoted(line)}"
+        return " ".join(("ssh", _word(self.host), line if _PLAIN.fullmatch(line) else quoted(line)))
 
 
 _Part = _Literal | _Sudo | _Call | _Remote

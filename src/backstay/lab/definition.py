@@ -113,6 +113,11 @@ class Lab:
         return (_FOLDER / self.name / f"{tools}.sh").read_text(encoding="utf-8")
 
 
+def name_of(typed: str) -> str:
+    """The name of the lab with this number in the list. Any other text is returned unchanged."""
+    return {str(number): name for number, name in enumerate(NAMES, start=1)}.get(typed, typed)
+
+
 def words_of(name: str) -> Words:
     """The texts of a lab, without loading its code. Raises `LAB_UNKNOWN`."""
     if name not in NAMES:

@@ -25,6 +25,7 @@ from backstay.config.objectives import Copy, promise_of
 from backstay.config.parser import load
 from backstay.durable import LocalDisk
 from backstay.errors.findings import Finding
+from backstay.errors.known_values import current_shell, typed_in, with_known_values
 from backstay.resolve.clusters import host_root
 from backstay.resolve.destinations import ConfiguredCopy, Wiring, promised_to, usual_tools
 from backstay.resolve.repositories import Access
@@ -50,7 +51,9 @@ def configured_statuses(
         if not chosen:
             reporter.warn(f"{file} has no cluster to check; add a section [clusters.NAME] for each cluster")
         wiring = Wiring(access=own, reporter=reporter, tools=usual_tools(own, reporter), reads_only_new=True)
-        jobs += [partial(_of_cluster, configured, promised_to(configured, scale), wiring) for configured in chosen]
+        with typed_in(current_shell()._replace(config=str(file) if access.config else "")):  # not their directory
+            of_cluster = with_known_values(_of_cluster)
+        jobs += [partial(of_cluster, configured, promised_to(configured, scale), wiring) for configured in chosen]
     if cluster and not jobs:
         raise errors.USAGE.error(
             f"none of the configuration files has a cluster called `{cluster}`",

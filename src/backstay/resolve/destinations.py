@@ -87,9 +87,14 @@ class Wiring:
                 max_key_loss=cluster.max_key_loss,
             )
 
-        def opener(location: str) -> Callable[[], AbstractContextManager[Repository]]:
+        def opener(repository: RepositoryEntry) -> Callable[[], AbstractContextManager[Repository]]:
             return lambda: opened_repository(
-                location, self.access, self.reporter, retry_policy, reads_only_new=self.reads_only_new
+                repository.location,
+                self.access,
+                self.reporter,
+                retry_policy,
+                reads_only_new=self.reads_only_new,
+                name=repository.name,
             )
 
         others = [
@@ -103,13 +108,11 @@ class Wiring:
             cluster=promise.cluster,
             retention=entry.retention(cluster.tier),
             within=promise.verified_within,
-            opened=opener(entry.location),
+            opened=opener(entry),
             state_of=self._state_of,
             tools=self.tools,
             lock=entry.lock,
-            others=tuple(opener(repository_entry.location) for repository_entry in others)
-            if entry.requires_copy
-            else (),
+            others=tuple(map(opener, others)) if entry.requires_copy else (),
             promised=promise.keep,
             has_archive=promise.has_archive,
             documents=self.documents.setdefault(entry.location, {}),

@@ -48,11 +48,21 @@ def require_mounted(location: str, consequence: str) -> None:
         )
 
 
-def explain_location(problem: errors.BackstayError, location: str) -> None:
-    """Complete the error about a location without a repository."""
+def explain_location(problem: errors.BackstayError, location: str, *, may_be_new: bool) -> None:
+    """Complete the error about a location without a repository.
+
+    An empty mount point looks like a new directory, and a repository that is created there would fill the system disk. So a new
+    one is suggested only if the location `may_be_new`: the command writes, and backstay.toml does not name the location.
+    """
     if problem.kind not in (errors.REPOSITORY_MISSING, errors.STORAGE_ABSENT):
         return
     where = parse_location(location)
+    if not may_be_new and where.scheme == "file" and _is_vacant(Path(where.path)):
+        problem.next_step = f"mount the disk or share that has `{where.path}`, or correct the location"
+    elif not may_be_new and problem.kind is errors.REPOSITORY_MISSING:
+        problem.next_step = "check the location" + (
+            "; if it is on a disk or share, mount that" if where.scheme == "file" else ""
+        )
     if where.scheme == "file" and (point := unmounted(where.path)):
         from backstay.blobs.hints import not_mounted
 
@@ -66,17 +76,18 @@ def explain_location(problem: errors.BackstayError, location: str) -> None:
 
 def explain_missing_key(problem: errors.BackstayError, tried: TriedKeys) -> None:
     """Complete the error `KEY_UNAVAILABLE`."""
-    configured = tried.configured
+    configured, mistake = tried.configured, ""
     if tried.has_passphrase and not tried.has_asked:
-        problem.why = "a passphrase was given, but only key files open this repository"
+        mistake = "a passphrase was given, but only key files open this repository"
     elif tried.has_passphrase and not tried.has_read and not tried.asks_services:
-        problem.why = "the passphrase is wrong"
+        mistake = "the passphrase is wrong"
         problem.next_step = "type the passphrase again; the recovery kit opens the repository too: --identity KIT"
     elif not tried.has_read and not tried.has_asked and given_identities(tried.identity_files, tried.environment):
-        problem.why = "an SSH key was given, which can decrypt single files, but no repository"
+        mistake = "an SSH key was given, which can decrypt single files, but no repository"
         problem.next_step = "give a secret key of age with --identity FILE, such as the recovery kit"
     elif not tried.is_given and "SUDO_USER" in tried.environment:
         problem.next_step += "; sudo passes on variables such as BACKSTAY_IDENTITY only with --preserve-env=NAME"
+    problem.why = "; ".join(filter(None, (mistake, problem.why)))
     if configured is not None and not os.path.exists(configured):
         where = "where backstay.toml expects it, or name it with --identity FILE"
         problem.next_step = f"copy `{configured}` to this host, {where}"
@@ -134,6 +145,16 @@ def _nearby_snapshot(location: str) -> str:
         files = sorted(path for path in islice(Path(where.path).iterdir(), _MOST_ENTRIES) if path.is_file())
         return next((str(file) for file in reversed(files) if glance(file).is_snapshot), "")
     return ""
+
+
+def _is_vacant(path: Path) -> bool:
+    """Whether `path` is an empty directory, or would lie in one, as below a mount point at which nothing is mounted."""
+    absolute = Path(os.path.abspath(path))
+    existing = next(ancestor for ancestor in (absolute, *absolute.parents) if os.path.lexists(ancestor))
+    try:
+        return not any(existing.iterdir())
+    except OSError:
+        return False
 
 
 def _is_repository(path: Path) -> bool:

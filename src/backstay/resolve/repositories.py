@@ -9,12 +9,13 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import closing, contextmanager, suppress
+from contextlib import AbstractContextManager, closing, contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from backstay import errors
+from backstay.errors.known_values import known, known_subjects
 from backstay.resolve.identities import given_identities, read_identity, readable_by_others, unpacking_with
 from backstay.resolve.repository_names import Named
 from backstay.runtime.clock import SystemClock
@@ -204,6 +205,7 @@ def opened_repository(
     cache: Path | None = None,
     accepts_remains: bool = False,
     reads_only_new: bool = False,
+    name: str = "",
 ) -> Iterator[Repository]:
     """The repository at `location`, opened with the given identities, or else with this host's own and the configured ones.
 
@@ -214,6 +216,7 @@ def opened_repository(
 
     With `accepts_remains`, the recovery kit as an identity opens a repository whose older files are gone (`repair.recovery_kit`).
     With `reads_only_new`, the documents of a remote repository come from the state directory, unless a listing shows a change.
+    Suggested commands call the repository by its `name` in the configuration, if it has one.
     """
     from backstay.blobs import parse_location
     from backstay.blobs.wrappers.read_only import ReadOnlyStore
@@ -221,12 +224,12 @@ def opened_repository(
     from backstay.repository.repository import open_repository
     from backstay.repository.retention.pins import explaining_sweeps
 
-    with opened_store(location, access, retry_policy) as writable:
+    with _known_as(name, location, access), opened_store(location, access, retry_policy) as writable:
         store = ReadOnlyStore(writable) if read_only else writable
         services = access.services
-        for name in readable_by_others(access.identity_files):
+        for file in readable_by_others(access.identity_files):
             reporter.warn(
-                f"the file mode lets every user of this host read the secret key in `{name}`; "
+                f"the file mode lets every user of this host read the secret key in `{file}`; "
                 "to prevent that, give the file the mode 0600"
             )
         if accepts_remains and (remains := _remains(store, access)) is not None:
@@ -240,7 +243,7 @@ def opened_repository(
         except errors.BackstayError as problem:
             from backstay.resolve.hints import explain_location
 
-            explain_location(problem, location)
+            explain_location(problem, location, may_be_new=not (read_only or reads_only_new or name or access.named))
             raise
         if not repository.is_sealed:
             reporter.warn(
@@ -252,6 +255,7 @@ def opened_repository(
         more = asked_identities(access, repository)
         if more:
             repository = open_repository(store, (*identities, *more), services=services)
+        repository.warn = reporter.warn
         if may_pin:
             repository.pin_store = writable
         if not access.is_given:  # with a key of the user, success must prove that this key opens the backup
@@ -294,6 +298,15 @@ def opened_repository(
         except errors.KeyUnavailable as problem:
             explain_key(problem, access, has_read=bool(identities), has_asked=bool(more))
             raise
+
+
+def _known_as(name: str, location: str, access: Access) -> AbstractContextManager[None]:
+    """While two repositories are open, an error may be about either, so advice names neither."""
+    if access.named is not None and access.named.entry.location == location:
+        name = name or access.named.entry.name
+    name = name or location
+    other = known_subjects().get("repository", name)
+    return known(repository=other if other in (name, location) else "")
 
 
 def _remains(store: BlobStore, access: Access) -> Repository | None:

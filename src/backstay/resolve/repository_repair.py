@@ -55,7 +55,7 @@ def planned_repair(
         try:
             repository = _open_with_replacements(view, copies, access)
         except errors.BackstayError as problem:
-            explain_location(problem, location)
+            explain_location(problem, location, may_be_new=False)
             raise
         state = seen_state(access, repository)
         state.require_same_trust(repository)

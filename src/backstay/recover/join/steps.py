@@ -20,7 +20,7 @@ from backstay.cluster.hash_check import REFUSED_AND_ALIVE, agreed
 from backstay.cluster.learner_directory import write_joining_directory
 from backstay.cluster.membership import Membership
 from backstay.cluster.start_timeouts import newest_write, seconds_to_start
-from backstay.errors.suggest import OWN, advice, suggest
+from backstay.errors.suggest import advice
 from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions
 from backstay.etcd.member_addresses import locate_members

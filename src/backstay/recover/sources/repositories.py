@@ -145,7 +145,7 @@ class Backups:
             yield replace(unreachable(name, problem), id=last.id)
         if state.window is not None and state.revision is not None:
             yield self.candidate(state, backup if state.point is last else None)
-        elif locked is not None and (end := timeline.archive_end().time) is not None and end > last.time:
+        if locked is not None and (end := timeline.archive_end().time) is not None and end > last.time:
             options = SourceOptions(self.name)
             self.explain(locked)
             yield replace(unreachable(name, locked), kind=Kind.ARCHIVE, options=options, time=end, id=last.id)

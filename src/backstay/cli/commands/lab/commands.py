@@ -285,7 +285,7 @@ def _as_markdown(current: Current) -> str:
     metavar="FILE",
     help="The real etcd program. Default: the one in PATH.",
 )
-@click.argument("name")
+@output.lab_argument(required=True)
 def prove_lab(call: Call, *, name: str, tools: str, etcd: Path | None) -> None:
     """Test the lab NAME: check that it is unsolved at first, and that its reference solution solves it. Your own progress does
     not change.

@@ -4,14 +4,17 @@ from __future__ import annotations
 
 import textwrap
 import time
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from pathlib import Path
 
+import click
+
 from backstay.cli import invocation
+from backstay.cli.options.option_groups import CommandBody
 from backstay.cli.output.line_wrap import paragraph, width, wrapped
 from backstay.cli.output.reporter import Reporting
 from backstay.lab.current import Current
-from backstay.lab.definition import NAMES, Words
+from backstay.lab.definition import NAMES, Words, name_of
 from backstay.lab.isolation import process_marks
 from backstay.lab.judge import FactState, Judgement
 from backstay.lab.lifecycle import Practice
@@ -53,6 +56,11 @@ def is_inside(lab_dir: LabDirectory) -> bool:
 def typed(environment: Mapping[str, str]) -> str:
     """The name of the command: `lab` in the shell of a lab, else `backstay lab`."""
     return "lab" if process_marks.INSIDE in environment else "backstay lab"
+
+
+def lab_argument(*, required: bool) -> Callable[[CommandBody], CommandBody]:
+    """Add the argument NAME, which may also be a number from the list of labs. The function gets the `name`."""
+    return click.argument("name", required=required, callback=lambda ctx, param, typed: typed and name_of(typed))
 
 
 def command_name() -> str:

@@ -60,7 +60,7 @@ _NO_SHELL = click.option(
 @_FOR
 @_NO_SHELL
 @click.option("--blind", is_flag=True, help="Start a random lab, and do not show its title.")
-@click.argument("name", required=False)
+@output.lab_argument(required=False)
 def start(call: Call, *, name: str | None, etcd: Path | None, length: str, no_shell: bool, blind: bool) -> None:
     """Set up the practice lab NAME, open a shell there, and start the clock.
 
@@ -84,7 +84,7 @@ def start(call: Call, *, name: str | None, etcd: Path | None, length: str, no_sh
 @own_command(examples="backstay lab resume\nbackstay lab resume exam --for 2h")
 @_FOR
 @_NO_SHELL
-@click.argument("name", required=False)
+@output.lab_argument(required=False)
 def resume(call: Call, *, name: str | None, length: str, no_shell: bool) -> None:
     """Continue the last lab, or NAME, with the same files, hints and clock, also a day later."""
     practice = output.practice()
@@ -112,7 +112,7 @@ def resume(call: Call, *, name: str | None, length: str, no_shell: bool) -> None
 @own_command(examples="backstay lab reset\nbackstay lab reset exam --yes", asks=True)
 @_ETCD
 @_FOR
-@click.argument("name", required=False)
+@output.lab_argument(required=False)
 def reset(call: Call, *, name: str | None, etcd: Path | None, length: str) -> None:
     """Create the broken state again, with the clock at 0:00. Your files in notes/ stay."""
     practice = output.practice()
