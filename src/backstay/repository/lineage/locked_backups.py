@@ -25,7 +25,7 @@ def key_needed(repository: Repository, locked: Manifest, purpose: str, *, at: st
     why = f"no available key decrypts the backup of {locked.time:%Y-%m-%d %H:%M} UTC"
     without = f"; with `{fragment('--at {}', at)}`, the command reads only what this host can decrypt" if at else ""
     return errors.KEY_UNAVAILABLE.error(
-        f"backstay needs a secret key to {purpose}",
+        f"the command needs a secret key to {purpose}",
         where=locked.where,
         why=why + without,
         next_step=repository.passphrase_advice(),
