@@ -16,6 +16,7 @@ import pytest
 
 from backstay.blobs.local import LocalStore
 from backstay.cli.app import build_root
+from backstay.kube.api_server.kubeconfig import kubeconfig_to_name
 from tests.support.command_parser import backstay_lines, parse
 from tests.support.console_pages import text_of, values_of_secrets
 from tests.support.console_server import ConsoleClient, served, site_of
@@ -250,3 +251,15 @@ def test_versions_are_readable_although_etcd_was_compacted(tmp_path: Path) -> No
             assert console.get(each).status == 200, each
         download = next(html.unescape(each) for each in re.findall(r'href="([^"]+)">Download YAML', body))
         assert "a: '5'" in console.get(download).body.replace('"', "'")
+
+
+def test_a_restore_command_names_the_kubeconfig_unless_every_terminal_finds_it(tmp_path: Path) -> None:
+    home, kubeadm = {"HOME": str(tmp_path)}, tmp_path / "etc/kubernetes/admin.conf"
+    assert kubeconfig_to_name(home, tmp_path) is None
+    kubeadm.parent.mkdir(parents=True)
+    kubeadm.touch()
+    assert kubeconfig_to_name(home, tmp_path) == kubeadm
+    (tmp_path / ".kube").mkdir()
+    (tmp_path / ".kube/config").touch()
+    assert kubeconfig_to_name(home, tmp_path) is None
+    assert kubeconfig_to_name({**home, "KUBECONFIG": str(kubeadm)}, tmp_path) == kubeadm
