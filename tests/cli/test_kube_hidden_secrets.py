@@ -52,3 +52,11 @@ def test_a_hidden_value_comes_with_the_option_that_prints_it(
 def test_a_table_of_secrets_has_no_values_to_miss(db: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert run(["kube", *GET.format(db=db).split()], {}) == 0
     assert capsys.readouterr().err == ""
+
+
+@pytest.mark.parametrize("options", [(), ("--history",)])
+def test_the_json_of_a_hidden_key_comes_with_the_option_too(
+    options: tuple[str, ...], db: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    assert run(["get", str(db), "/registry/secrets/shop/db", "-o", "json", *options], {}) == 0
+    assert "--show-secrets" in capsys.readouterr().err

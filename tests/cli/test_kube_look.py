@@ -15,6 +15,8 @@ from backstay.cli.app import run
 from tests.support import kubernetes_cases
 from tests.support.kubectl_output import cluster
 
+NOT_SEARCHED = "the values of Secrets were not searched; to search them, add --show-secrets\n"
+
 
 @pytest.fixture(scope="module")
 def snapshot(tmp_path_factory: pytest.TempPathFactory) -> str:
@@ -101,7 +103,7 @@ def test_a_text_is_found_wherever_it_stands(shell: Shell) -> None:
         ("prioritylevelconfigurations", "metadata.name"),
     }
     assert shell.json("search", "flowschemas", "ORCHID-QUEUE", "--ignore-case")
-    assert shell.text("search", "no-such-text-anywhere", status=1) == ""
+    assert shell.text("search", "no-such-text-anywhere", status=1) == NOT_SEARCHED
 
 
 def test_labels_fields_and_paths_are_found(shell: Shell) -> None:
@@ -118,7 +120,7 @@ def test_a_search_neither_finds_nor_shows_what_a_secret_holds(shell: Shell) -> N
     value = next(
         each["data"]["pass"] for each in cluster("k1.37.2").objects["secrets"] if each["metadata"]["name"] == "opaque"
     )
-    assert shell.text("search", value, status=1) == ""
+    assert shell.text("search", value, status=1) == NOT_SEARCHED
     assert shell.json("search", value, "--show-secrets")[0]["path"] == "data.pass"
     found = shell.text("search", "secrets", "--jsonpath", ".data", "-n", "production")
     assert value not in found and "redacted" in found

@@ -12,6 +12,7 @@ import click
 
 from backstay import errors
 from backstay.cli.commands.keys import is_secret
+from backstay.cli.commands.kube.hidden_secrets import HIDDEN_NOTE
 from backstay.cli.context import Call, own_command
 from backstay.cli.options.shared import Format
 from backstay.cli.options.sources import source_options
@@ -141,6 +142,8 @@ def _print(call: Call, item: KeyValue, form: ValueForm, *, is_redacted: bool) ->
     }
     if is_redacted:
         call.show({**facts, "redacted": True}, lambda: f"{_facts(facts)}\n\n(a Secret: --show-secrets shows it)")
+        if call.output is not Format.TABLE:
+            call.reporting.note(HIDDEN_NOTE)
         return
     value = _written(item.value, form, is_table=call.output is Format.TABLE)
     call.show({**facts, form.value: value}, lambda: f"{_facts(facts)}\n\n{value}")
@@ -163,6 +166,8 @@ def _print_history(call: Call, past: Sequence[Record], form: ValueForm, *, show_
         return f"revision {fields['revision']}  {what}\n{value}".rstrip()
 
     call.show(rows, lambda: "\n\n".join(map(text, rows)))
+    if call.output is not Format.TABLE and any("redacted" in fields for fields in rows):
+        call.reporting.note(HIDDEN_NOTE)
 
 
 def _facts(facts: dict[str, Plain]) -> str:

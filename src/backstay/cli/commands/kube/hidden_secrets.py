@@ -10,6 +10,8 @@ if TYPE_CHECKING:
     from backstay.kube.compare import ObjectChange
     from backstay.kube.values import KubernetesObject
 
+HIDDEN_NOTE = "the values of Secrets are hidden; to print them, add --show-secrets"
+
 
 class HiddenSecrets:
     """Redacts Secrets unless the user has given --show-secrets. If it did, the `with` block ends with a note."""
@@ -23,7 +25,7 @@ class HiddenSecrets:
 
     def __exit__(self, *_: object) -> None:
         if self._has_hidden:  # also before an error, such as that of a template that decodes the value
-            self._reporting.note("the values of Secrets are hidden; to print them, add --show-secrets")
+            self._reporting.note(HIDDEN_NOTE)
 
     def count(self, obj: KubernetesObject | None) -> None:
         """Remember that `obj` is printed. The caller has redacted it."""
