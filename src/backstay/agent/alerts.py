@@ -10,6 +10,7 @@ thing again.
 from __future__ import annotations
 
 import contextlib
+import hashlib
 import json
 import logging
 import socket
@@ -191,6 +192,13 @@ def due_message(
 def alert_file(state: Path, cluster: str, topic: Topic) -> Path:
     """The file of a topic, below the state directory."""
     return state / "clusters" / cluster / f"{FILE_PREFIX}{_FILES[topic]}"
+
+
+def further_alert_file(state: Path, cluster: str, topic: Topic, receiver: Receiver) -> Path:
+    """The file of a topic for a receiver after the first. Each has its own, so that a retry goes only to the one that failed."""
+    usual = alert_file(state, cluster, topic)
+    digest = hashlib.sha256(repr((receiver.mail, receiver.hook, receiver.command)).encode()).hexdigest()
+    return usual.parent / "receivers" / digest[:16] / usual.name
 
 
 def open_troubles(state: Path, cluster: str, topics: Iterable[Topic]) -> list[OpenTrouble]:

@@ -90,7 +90,7 @@ class Configuration:
     """The contents of one file. `tiers` also has the built-in tiers. Settings that the file lacks are None or empty.
 
     `state_dir` is the state directory of this host. Both limits are in KiB per second, for all storages together. `alert`
-    is the receiver of messages about failed backups, in the format of `agent.alert_receivers`.
+    has one or several receivers of messages about failed backups, in the format of `agent.alert_receivers`.
     """
 
     clusters: Mapping[str, Cluster]
@@ -99,7 +99,12 @@ class Configuration:
     state_dir: Path | None = None
     limit_upload: int | None = None
     limit_download: int | None = None
-    alert: str = ""
+    alert: str | tuple[str, ...] = ""
+
+    @property
+    def receivers(self) -> tuple[str, ...]:
+        """The receivers in `alert`, be it one or a list."""
+        return tuple(filter(None, (self.alert,))) if isinstance(self.alert, str) else self.alert
 
     def clusters_of(self, repository: str) -> tuple[Cluster, ...]:
         """The clusters that have a copy in the repository of this name."""

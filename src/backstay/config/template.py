@@ -29,7 +29,7 @@ class ClusterSettings:
     key: str = ""
     user: str = ""
     companions: Sequence[str] = ()
-    alert: str = ""
+    receivers: tuple[str, ...] = ()
     state_directory: str = ""
     changes: Mapping[str, str | int] = field(default_factory=dict)
 
@@ -58,8 +58,9 @@ def _repository_lines(name: str, location: str, identity: str) -> Iterator[str]:
 
 def _lines(options: ClusterSettings) -> Iterator[str]:
     yield "# Settings of backstay. After a change: backstay config check"
-    if options.alert:
-        yield f"alert = {_text(options.alert)}  # is told when backups fail, and when they work again"
+    if options.receivers:
+        receivers = _list(options.receivers) if len(options.receivers) > 1 else _text(options.receivers[0])
+        yield f"alert = {receivers}  # is told when backups fail, and when they work again"
     else:
         yield '# alert = "ops@example.org"  # is told when backups fail; also https://HOOK, or the path of a program'
     if options.state_directory:

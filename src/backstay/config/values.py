@@ -37,6 +37,7 @@ _RULES = "rules such as 1d:30d, which keeps one backup of each day for 30 days"
 _LARGEST_COUNT = 1000
 _ENDPOINT = "endpoints such as https://10.0.0.11:2379"
 _RECIPIENT = "public recipients such as age1..., ssh-ed25519 ..."
+_RECEIVER = "a mail address, a web hook https://..., or the absolute path of a program"
 _COMPANION = "names of layouts such as kubeadm, and absolute paths"
 _SECRET = "AGE-SECRET-KEY"
 _ENDLESS = ("forever", "always", "never", "unlimited", "infinite", "none", "all")
@@ -199,17 +200,19 @@ def location(value: object) -> str:
     return _without_variable(written, where.path if where.scheme == "file" else "")
 
 
-def alert(value: object) -> str:
-    """The receiver of messages about failed backups."""
-    expected = "a mail address, a web hook https://..., or the absolute path of a program"
-    if isinstance(value, list | dict):
-        hint = 'write one text, such as "ops@example.org, boss@example.org", above all lines with [brackets]'
-        raise Wrong("the value is not a string", expected, hint)
-    written = text(value, expected)
+def alert(value: object) -> str | tuple[str, ...]:
+    """The receiver of messages about failed backups, or a list of receivers."""
+    if isinstance(value, dict):
+        hint = 'write a text or a list, such as ["ops@example.org", "https://HOOK"], above all lines with [brackets]'
+        raise Wrong("the value is not a string or a list", _RECEIVER, hint)
+    return list_of(value, _receiver, _RECEIVER) if isinstance(value, list) else _receiver(text(value, _RECEIVER))
+
+
+def _receiver(written: str) -> str:
     try:
         read_receiver(written)
     except ValueError as problem:
-        raise Wrong(str(problem), expected, meant_receiver(written)) from None
+        raise Wrong(str(problem), _RECEIVER, meant_receiver(written)) from None
     return written
 
 

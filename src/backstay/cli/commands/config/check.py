@@ -30,7 +30,7 @@ from backstay.text.plural import counted
     """
 )
 @config_option
-@switch_option("--test-alert", help="Also send a test message to the receiver of `alert`.")
+@switch_option("--test-alert", help="Also send a test message to each receiver of `alert`.")
 @click.argument("file", required=False, default="", metavar="[FILE]")
 def check(call: Call, *, file: str, config: str, test_alert: bool) -> int:
     """Read FILE, or the usual configuration, and list every mistake with its line, the expected value, and a suggestion.
@@ -77,16 +77,17 @@ def _wrong_keys(path: Path, configuration: Configuration, call: Call) -> Iterato
 
 def _test_alert(configuration: Configuration, call: Call) -> ExitStatus:
     """Send a test message. Raises `USAGE` without a receiver."""
-    from backstay.cli.commands.run.alerts import chosen_receiver, send_test
+    from backstay.cli.commands.run.alerts import chosen_receivers, send_test
 
-    receiver = chosen_receiver(configuration, call.environment)
-    if receiver is None:
+    receivers = chosen_receivers(configuration, call.environment)
+    if not receivers:
         raise errors.USAGE.error(
             "the configuration has no receiver for alerts",
             next_step='add the line alert = "ops@example.org" at the beginning of the file, above all [sections]',
         )
-    is_sent = send_test(receiver, ", ".join(configuration.clusters) or "no cluster", call.environment, call.reporting)
-    return ExitStatus.OK if is_sent else ExitStatus.WARNINGS
+    clusters = ", ".join(configuration.clusters) or "no cluster"
+    were_sent = [send_test(receiver, clusters, call.environment, call.reporting) for receiver in receivers]
+    return ExitStatus.OK if all(were_sent) else ExitStatus.WARNINGS
 
 
 def _reading_plain(path: Path, reading: Reading) -> dict[str, Plain]:

@@ -119,9 +119,9 @@ def _given_counts(
 )
 @click.option(
     "--alert",
-    default="",
+    multiple=True,
     metavar="WHO",
-    help="Who gets a message when backups fail: a mail address, a web hook https://..., or the path of a program.",
+    help="Who gets a message when backups fail: a mail address, a web hook https://..., or the path of a program. May be repeated.",
 )
 @recipient_option
 @single_writer_option
@@ -138,7 +138,7 @@ def command(
     archive: str,
     counts: Mapping[str, int],
     keys: Path | None,
-    alert: str,
+    alert: tuple[str, ...],
     recipient: tuple[str, ...],
     single_writer: bool,
     connection: ConnectionSettings,
@@ -169,13 +169,14 @@ def command(
     reached.report(call.reporting)
     if not places:
         places, cluster, tier, alert = _asked(cluster, tier or (_TIER if changes else ""), alert)
+    receivers = tuple(dict.fromkeys(filter(None, map(str.strip, alert))))
     repositories = named_locations(places)
     directory = (keys or file.parent).absolute()
     kept = Keys(directory / "operator.key", {name: directory / f"recovery-{name}.txt" for name in repositories})
     settings = _cluster_settings(reached, cluster or _CLUSTER, tier or _TIER, repositories, kept.operator)
     settings, lacking = _with_companions(settings, host_root(environment))
     access = Access.from_arguments((), environment)
-    text = text_of(replace(settings, alert=alert.strip(), state_directory=access.personal_state, changes=changes))
+    text = text_of(replace(settings, receivers=receivers, state_directory=access.personal_state, changes=changes))
     chosen = read(text.encode()).require(str(file)).clusters[settings.cluster].tier
     if file.exists():
         publics = (public for _, public in recipients)
@@ -199,8 +200,8 @@ def command(
         )
         tell_shared_disk(repositories, host_root(environment), call.reporting)
         write_durable(LocalDisk(), file, text.encode(), mode=0o644)  # other users may read it: it has no secret
-        if alert.strip():
-            send_test(read_receiver(alert), cluster or _CLUSTER, environment, call.reporting)
+        for receiver in receivers:
+            send_test(read_receiver(receiver), cluster or _CLUSTER, environment, call.reporting)
     if settings.user:
         call.reporting.note(
             f"{file} does not contain the password of {settings.user}. Put it in the variable BACKSTAY_PASSWORD for the next "
@@ -246,7 +247,7 @@ def _changes(
     return {**changes, **counts}
 
 
-def _asked(cluster: str, tier: str, alert: str) -> tuple[tuple[str, ...], str, str, str]:
+def _asked(cluster: str, tier: str, alert: tuple[str, ...]) -> tuple[tuple[str, ...], str, str, tuple[str, ...]]:
     """Ask for places, cluster, tier and alert. Raises `USAGE` without a terminal."""
     if not sys.stdin.isatty():
         raise errors.USAGE.error(
@@ -266,7 +267,7 @@ def _asked(cluster: str, tier: str, alert: str) -> tuple[tuple[str, ...], str, s
         question = (
             "Who is told when backups fail (a mail address, https://HOOK, the path of a program; Enter for nobody)"
         )
-        alert = click.prompt(question, default="", show_default=False, err=True)
+        alert = (click.prompt(question, default="", show_default=False, err=True),)
     return (location,), cluster, tier, alert
 
 

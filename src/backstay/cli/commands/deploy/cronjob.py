@@ -240,7 +240,7 @@ def cronjob(
     )
     if options.schedule:
         _tell_schedule(options.schedule, deployment, call.reporting)
-    if (alert := load(chosen_file(config)).alert).startswith("/"):
+    for alert in (receiver for receiver in load(chosen_file(config)).receivers if receiver.startswith("/")):
         call.reporting.warn(
             f"the pods can send alerts only if their image has the program `{alert.split()[0]}`; alerts by mail or web hook "
             "need no program"

@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from datetime import datetime
 from pathlib import Path
+from typing import Any
 
 from backstay import errors
 from backstay.agent import troubles
@@ -32,6 +33,7 @@ from backstay.agent.alerts import (
     Topic,
     Trouble,
     alert_file,
+    further_alert_file,
     has_trouble,
 )
 from backstay.agent.maintainer import MaintenanceReport
@@ -51,15 +53,22 @@ from backstay.text.encoding import decode_text
 from backstay.text.values import span_text
 
 _INTERRUPTED = f"the run ended during its drill or while it deleted old backups\nNext: {RUN_KILLED.remedy}"
+_HOST_SETTING = re.compile(
+    r"""^\s*(?:alert|state_dir)\s*=\s*(?:\[(?:"[^"\n]*"|'[^'\n]*'|[^]"'])*]|[^\r\n]*)""", re.MULTILINE
+)
+"""A setting of the host in backstay.toml: one line, or a list on several lines."""
 _OF_START = frozenset((UNIT_FAILED.code, errors.CONFIGURATION_INVALID.code))
 """These troubles are over as soon as a run starts."""
 
 
-def chosen_receiver(configuration: Configuration, environment: Mapping[str, str]) -> Receiver | None:
-    """The receiver from the environment variable, else from backstay.toml; None if both are empty. Raises `USAGE`."""
-    said = environment.get(VARIABLE) or configuration.alert
+def chosen_receivers(configuration: Configuration, environment: Mapping[str, str]) -> tuple[Receiver, ...]:
+    """The receiver from the environment variable, else those from backstay.toml. Raises `USAGE`."""
+    return tuple(map(_receiver, (said,) if (said := environment.get(VARIABLE)) else configuration.receivers))
+
+
+def _receiver(said: str) -> Receiver:
     try:
-        return read_receiver(said) if said else None
+        return read_receiver(said)
     except ValueError as problem:
         raise errors.USAGE.error(
             "the address for alerts is invalid", where=VARIABLE, why=str(problem), next_step=meant_receiver(said)
@@ -90,7 +99,7 @@ def archive_alarm(
     def tell(trouble: Trouble) -> None:
         Alerts(configuration, cluster, access, reporting).tell(ARCHIVE, trouble)
 
-    chosen_receiver(configuration, access.environment)
+    chosen_receivers(configuration, access.environment)
     return tell
 
 
@@ -98,14 +107,19 @@ def tell_invalid_configuration(
     file: Path, problem: errors.BackstayError, cluster: str, access: Access, reporting: Reporting
 ) -> None:
     """Send the alert about a backstay.toml with a mistake, with the settings of those lines that can still be read."""
-    settings: dict[str, str] = {}
+    settings: dict[str, Any] = {}
     with suppress(OSError, ValueError, errors.BackstayError):
         text = decode_text(file.read_bytes())
-        for line in re.findall(r"^\s*(?:alert|state_dir)\s*=[^\r\n]*", text, re.MULTILINE):
-            settings |= {key: str(value) for key, value in tomllib.loads(line).items()}
-        state = Path(settings["state_dir"]) if "state_dir" in settings else None
+        for line in _HOST_SETTING.findall(text):
+            settings |= tomllib.loads(line)
+        alert = settings.get("alert", "")
+        state = Path(str(settings["state_dir"])) if "state_dir" in settings else None
         configuration = Configuration(
-            clusters={}, repositories={}, tiers={}, state_dir=state, alert=settings.get("alert", "")
+            clusters={},
+            repositories={},
+            tiers={},
+            state_dir=state,
+            alert=tuple(map(str, alert)) if isinstance(alert, list) else str(alert),
         )
         access = access.of(configuration)
         # Only clusters that this host has backed up: a mistake in a first draft needs no alert.
@@ -115,7 +129,7 @@ def tell_invalid_configuration(
 
 
 class Alerts:
-    """Sends the alerts of one run. `status` is `WARNINGS` if a message could not be sent; then no further one is tried."""
+    """Sends the alerts of one run. If a message cannot be sent, `status` is `WARNINGS`, and that receiver gets no more."""
 
     def __init__(
         self,
@@ -126,7 +140,8 @@ class Alerts:
         *,
         is_silent: bool = False,
     ) -> None:
-        self._receiver = None if is_silent else chosen_receiver(configuration, access.environment)
+        self._receivers = () if is_silent else chosen_receivers(configuration, access.environment)
+        self._failed: set[Receiver | None] = set()
         self._is_silent = is_silent
         self._state = access.state_directory
         self._other_clusters = configuration.clusters.keys() - {cluster}
@@ -178,11 +193,11 @@ class Alerts:
                 f"{socket.gethostname()} made no backup for {span_text(report.started - missed_since)}: it was off, or its "
                 "timer did not run. The backup has now been made.\n"
             )
-            self._send_good_news(f"Backups of {self._cluster} were missed, and work again", text)
+            self._send_good_news(f"Backups of {self._cluster} were missed, and work again", text, self._receivers)
 
     def expect_maintenance(self, report: AgentReport) -> None:
         """Note a trouble that the next run tells, unless this one lives to call `tell_results`."""
-        if (alarm := self._alarm(CHECKS)) is not None:
+        for alarm in self._alarms(CHECKS).values():
             self._is_expecting = True
             alarm.note(
                 Trouble(codes=(troubles.INTERRUPTED,), lines=(_INTERRUPTED,), unchecked=report.copies),
@@ -198,8 +213,9 @@ class Alerts:
         self.tell(CHECKS, Trouble(unchecked=report.copies) if checks is None and self._is_expecting else checks)
         self.tell(PROMISES, troubles.of_promises(report, promised))
         self.tell(RETENTION, troubles.of_retention(report))
-        if self._receiver is not None and self._receiver.service is Service.HEALTHCHECKS and report.has_saved:
-            self._send_good_news(f"A backup of {self._cluster} was made", "")
+        if report.has_saved:
+            healthchecks = [receiver for receiver in self._receivers if receiver.service is Service.HEALTHCHECKS]
+            self._send_good_news(f"A backup of {self._cluster} was made", "", healthchecks)
 
     def tell_silent_hosts(self, silent: Sequence[Heartbeat] | None, *, has_turn: bool) -> None:
         """Tell that hosts have fallen silent. All others notice that at once, so it is left to the one that has the turn."""
@@ -223,21 +239,20 @@ class Alerts:
 
     def tell(self, topic: Topic, trouble: Trouble | None) -> bool:
         """Send the message that is due about `topic`. Returns whether one was due. `trouble` is None if there is no news."""
-        alarm = self._alarm(topic)
-        now = SystemClock().now()
-        if alarm is None:
-            return False
-        if self.status is not ExitStatus.OK:  # the receiver has just failed, and each attempt can take half a minute
-            if trouble is not None:
-                alarm.note(trouble, now)
-            return False
-        try:
-            return alarm.tell(
-                trouble, now, self._environment, is_alone=self._is_alone(), sent_elsewhere=self.sent_elsewhere
-            )
-        except errors.BackstayError as problem:
-            self._warn(problem)
-            return True
+        now, was_due = SystemClock().now(), False
+        for receiver, alarm in self._alarms(topic).items():
+            if receiver in self._failed:  # each attempt can take half a minute
+                if trouble is not None:
+                    alarm.note(trouble, now)
+                continue
+            try:
+                was_due |= alarm.tell(
+                    trouble, now, self._environment, is_alone=self._is_alone(), sent_elsewhere=self.sent_elsewhere
+                )
+            except errors.BackstayError as problem:
+                self._warn(receiver, problem)
+                was_due = True
+        return was_due
 
     @contextmanager
     def guarding(self) -> Iterator[None]:
@@ -250,9 +265,18 @@ class Alerts:
                 self.tell_error(problem)
             raise
 
+    def _alarms(self, topic: Topic) -> dict[Receiver | None, Alarm]:
+        """One for each receiver. The first also keeps the state for `status`, so it exists even if nobody receives alerts."""
+        if self._is_silent:
+            return {}
+        first, *further = self._receivers or (None,)
+        files = {first: alert_file(self._state, self._cluster, topic)}
+        for receiver in filter(None, further):
+            files.setdefault(receiver, further_alert_file(self._state, self._cluster, topic, receiver))
+        return {receiver: Alarm(receiver, file, self._cluster, LocalDisk(), topic) for receiver, file in files.items()}
+
     def _alarm(self, topic: Topic) -> Alarm | None:
-        file = alert_file(self._state, self._cluster, topic)
-        return None if self._is_silent else Alarm(self._receiver, file, self._cluster, LocalDisk(), topic)
+        return next(iter(self._alarms(topic).values()), None)
 
     def _present_codes(self, topic: Topic) -> tuple[str, ...]:
         alarm = self._alarm(topic)
@@ -262,28 +286,20 @@ class Alerts:
         """Whether no other cluster has a trouble. At Healthchecks, all clusters share one check, which good news would reset."""
         return not any(has_trouble(self._state / "clusters" / name) for name in self._other_clusters)
 
-    def _send_good_news(self, subject: str, text: str) -> None:
-        if (
-            self._receiver is not None
-            and self.status is ExitStatus.OK
-            and not has_trouble(self._state / "clusters" / self._cluster)
-        ):
+    def _send_good_news(self, subject: str, text: str, receivers: Sequence[Receiver]) -> None:
+        if not receivers or has_trouble(self._state / "clusters" / self._cluster):
+            return
+        message = Message(
+            cluster=self._cluster, state="ok", subject=subject, text=text, name=BACKUPS.name, is_last=self._is_alone()
+        )
+        for receiver in receivers:
             try:
-                send(
-                    self._receiver,
-                    Message(
-                        cluster=self._cluster,
-                        state="ok",
-                        subject=subject,
-                        text=text,
-                        name=BACKUPS.name,
-                        is_last=self._is_alone(),
-                    ),
-                    self._environment,
-                )
+                if receiver not in self._failed:
+                    send(receiver, message, self._environment)
             except errors.BackstayError as problem:
-                self._warn(problem)
+                self._warn(receiver, problem)
 
-    def _warn(self, problem: errors.BackstayError) -> None:
+    def _warn(self, receiver: Receiver | None, problem: errors.BackstayError) -> None:
         self._reporting.warn(str(problem), code=problem.kind.code)
+        self._failed.add(receiver)
         self.status = ExitStatus.WARNINGS
