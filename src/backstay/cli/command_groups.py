@@ -20,7 +20,16 @@ from backstay.cli.arguments import check_new_paths, check_words, overridden, wit
 from backstay.cli.command_table import ALONE, WRITES, CommandRow, Section
 from backstay.cli.early_options import readings, split_line
 from backstay.cli.exit_codes import ExitStatuses, etcd_statuses
-from backstay.cli.grammar import DEFAULT_SECTION, Word, for_click, options_by_name, read_words
+from backstay.cli.grammar import (
+    DEFAULT_SECTION,
+    CompletedArgument,
+    TypedOption,
+    UnknownOption,
+    Word,
+    for_click,
+    options_by_name,
+    read_words,
+)
 from backstay.cli.invocation import Invocation
 from backstay.cli.options import option_groups
 from backstay.cli.options.option_groups import CommandBody
@@ -72,6 +81,7 @@ class Command(click.Command):
             if not ctx.resilient_parsing:
                 check_words(ctx, words, options)
                 check_new_paths(self, self.writes, words)
+                words = self._completed(ctx, words)
             return super().parse_args(ctx, for_click(words))
         except click.UsageError as problem:
             problem.ctx = problem.ctx or ctx  # click does not name the command if an option has no value
@@ -80,6 +90,16 @@ class Command(click.Command):
             if isinstance(problem, click.NoSuchOption):
                 raise unknown_option(problem, self, ctx.command_path) from None
             raise extra_argument(problem, self) from None
+
+    def _completed(self, ctx: click.Context, words: list[Word]) -> list[Word]:
+        """The words with an argument that the user has left out. A call for help or with an unknown option needs none."""
+        if any(
+            isinstance(word, UnknownOption) or (isinstance(word, TypedOption) and word.option.is_eager)
+            for word in words
+        ):
+            return words
+        argument = next((each for each in self.params if isinstance(each, CompletedArgument)), None)
+        return words if argument is None else argument.complete(ctx, words)
 
     def invoke(self, ctx: click.Context) -> Any:
         _start_log(ctx)
@@ -99,7 +119,7 @@ class Command(click.Command):
             if options := with_typed_key(problem, ctx.meta[option_groups.TYPED]):
                 ctx.params = options
                 return self._run(ctx)
-            explain_source(problem, ctx.command_path)
+            explain_source(problem, ctx, ctx.meta.get(_TYPED_WORDS, ()))
             if problem.next_step == errors.USAGE.next_step:  # the error has no more specific next step
                 problem.next_step = f"see `{ctx.command_path} --help`"
             raise

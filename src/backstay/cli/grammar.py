@@ -101,6 +101,26 @@ Word = TypedOption | UnknownOption | str
 """A plain `str` is an argument, or `END_OF_OPTIONS`."""
 
 
+class CompletedArgument(click.Argument):
+    """An argument that the user may leave out, if `complete` can add it."""
+
+    def __init__(self, *args: Any, **attributes: Any) -> None:
+        super().__init__(*args, **{**attributes, "required": False}, callback=self._require)
+
+    def complete(self, ctx: click.Context, words: list[Word]) -> list[Word]:
+        """The words of the command, as if the user had typed this argument; unchanged if its value is unknown."""
+        raise NotImplementedError
+
+    def _require(self, ctx: click.Context, param: click.Parameter, value: str | None) -> str | None:
+        if value is None and not ctx.resilient_parsing:
+            raise click.MissingParameter(
+                ctx=ctx,
+                param=param,
+                param_hint=repr((self.metavar or "").split()[0].removeprefix("[").removesuffix("]")),
+            )
+        return value
+
+
 def options_by_name(parameters: Iterable[click.Parameter]) -> dict[str, click.Option]:
     """The options among `parameters`, under each of their names."""
     return {name: option for option in parameters if isinstance(option, click.Option) for name in option.opts}

@@ -7,11 +7,15 @@ from __future__ import annotations
 
 import difflib
 import re
-from collections.abc import Collection, Iterable, Iterator, Mapping
+import shlex
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 
 import click
 
 from backstay import errors
+from backstay.cli.grammar import TypedOption, Word, arguments_of, value_of
+from backstay.cli.invocation import Invocation
+from backstay.cli.options.backup_arguments import is_type
 from backstay.cli.options.option_groups import given_flags
 from backstay.errors.suggest import Command, fragment
 
@@ -109,7 +113,7 @@ _MISSING_OPTIONS = {
     "--exclude --include --iexclude --prefix":
         "A backup always has all keys; `backstay kube restore` and `backstay restore-keys` bring back a part",
     "--verbosity --log-level --debug-level":
-        "-v shows details, and logs phases and decisions; -vv also logs each request",
+        "-v shows details and phases; -vv also shows the log, with every request",
     _BUCKET:
         "A bucket is a location such as s3://bucket/etcd?endpoint=https://minio:9000, with its keys in AWS_ACCESS_KEY_ID and "
         "AWS_SECRET_ACCESS_KEY",
@@ -149,6 +153,8 @@ _ALIKE = 0.75
 _REPOSITORY = ("-r", "--repo", "--repository", "--repository-file")
 _OF_COMMANDS = ("--config", "-c", "--cluster", "--once", "--dry-run", "--identity", "-i", "--state-dir")
 """Options that many commands have, but not `backstay` itself."""
+_OF_KUBECTL = ("namespace", "all_namespaces", "selector", "output")
+"""The settings that a corrected command keeps. Others may have secrets."""
 _EXTRA = re.compile(r"Got unexpected extra arguments? \((.*)\)")
 
 _VARIABLES = re.compile(
@@ -287,11 +293,28 @@ def extra_argument(problem: click.UsageError, command: click.Command) -> click.U
     )
 
 
-def explain_source(problem: errors.BackstayError, path: str) -> None:
-    """Add a hint for users of kubectl, who type `kube get pods`: backstay needs the source before the kind."""
-    if problem.kind is errors.SOURCE_NOT_FOUND and " kube " in path and re.fullmatch(r"[a-z]+", problem.where):
-        living, file = (fragment("{} {} {}", Command(path), source, problem.where) for source in ("live", "backup.db"))
-        problem.next_step = f"name the source first: `{living}` reads the running etcd, `{file}` a snapshot file"
+def explain_source(problem: errors.BackstayError, ctx: click.Context, words: Sequence[Word]) -> None:
+    """Add a hint if a SOURCE that was not found is a misspelled repository, or the type that users of kubectl write first."""
+    if problem.kind is not errors.SOURCE_NOT_FOUND or not re.fullmatch(r"[a-z][\w-]*", problem.where):
+        return
+    from backstay.config.problems import nearest
+    from backstay.resolve.default_repository import configured_repositories
+
+    environment = (ctx.find_object(Invocation) or Invocation()).environment
+    try:
+        names = [named.entry.name for named in configured_repositories(value_of("--config", words) or "", environment)]
+    except errors.BackstayError:
+        names = []
+    if meant := nearest(problem.where, [*names, "live"]):
+        problem.next_step = f"did you mean `{meant}`?"
+    elif names:
+        problem.next_step = (
+            f"write the source first: a repository ({', '.join(names)}), `live` for the running etcd, or a file"
+        )
+    elif " kube " in ctx.command_path and arguments_of(words)[:1] == [problem.where] and is_type(problem.where):
+        rest = [str(word) for word in words if not isinstance(word, TypedOption) or word.setting in _OF_KUBECTL]
+        living = fragment("{} live {}", Command(ctx.command_path), Command(shlex.join(rest)))
+        problem.next_step = f"name the source first: `{living}` reads the running etcd; or write a snapshot file"
 
 
 def remarks(environment: Mapping[str, str], kind: errors.ErrorKind) -> Iterator[str]:

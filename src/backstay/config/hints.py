@@ -79,7 +79,7 @@ _NOT_NEEDED = {
     "encryption encrypt encrypted": "every repository is encrypted, unless `backstay init` gets --plaintext",
     "exclude excludes include includes prefix namespace namespaces":
         "a backup has all keys, and a restore can take a part of them",
-    "log log_level log_file logging verbose verbosity debug": "`run` keeps a log in its state directory; -v shows it",
+    "log log_level log_file logging verbose verbosity debug": "`run` keeps a log in its state directory; -vv shows it",
     "hooks commands before_backup after_backup pre_backup post_backup on_success":
         "`backstay run` starts no other program than the one in `alert`",
     "healthchecks healthcheck heartbeat ping ping_url":

@@ -45,16 +45,10 @@ def look_up(text: str, config: str, environment: Mapping[str, str], directory: P
             return None
     from backstay.config.model import Form
     from backstay.config.parser import load
-    from backstay.config.search_path import candidates, find
 
     is_there = (directory / text).exists()
-    if config or environment.get("BACKSTAY_CONFIG"):
-        file = find(config, environment, directory)
-    else:
-        found = next((path for path in candidates(environment, directory) if path.is_file()), None)
-        if found is None:
-            return None
-        file = found
+    if (file := configuration_file(config, environment, directory)) is None:
+        return None
     try:
         configuration = load(file)
     except errors.BackstayError:
@@ -75,6 +69,15 @@ def look_up(text: str, config: str, environment: Mapping[str, str], directory: P
             "it with zstd, and restore it with etcdutl",
         )
     return Named(entry, configuration, file)
+
+
+def configuration_file(config: str, environment: Mapping[str, str], directory: Path) -> Path | None:
+    """The file that `config` or a variable names, else the first in the usual places. Raises `CONFIGURATION_NOT_FOUND`."""
+    from backstay.config.search_path import candidates, find
+
+    if config or environment.get("BACKSTAY_CONFIG"):
+        return find(config, environment, directory)
+    return next((path for path in candidates(environment, directory) if path.is_file()), None)
 
 
 def _unknown(text: str, configuration: Configuration, file: Path) -> errors.BackstayError:

@@ -8,7 +8,8 @@ Used by the library, and by every command that reads keys or objects:
 
 A repository is given by its address, by its name in the configuration, or as a directory with a `backstay.json`. If a file or a
 directory without `backstay.json` has the same name as a repository in the configuration, the file or directory is opened.
-`REPO@BACKUP` also names the backup, so that a command with two sources can open a different backup for each source.
+`REPO@BACKUP` also names the backup, so that a command with two sources can open a different backup for each source. With a
+configuration, the id of a backup or `latest` is enough (`default_repository.py`).
 """
 
 from __future__ import annotations
@@ -25,6 +26,7 @@ from backstay.errors.suggest import OWN, suggest
 from backstay.resolve.buckets import explain_address, is_address, is_bucket_snapshot, local_snapshot
 from backstay.resolve.clusters import host_root, reach_and_report
 from backstay.resolve.connection_options import ConnectionSettings, password_required
+from backstay.resolve.default_repository import configured_repositories, is_backup_name, repository_of
 from backstay.resolve.repositories import Access, opened_repository
 from backstay.resolve.repository_names import Named, look_up
 from backstay.runtime.quick_dataclass import dataclass
@@ -182,6 +184,9 @@ def find_repository(source: str, access: Access) -> tuple[str, str, Access] | No
     whole = _location(source, access)
     if whole is not None:
         return whole[0], "", whole[1]
+    if is_backup_name(source) and (repositories := configured_repositories(access.config, access.environment)):
+        named = repository_of(source, repositories, access)
+        return named.entry.location, source, replace(access.of(named.configuration), named=named)
     before, separator, point = source.rpartition("@")
     if not separator or not point or Path(source).exists():
         return None

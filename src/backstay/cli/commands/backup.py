@@ -48,9 +48,11 @@ from backstay.runtime.malloc import keep_small_blocks
 from backstay.snapshot.opened import OpenedStore, Unpacking, open_file, open_store
 from backstay.sources import LIVE
 from backstay.telemetry import Progress
+from backstay.telemetry.details import tell_detail
 from backstay.text.values import size_text
 
 if TYPE_CHECKING:
+    from backstay.config.model import Cluster
     from backstay.snapshot.save.member_choice import ChosenMember
 
 
@@ -136,6 +138,8 @@ def command(
     EncryptionConfiguration, kubeconfigs and tokens. --companion-recipient encrypts these files for another public key. Then a
     person can restore etcd's data without getting the cluster's private keys.
 
+    If REPO is a name from backstay.toml, the command uses the settings of that file, also its `companions`.
+
     For backups on a schedule, use `backstay run`; for a plain file, `backstay snapshot save`.
     """
     for word in tag:
@@ -143,11 +147,18 @@ def command(
     if cluster:
         require_cluster(cluster)
     why = _reason(hold, reason, tag)
-    companion_set, left_out = _companions(companions, companion_recipients, call.access)
+    configured = configured_cluster(call.access.named, cluster)
+    # A file or another etcd does not belong to the certificates of this host.
+    is_own = configured is not None and source == LIVE and _is_same_etcd(connection, configured)
+    companion_set, left_out = _companions(companions, companion_recipients, call.access, configured, is_own=is_own)
+    if configured is not None and configured.companions and not is_own and not companions:
+        call.reporting.note(
+            f"the `companions` of {configured.name} are not stored, because the source is not one of its `endpoints`; "
+            "--with-companions stores them"
+        )
     for finding in left_out:
         call.reporting.warn(finding.sentence, code=finding.code)
     clock = call.clock
-    configured = configured_cluster(call.access.named, cluster)
     if configured is not None:
         cluster, connection = configured.name, connection_to(configured, connection)
     parent = call.access.scratch(scratch)
@@ -220,11 +231,20 @@ def _held(
     return True
 
 
+def _is_same_etcd(connection: ConnectionSettings, cluster: Cluster) -> bool:
+    """Whether the options and variables name no other etcd than that of `cluster`."""
+    return connection.discovery_srv is None and set(connection.endpoints or ()) <= set(cluster.endpoints)
+
+
 def _companions(
-    wanted: tuple[str, ...], recipients: tuple[str, ...], access: Access
+    wanted: tuple[str, ...], recipients: tuple[str, ...], access: Access, configured: Cluster | None, *, is_own: bool
 ) -> tuple[CompanionSet | None, tuple[Finding, ...]]:
-    """The files to store with the backup, and findings about unreadable files. Raises `USAGE`, `COMPANION_UNREADABLE`."""
-    if not wanted:
+    """The files to store with the backup, and findings about unreadable files. Raises `USAGE`, `COMPANION_UNREADABLE`.
+
+    Options replace the settings of the `configured` cluster. Its files are stored only if the backup `is_own`, as by `run`.
+    """
+    root, usual = host_root(access.environment), configured.companions if configured is not None and is_own else ()
+    if not wanted and not usual:
         if recipients:
             raise errors.USAGE.error(
                 "--companion-recipient works only together with --with-companions",
@@ -232,10 +252,11 @@ def _companions(
                 next_step="add --with-companions with the files to encrypt, or leave out --companion-recipient",
             )
         return None, ()
-    from backstay.backup.companions.collect import collect
+    from backstay.backup.companions.collect import collect, collect_available
 
+    recipients = recipients or (configured.companion_recipients if configured is not None else ())
     companion_recipients(recipients)  # refuse bad recipients before reading anything
-    return collect(host_root(access.environment), wanted, recipients)
+    return collect(root, wanted, recipients) if wanted else collect_available(root, usual, recipients)
 
 
 def _reason(hold: bool, reason: str, tags: tuple[str, ...]) -> str:
@@ -324,7 +345,7 @@ def opened_source(
     from backstay.backup.live_snapshot import saved_cluster
 
     def chosen(member: ChosenMember) -> None:
-        reporting.note(member.why, endpoint=str(member.endpoint))
+        tell_detail(member.why)
 
     reached = reach(ask_password(connection), root=host_root(invocation.current().environment))
     reached.report(reporting)

@@ -11,6 +11,7 @@ import click
 
 from backstay.cli.commands.verify import MEMBERS, store_fact
 from backstay.cli.context import Call, own_command
+from backstay.cli.options.backup_arguments import SourceArgument
 from backstay.cli.options.packed_snapshots import log_options
 from backstay.cli.options.repository import repository_options
 from backstay.cli.options.shared import switch_option
@@ -76,7 +77,7 @@ from backstay.telemetry import Progress
     help="An etcd user with the role root; needed if the backup has authentication enabled.",
 )
 @log_options
-@click.argument("file", metavar="FILE|REPO[@BACKUP]")
+@click.argument("file", cls=SourceArgument, metavar="[FILE|REPO[@BACKUP]|ID]")
 def command(
     call: Call,
     *,

@@ -25,6 +25,7 @@ from backstay.durable import scratch_directory
 from backstay.errors import ExitStatus
 from backstay.repository.lineage.manifest import require_cluster
 from backstay.resolve.buckets import files_at, is_address
+from backstay.resolve.repository_names import configured_cluster
 from backstay.snapshot.opened.downloads import shown
 from backstay.text.time_zones import read_zone
 from backstay.text.values import size_text
@@ -43,10 +44,10 @@ _MOST_NAMED = 5
 )
 @click.option(
     "--cluster",
-    default=USUAL_CLUSTER,
-    show_default=True,
+    default=None,
     metavar="NAME",
-    help="The name of the cluster that these backups come from.",
+    help="The name of the cluster that these backups come from; default: `etcd`. If REPO is a name from backstay.toml, the "
+    "default comes from that file.",
 )
 @click.option(
     "--zone",
@@ -72,7 +73,7 @@ def command(
     call: RepositoryCall,
     *,
     sources: tuple[str, ...],
-    cluster: str,
+    cluster: str | None,
     zone: str,
     date_order: str | None,
     scratch: Path | None,
@@ -85,6 +86,9 @@ def command(
     none of the files in DIR is a backup. Files that were imported before are skipped, so you can repeat the command.
     """
     clock, progress = call.clock, call.reporting.watch()
+    if cluster is None:
+        configured = configured_cluster(call.access.named, "")
+        cluster = USUAL_CLUSTER if configured is None else configured.name
     options = ImportOptions(require_cluster(cluster), (), zone_of(zone), DateOrder(date_order) if date_order else None)
     try:
         with (

@@ -15,6 +15,7 @@ import click
 
 from backstay import errors
 from backstay.cli.context import Call, own_command
+from backstay.cli.options.backup_arguments import source_argument
 from backstay.cli.options.shared import Format
 from backstay.cli.options.sources import source_options
 from backstay.cli.output.json_yaml import Plain
@@ -71,7 +72,7 @@ _Listed: TypeAlias = Entry | DeletedKey | KeyValue
     help="Only keys whose values contain TEXT; Secrets are left out.",
 )
 @click.option("--limit", type=click.IntRange(min=1), help="Stop after this many keys.")
-@click.argument("source")
+@source_argument()
 @click.argument("selection", required=False, default="", metavar="[PREFIX|GLOB]")
 def keys(
     call: Call,

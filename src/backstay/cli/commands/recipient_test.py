@@ -29,6 +29,7 @@ from backstay.resolve.repositories import Access, asked_identities, read_root_ke
     backstay recipient test s3://bucket/etcd --identity kms --dry-run
     """,
     changes=True,
+    reads_backup=True,
 )
 @click.option(
     "--root-key",

@@ -10,6 +10,7 @@ import click
 
 from backstay import errors
 from backstay.cli.context import Call, own_command
+from backstay.cli.options.backup_arguments import source_argument
 from backstay.cli.options.sources import source_options
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.tables import printable
@@ -61,7 +62,7 @@ _REASONS = {
     metavar="FILE",
     help="The key file with which `backstay serve` encrypted the values in SOURCE; repeatable.",
 )
-@click.argument("source")
+@source_argument()
 @click.argument("keys", metavar="[KEY]...", nargs=-1)
 def command(
     call: Call,

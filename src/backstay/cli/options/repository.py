@@ -27,8 +27,9 @@ from backstay.cli import invocation
 from backstay.cli.command_groups import Command, command_of
 from backstay.cli.context import Call, with_call
 from backstay.cli.grammar import Option, SwitchOption
+from backstay.cli.options.backup_arguments import RepositoryArgument
 from backstay.cli.options.option_groups import CommandBody, Family, attach
-from backstay.cli.options.shared import Format, chosen_file
+from backstay.cli.options.shared import Format
 from backstay.cli.output.reporter import Reporting
 from backstay.repository.object_names import DESCRIPTION
 from backstay.resolve.repositories import Access, opened_repository, state_of
@@ -76,48 +77,30 @@ class RepositoryCall(Call):
         return state_of(self.access, repository)
 
 
-def repository_command(*, examples: str, changes: bool = False, asks: bool = False) -> Callable[[CommandBody], Command]:
+def repository_command(
+    *, examples: str, changes: bool = False, asks: bool = False, reads_backup: bool = False
+) -> Callable[[CommandBody], Command]:
     """Make a function a command about a repository; see `own_command`. Its first parameter is `call: RepositoryCall`.
 
-    The command gets REPO as its first argument, unless the function already has an argument `repository`. If a command only reads
-    and has no other argument, REPO is optional: the default is the first repository of backstay.toml.
+    The command gets REPO as its first argument, unless the function already has an argument `repository`. REPO can come from
+    backstay.toml if the command changes nothing and has no other argument, or if it `reads_backup`.
     """
 
     def decorate(function: CommandBody) -> Command:
         given = getattr(function, "__click_params__", [])
         arguments = [parameter.name for parameter in given if isinstance(parameter, click.Argument)]
-        if "repository" not in arguments:
-            function = attach(function, [_repository_argument(is_optional=not changes and not arguments)])
+        if reads_backup or not (changes or arguments):
+            has_at = any("--at" in parameter.opts for parameter in given)
+            metavar = "[REPO] [ID]" if has_at else "[REPO]"
+            function = attach(
+                function, [RepositoryArgument(["repository"], metavar=metavar, takes_first=not reads_backup)]
+            )
+        elif "repository" not in arguments:
+            function = attach(function, [click.Argument(["repository"], metavar="REPO")])
         function = with_call(function, RepositoryCall, changes=changes, asks=asks)
         return command_of(Command, examples=examples)(repository_options(function))
 
     return decorate
-
-
-def _repository_argument(*, is_optional: bool) -> click.Argument:
-    if not is_optional:
-        return click.Argument(["repository"], metavar="REPO")
-    return click.Argument(["repository"], metavar="[REPO]", required=False, callback=_first_repository)
-
-
-def _first_repository(ctx: click.Context, param: click.Parameter, value: str | None) -> str:
-    """`value`, or the name of the first repository in the configuration. Raises `click.MissingParameter` if there is none.
-
-    An empty text is not replaced by the default, because it may come from a variable that is not set.
-    """
-    if value is not None or ctx.resilient_parsing:
-        return value or ""
-    from backstay.config.model import Form
-    from backstay.config.parser import load
-
-    try:
-        configuration = load(chosen_file(ctx.params.get("config") or ""))
-    except errors.ConfigurationNotFound as problem:
-        raise click.MissingParameter(ctx=ctx, param=param, param_hint="'REPO'") from problem
-    names = (name for name, entry in configuration.repositories.items() if entry.form is Form.REPOSITORY)
-    if first := next(names, ""):
-        return first
-    raise click.MissingParameter(ctx=ctx, param=param, param_hint="'REPO'")
 
 
 at_option = click.option(

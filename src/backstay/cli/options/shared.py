@@ -109,10 +109,11 @@ def etcd_output_option(
 def reporting_options(function: CommandBody) -> CommandBody:
     """Add --quiet, -v, --log-format and --progress; the function gets `reporting`."""
 
-    return attach(function, reporting_parameters(), Family("reporting", _reporting))
+    return attach(function, reporting_parameters(), Family("reporting", given_reporting))
 
 
-def _reporting() -> Reporting:
+def given_reporting() -> Reporting:
+    """The values of the options for notes, logs and progress."""
     flags = given_flags(click.get_current_context())
     environment = invocation.current().environment
     log_format = flags.get("log_format", (environment.get("BACKSTAY_LOG_FORMAT") or LogFormat.TEXT.value,))[-1]
@@ -274,7 +275,7 @@ def reporting_parameters(*, hidden: bool = False) -> list[click.Parameter]:
 
 def verbosity_parameter(*, hidden: bool = False) -> click.Parameter:
     """The option -v, which `Command.invoke` reads."""
-    help = "Show details, and log each phase with its time; -vv also logs each request."
+    help = "Show details and phases; -vv also shows the log, with every request."
     return collecting(
         ["-v", "--verbose", "verbosity"], "verbosity", count=True, section=OUTPUT, hidden=hidden, help=help
     )

@@ -8,12 +8,17 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import click
+
 from backstay.cli.grammar import Option
+from backstay.cli.options.backup_arguments import IMPLIED_SOURCE
 from backstay.cli.options.option_groups import CommandBody, Family, attach
 from backstay.cli.options.packed_snapshots import adopt_log_parameter, source_wal_dir_parameter
 from backstay.cli.options.repository import repository_options
-from backstay.cli.options.shared import ask_password, connection_options
+from backstay.cli.options.shared import ask_password, connection_options, given_reporting
+from backstay.cli.output.reporter import Reporting
 from backstay.resolve.connection_options import ConnectionSettings
+from backstay.resolve.default_repository import configured_repositories, repository_of
 from backstay.resolve.repositories import Access
 from backstay.resolve.sources import Sources
 
@@ -47,6 +52,8 @@ def _sources(
     dry_run: bool = False,
     plan_only: bool = False,
 ) -> Sources:
+    if implied := click.get_current_context().meta.get(IMPLIED_SOURCE):
+        _tell_implied(implied, given_reporting())
     return Sources(
         connection,
         access,
@@ -58,3 +65,18 @@ def _sources(
         complete=ask_password,
         may_pin=not (dry_run or plan_only),
     )
+
+
+def implied_source(sources: Sources, reporting: Reporting, option: str) -> str:
+    """The repository that stands for `option`, which was left out. Raises `click.UsageError` without a backstay.toml."""
+    access = sources.access
+    if not (repositories := configured_repositories(access.config, access.environment)):
+        raise click.MissingParameter(ctx=click.get_current_context(), param_hint=repr(option), param_type="option")
+    name = repository_of(sources.at, repositories, access, sources.cluster).entry.name
+    _tell_implied(name, reporting)
+    return name
+
+
+def _tell_implied(repository: str, reporting: Reporting) -> None:
+    """A user of kubectl may expect the running cluster."""
+    reporting.note(f"reading the repository {repository}, because you named no source")

@@ -2,7 +2,8 @@
 
     latest                    the newest point; `latest~1` is the point before it
     before-upgrade            a tag; the newest point that has it
-    5d1c9f3a77e2b014-12       an id, or an unambiguous beginning of an id
+    5d1c9f3a77e2b014-12       an id, or a shorter form that fits one point: 5d1c9f3a-12
+    5d1c9f3a77e2b014          the newest point of this lineage
     120431                    the revision of a point, or an older revision in its history; needs an identity
     5d1c9f3a@120431           a revision of this point, or of this lineage
     2026-11-25T00:10          a time, here any time in that minute; in UTC, or with an offset (+02:00)
@@ -112,7 +113,7 @@ def _named(
         return State(_of_one_cluster(tagged)[-1])
     span = _span(wanted, lambda text: read_relative(text, now))
     if _ID.fullmatch(wanted) and (span is None or any(point.lineage.startswith(wanted) for point in points)):
-        return State(_with_id(points, wanted)[-1])
+        return State(_one_with_id(points, wanted))
     if span is not None:
         meant = f"{span.begin:%Y-%m-%d}" if span.length >= timedelta(days=1) else f"{span.begin:%Y-%m-%d %H:%M} UTC"
         named = f"{wanted} ({meant})" if span.length else meant
@@ -169,6 +170,15 @@ def _with_id(points: Sequence[Manifest], wanted: str) -> list[Manifest]:
         f"`{wanted}` matches several backups" if fitting else f"no backup has the id `{wanted}`",
         (fitting or points)[-3:],
     )
+
+
+def _one_with_id(points: Sequence[Manifest], wanted: str) -> Manifest:
+    """The only point whose id begins with `wanted`. The whole id of a lineage means its newest point."""
+    *older, newest = fitting = _with_id(points, wanted)
+    if older and wanted != newest.lineage:
+        step = f"write the whole id, such as `{newest.id}` for the newest of them"
+        raise _not_found(f"`{wanted}` matches {len(fitting)} backups", fitting[-_SHOWN:], step)
+    return newest
 
 
 def _day(wanted: str) -> Span | None:

@@ -15,6 +15,7 @@ import click
 from backstay import errors
 from backstay.cli.commands.kube.options import KubeSettings, kube_options
 from backstay.cli.context import Call, own_command
+from backstay.cli.options.backup_arguments import source_argument
 from backstay.errors import ExitStatus
 
 if TYPE_CHECKING:
@@ -50,7 +51,7 @@ if TYPE_CHECKING:
     "--resource", "resources", multiple=True, metavar="TYPE", default=("secrets",), show_default=True,
     help="A resource that the file of --remedy encrypts; may be repeated.",
 )  # fmt: skip
-@click.argument("source")
+@source_argument()
 def command(
     call: Call,
     *,

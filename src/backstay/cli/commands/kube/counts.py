@@ -10,6 +10,7 @@ import click
 from backstay.cli.commands.kube.options import KubeSettings, kube_options
 from backstay.cli.commands.kube.resource_arguments import warn_if_absent
 from backstay.cli.context import Call, own_command
+from backstay.cli.options.backup_arguments import source_argument
 
 if TYPE_CHECKING:
     from backstay.kube.categories import Category
@@ -36,7 +37,7 @@ class Count(NamedTuple):
 )
 @kube_options
 @click.option("--namespace", "-n", help="Only objects of this namespace.")
-@click.argument("source")
+@source_argument()
 def counts(call: Call, *, source: str, namespace: str | None, kube: KubeSettings) -> None:
     """Count the objects in SOURCE by kind, in categories.
 

@@ -19,6 +19,7 @@ from backstay.cli.commands.kube.hidden_secrets import HiddenSecrets
 from backstay.cli.commands.kube.options import KubeSettings, kube_options
 from backstay.cli.commands.kube.resource_arguments import warn_if_absent
 from backstay.cli.context import Call, own_command
+from backstay.cli.options.backup_arguments import source_argument
 from backstay.cli.output.terminal import escape
 from backstay.telemetry.progress import Progress, SilentProgress
 
@@ -38,7 +39,7 @@ _LINES_AT_ONCE = 50
 @kube_options
 @click.option("--namespace", "-n", help="Only objects of this namespace.")
 @click.option("--show-secrets", is_flag=True, help="Print the values of Secrets too.")
-@click.argument("source")
+@source_argument(before_type=True)
 @click.argument("resource", required=False, metavar="[RESOURCE]")
 def command(
     call: Call, *, source: str, resource: str | None, namespace: str | None, show_secrets: bool, kube: KubeSettings

@@ -16,6 +16,7 @@ import click
 from backstay.cli.commands.kube.options import KubeSettings, kube_options
 from backstay.cli.commands.kube.resource_arguments import chosen, warn_if_absent
 from backstay.cli.context import Call, own_command
+from backstay.cli.options.backup_arguments import source_argument
 from backstay.cli.output.reporter import Reporting
 from backstay.cli.output.terminal import terminal_text
 from backstay.errors import ExitStatus
@@ -70,7 +71,7 @@ _LONGEST = 220
     metavar="DIR|-",
     help="The directory to create, or `-` for the standard output.",
 )
-@click.argument("source")
+@source_argument(before_type=True)
 @click.argument("words", metavar="[TYPE]... | TYPE/NAME... | KEY...", nargs=-1)
 def command(
     call: Call,

@@ -23,6 +23,7 @@ from backstay.cli.commands.kube.progress import watched
 from backstay.cli.commands.kube.resource_arguments import ObjectRequest, Question, ask, say_none_found
 from backstay.cli.commands.kube.selector_options import Choice, choice_options
 from backstay.cli.context import Call, own_command
+from backstay.cli.options.backup_arguments import source_argument
 from backstay.cli.output.reporter import Reporting
 from backstay.cli.output.terminal import Printed
 
@@ -51,7 +52,7 @@ _WARNINGS = 3
 @choice_options
 @printing_options
 @click.option("--limit", type=click.IntRange(min=1), help="Stop after this many objects.")
-@click.argument("source")
+@source_argument(before_type=True)
 @click.argument("words", nargs=-1, metavar="TYPE [NAME]... | TYPE/NAME... | KEY...")
 def command(
     call: Call,

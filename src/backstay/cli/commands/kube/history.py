@@ -12,6 +12,7 @@ from backstay.cli.commands.kube.hidden_secrets import HiddenSecrets
 from backstay.cli.commands.kube.options import KubeSettings, kube_options
 from backstay.cli.commands.kube.resource_arguments import ask
 from backstay.cli.context import Call, own_command
+from backstay.cli.options.backup_arguments import source_argument
 from backstay.cli.options.shared import Format
 from backstay.cli.output.terminal import painted, wants_colours
 
@@ -38,7 +39,7 @@ _COLOURS = {"created": "green", "changed": "yellow", "deleted": "red"}
 @click.option("--all-fields", is_flag=True, help="Show all changed fields.")
 @click.option("--show-secrets", is_flag=True, help="Show the values of Secrets too.")
 @click.option("--limit", type=click.IntRange(min=1), help="Only this many of the newest revisions.")
-@click.argument("source")
+@source_argument(before_type=True)
 @click.argument("words", nargs=-1, metavar="TYPE NAME | TYPE/NAME | KEY")
 def history(
     call: Call,

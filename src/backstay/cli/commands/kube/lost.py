@@ -14,6 +14,7 @@ from backstay.cli.commands.kube.progress import awaited
 from backstay.cli.commands.kube.resource_arguments import compared, requests_of, warn_if_absent
 from backstay.cli.context import Call, own_command
 from backstay.cli.options.shared import Format
+from backstay.cli.options.sources import implied_source
 from backstay.cli.output.reporter import Reporting
 from backstay.cli.output.tables import printable
 from backstay.cli.output.terminal import wants_colours
@@ -42,7 +43,12 @@ _LIVE = "live"
     """
 )
 @kube_options
-@click.option("--from", "first", required=True, metavar="SOURCE", help="The old state: a snapshot, a repository, ...")
+@click.option(
+    "--from",
+    "first",
+    metavar="SOURCE",
+    help="The old state: a snapshot, a repository, ... Default: the repository of backstay.toml.",
+)
 @click.option("--to", "last", default="live", show_default=True, metavar="SOURCE", help="The new state.")
 @click.option("--to-revision", type=click.IntRange(min=1), help="Read the source of --to at this revision.")
 @click.option("--namespace", "-n", help="Only objects of this namespace.")
@@ -51,7 +57,7 @@ _LIVE = "live"
 def lost(
     call: Call,
     *,
-    first: str,
+    first: str | None,
     last: str,
     to_revision: int | None,
     namespace: str | None,
@@ -77,6 +83,7 @@ def lost(
     from backstay.kube.export.lost import lost
     from backstay.kube.history.losses import Scope
 
+    first = implied_source(kube.sources, call.reporting, "--from") if first is None else first
     counts: Counter[Change] = Counter()
     colours = wants_colours()
     deleted: set[bytes] = set()

@@ -13,6 +13,7 @@ from backstay import errors
 from backstay.cli.commands.kube.options import KubeSettings, kube_options
 from backstay.cli.commands.kube.resource_arguments import chosen, replaced, requests_of, warn_if_absent
 from backstay.cli.context import Call, own_command
+from backstay.cli.options.backup_arguments import source_argument
 from backstay.cli.options.shared import Duration
 from backstay.cli.output.line_wrap import wrapped_lines
 from backstay.cli.output.result import show_text
@@ -77,7 +78,7 @@ _CLAIMS = "persistentvolumeclaims"
     is_flag=True,
     help="Allow a restore into a cluster that the backup is not from; Service addresses and PersistentVolumes are left out.",
 )
-@click.argument("source")
+@source_argument(before_type=True)
 @click.argument("words", metavar="[TYPE]... | TYPE/NAME...", nargs=-1)
 def command(
     call: Call,

@@ -16,6 +16,7 @@ from backstay.cli.commands.kube.options import KubeSettings, kube_options
 from backstay.cli.commands.kube.progress import watched
 from backstay.cli.commands.kube.resource_arguments import warn_if_absent
 from backstay.cli.context import Call, own_command
+from backstay.cli.options.backup_arguments import source_argument
 
 if TYPE_CHECKING:
     from backstay.kube.objects import Objects
@@ -54,7 +55,7 @@ class Hit(NamedTuple):
 @click.option(
     "--limit", type=click.IntRange(min=1), default=1000, show_default=True, help="Stop after this many matches."
 )
-@click.argument("source")
+@source_argument(before_type=True)
 @click.argument("words", nargs=-1, metavar="[TYPE,...] [TEXT]")
 def command(
     call: Call,

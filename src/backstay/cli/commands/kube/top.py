@@ -8,6 +8,7 @@ import click
 
 from backstay.cli.commands.kube.options import KubeSettings, kube_options
 from backstay.cli.context import Call, own_command
+from backstay.cli.options.backup_arguments import source_argument
 from backstay.cli.output.line_wrap import paragraph
 
 if TYPE_CHECKING:
@@ -25,7 +26,7 @@ _REMEDY = "To shrink it, delete LIVE objects that nobody needs. `backstay defrag
 )
 @kube_options
 @click.option("--limit", type=click.IntRange(min=1), default=10, show_default=True, help="Rows of each table.")
-@click.argument("source")
+@source_argument()
 def top(call: Call, *, source: str, limit: int, kube: KubeSettings) -> None:
     """Show what fills SOURCE: kinds, namespaces, the largest objects, the most written ones, leases and events.
 

@@ -10,6 +10,7 @@ import click
 from backstay.cli.commands.kube.options import KubeSettings, kube_options
 from backstay.cli.commands.kube.progress import awaited
 from backstay.cli.context import Call, own_command
+from backstay.cli.options.backup_arguments import source_argument
 from backstay.cli.options.shared import Duration, Format
 from backstay.cli.output.terminal import terminal_text, wants_colours
 from backstay.errors import ExitStatus
@@ -40,7 +41,7 @@ _TRACE_COLOURS = {"created": "green", "deleted": "red", "changed": "yellow", "fo
     type=click.Choice(["ready", "deleted"]),
     help="With `live`: stop watching when the object is ready, or deleted; the exit status is 3 if that does not happen.",
 )
-@click.argument("source")
+@source_argument(before_type=True)
 @click.argument("kind", metavar="KIND")
 @click.argument("name", metavar="NAME")
 def trace(

@@ -9,6 +9,7 @@ import click
 from backstay.cli.commands.keys import say_no_keys
 from backstay.cli.commands.kube.options import KubeSettings, kube_options
 from backstay.cli.context import Call, own_command
+from backstay.cli.options.backup_arguments import source_argument
 
 if TYPE_CHECKING:
     from backstay.cli.output.tables import Twig
@@ -35,7 +36,7 @@ _ALL_LEVELS = 64
     help="Show this many levels of the key hierarchy.",
 )
 @click.option("--names", is_flag=True, help="Show all levels, down to the names of objects.")
-@click.argument("source")
+@source_argument()
 @click.argument("selection", required=False, default="", metavar="[PREFIX|GLOB]")
 def tree(call: Call, *, source: str, selection: str, depth: int, names: bool, kube: KubeSettings) -> None:
     """Draw the hierarchy of the keys in SOURCE, with the number of keys and the bytes of their values at each node.

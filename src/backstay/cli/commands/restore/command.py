@@ -56,6 +56,7 @@ from backstay.text.values import size_text
     backstay restore /mnt/backups -i key --to new --all-members --initial-cluster a=http://a:2380,b=http://b:2380
     """,
     changes=True,
+    reads_backup=True,
 )
 @click.option(
     "--to",

@@ -1,0 +1,116 @@
+"""The first argument of commands that read a backup. With a backstay.toml, it can be left out, or be an id from `list`.
+
+    show ID                 ->  show REPO --at ID
+    restore --to a.db       ->  restore REPO --to a.db
+    kube get pods           ->  kube get REPO pods
+
+Each class completes the line before click parses it, so the commands get a repository as if the user had typed it.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Callable
+from typing import Any
+
+import click
+
+from backstay import errors
+from backstay.cli.grammar import CompletedArgument, TypedOption, Word, arguments_of, options_by_name, value_of
+from backstay.cli.invocation import Invocation
+from backstay.cli.options.option_groups import CommandBody
+from backstay.resolve.default_repository import (
+    configured_repositories,
+    default_repository,
+    is_backup_name,
+    repository_of,
+)
+from backstay.resolve.repositories import Access
+from backstay.resolve.repository_names import Named
+
+IMPLIED_SOURCE = "backstay.implied_source"
+"""The key in `click.Context.meta` for the name of the repository that stands for a SOURCE which was left out."""
+
+
+class RepositoryArgument(CompletedArgument):
+    """REPO. With `takes_first`, the default is the first repository even if the clusters have none in common."""
+
+    def __init__(self, *args: Any, takes_first: bool = False, **attributes: Any) -> None:
+        super().__init__(*args, **attributes)
+        self._takes_first = takes_first
+
+    def complete(self, ctx: click.Context, words: list[Word]) -> list[Word]:
+        arguments, at = arguments_of(words), options_by_name(ctx.command.params).get("--at")
+        if at is not None and 0 < len(arguments) <= 2 and _names_backup(ctx, words, arguments):
+            if (other := value_of("--at", words)) is not None:
+                raise click.UsageError(f"you named two backups: `{arguments[-1]}`, and `{other}` with --at", ctx)
+            words = list(words)
+            del words[max(index for index, word in enumerate(words) if word == arguments[-1])]
+            words, arguments = [TypedOption(at, "--at", arguments[-1]), *words], arguments[:-1]
+        if arguments or not (repositories := _repositories(ctx, words)):
+            return words
+        backup, cluster = value_of("--at", words) or "", value_of("--cluster", words) or ""
+        if self._takes_first and not is_backup_name(backup) and default_repository(repositories, cluster) is None:
+            return [repositories[0].entry.name, *words]
+        return [_repository(ctx, words, repositories).entry.name, *words]
+
+
+class SourceArgument(CompletedArgument):
+    """SOURCE. With `before_type`, the next argument may be a Kubernetes type, which shows that SOURCE was left out."""
+
+    def __init__(self, *args: Any, before_type: bool = False, **attributes: Any) -> None:
+        super().__init__(*args, **attributes)
+        self._before_type = before_type
+
+    def complete(self, ctx: click.Context, words: list[Word]) -> list[Word]:
+        arguments = arguments_of(words)
+        if arguments and not (self._before_type and not os.path.lexists(arguments[0]) and is_type(arguments[0])):
+            return words
+        repositories = _repositories(ctx, words)
+        if not repositories or any(named.entry.name in arguments[:1] for named in repositories):
+            return words
+        name = ctx.meta[IMPLIED_SOURCE] = _repository(ctx, words, repositories).entry.name
+        return [name, *words]
+
+
+def source_argument(*, before_type: bool = False) -> Callable[[CommandBody], CommandBody]:
+    """Add the argument SOURCE; the function gets `source`."""
+    return click.argument("source", cls=SourceArgument, metavar="[SOURCE]", before_type=before_type)
+
+
+def _names_backup(ctx: click.Context, words: list[Word], arguments: list[str]) -> bool:
+    """Whether the last of `arguments` is a backup. A single argument may also be a repository with such a name."""
+    if not is_backup_name(arguments[-1]):
+        return False
+    if len(arguments) > 1:
+        return True
+    names = [named.entry.name for named in _repositories(ctx, words)]
+    return bool(names) and arguments[0] not in names
+
+
+def is_type(word: str) -> bool:
+    """Whether `word` begins with a built-in type, as `pods`, `deploy,svc` and `cm/app` do."""
+    if not (found := re.match(r"[A-Za-z][A-Za-z0-9.]*(?=$|[,/])", word)) or found[0] == "live":
+        return False
+    from backstay.kube.resources import Resources
+
+    return found[0] == "all" or Resources().find(found[0]) is not None
+
+
+def _access(ctx: click.Context, words: list[Word]) -> Access:
+    environment = (ctx.find_object(Invocation) or Invocation()).environment
+    return Access.from_arguments((), environment, config=value_of("--config", words) or "")
+
+
+def _repositories(ctx: click.Context, words: list[Word]) -> list[Named]:
+    access = _access(ctx, words)
+    try:
+        return configured_repositories(access.config, access.environment)
+    except errors.ConfigurationNotFound:
+        return []
+
+
+def _repository(ctx: click.Context, words: list[Word], repositories: list[Named]) -> Named:
+    backup, cluster = value_of("--at", words) or "", value_of("--cluster", words) or ""
+    return repository_of(backup, repositories, _access(ctx, words), cluster)

@@ -1,0 +1,104 @@
+"""The repository that the user need not name, because backstay.toml has it.
+
+backstay restore --to a.db                      the first repository that has the backups of the cluster
+backstay kube diff 5d1c9f3a77e2b014-12 latest   the repository that has the backup with this id; `latest` is in the first one
+"""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Mapping
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from backstay import errors
+from backstay.repository.object_names import MANIFESTS, parse_manifest_name
+from backstay.resolve.repositories import Access, opened_store
+from backstay.resolve.repository_names import Named, configuration_file
+
+if TYPE_CHECKING:
+    from backstay.config.model import Configuration
+
+_ID = re.compile(r"(?P<lineage>[0-9a-f]{4,16}(?=-)|[0-9a-f]{8,16})(?:-(?P<sequence>[0-9]+))?(?:@[0-9]+)?")
+_LATEST = re.compile(r"latest(?:~[0-9]+)?")
+_LINEAGE_DIGITS = 16
+
+
+def configured_repositories(config: str, environment: Mapping[str, str]) -> list[Named]:
+    """The repositories of backstay.toml in their order, without places of plain files; empty if there is no such file.
+
+    Raises `CONFIGURATION_INVALID`, and `CONFIGURATION_NOT_FOUND` for a missing `config`.
+    """
+    from backstay.config.model import Form
+    from backstay.config.parser import load
+
+    if (file := configuration_file(config, environment, Path())) is None:
+        return []
+    configuration = load(file)
+    entries = (entry for entry in configuration.repositories.values() if entry.form is Form.REPOSITORY)
+    return [Named(entry, configuration, file) for entry in entries]
+
+
+def default_repository(repositories: list[Named], cluster: str) -> Named | None:
+    """The first of `repositories` that `cluster` uses; without a cluster, the first that all clusters use."""
+    return next((named for named in repositories if _is_used(named.entry.name, named.configuration, cluster)), None)
+
+
+def _is_used(repository: str, configuration: Configuration, cluster: str) -> bool:
+    wanted = {cluster} if cluster in configuration.clusters else set(configuration.clusters)
+    return wanted <= {each.name for each in configuration.clusters_of(repository)}
+
+
+def require_default(repositories: list[Named], cluster: str) -> Named:
+    """The only one of `repositories`, or the `default_repository`. Raises `USAGE` if the clusters have none in common."""
+    if found := repositories[0] if len(repositories) == 1 else default_repository(repositories, cluster):
+        return found
+    raise errors.USAGE.error(
+        "you must specify the repository, because the clusters have none in common",
+        where=str(repositories[0].file),
+        next_step=f"add one of these names to the command: {', '.join(named.entry.name for named in repositories)}",
+    )
+
+
+def is_backup_name(text: str) -> bool:
+    """Whether `text` is `latest` or looks like the id of a backup, and is not the name of a file."""
+    return bool(_ID.fullmatch(text) or _LATEST.fullmatch(text)) and not os.path.lexists(text)
+
+
+def repository_of(backup: str, repositories: list[Named], access: Access, cluster: str = "") -> Named:
+    """The one of `repositories` in which to look for `backup`, which is any value of --at. Raises `POINT_NOT_FOUND`, `USAGE`."""
+    found = _ID.fullmatch(backup)
+    is_id = found is not None and not backup.isdecimal()  # a number is a revision
+    if found is None or not is_id or len(repositories) == 1:
+        return require_default(repositories, cluster)
+    by_lineage: dict[str, Named] = {}
+    unread: list[str] = []
+    for named in repositories:
+        try:
+            for lineage in _lineages(named, access, found["lineage"], found["sequence"]):
+                by_lineage.setdefault(lineage, named)  # a copy has the same ids as its original
+        except errors.BackstayError as problem:
+            unread.append(f"{named.entry.name} could not be read: {problem.what}")
+        if by_lineage and len(found["lineage"]) == _LINEAGE_DIGITS:
+            break
+    if len(by_lineage) == 1:
+        return next(iter(by_lineage.values()))
+    if by_lineage:
+        several = ", ".join(f"{lineage} in {named.entry.name}" for lineage, named in by_lineage.items())
+        raise errors.POINT_NOT_FOUND.error(
+            f"`{backup}` matches several backups", why=several, next_step="write the whole id"
+        )
+    raise errors.POINT_NOT_FOUND.error(
+        f"no backup with the id `{backup}` was found",
+        where=", ".join(named.entry.name for named in repositories),
+        why="; ".join(unread),
+    )
+
+
+def _lineages(named: Named, access: Access, beginning: str, sequence: str | None) -> set[str]:
+    """The lineages of the repository that begin so and have this sequence, by the names of its files. The reader verifies them."""
+    with opened_store(named.entry.location, access.of(named.configuration), read_only=True) as store:
+        prefix = f"{MANIFESTS}{beginning}/" if len(beginning) == _LINEAGE_DIGITS else MANIFESTS
+        ids = filter(None, (parse_manifest_name(blob.name) for blob in store.list(prefix)))
+        return {lineage for lineage, number in ids if lineage.startswith(beginning) and sequence in (None, str(number))}

@@ -1,0 +1,167 @@
+"""What backstay.toml says need not be typed: the repository, the place of an id, and the settings of the cluster."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from backstay.cli.app import run
+from backstay.testing import Etcd
+from tests.docs.shop_scenes import shop
+
+CONFIGURATION = """
+state_dir = "{root}/state"
+
+[repositories.near]
+location = "{root}/disk"
+identity = "{root}/near.key"
+
+[repositories.far]
+location = "{root}/nas"
+identity = "{root}/far.key"
+
+[clusters.shop]
+endpoints = ["{endpoint}"]
+tier = "production"
+repositories = ["near", "far"]
+companions = ["{root}/pki"]
+"""
+OTHER_CLUSTER = '[clusters.billing]\nendpoints = ["http://127.0.0.1:1"]\ntier = "production"\nrepositories = ["far"]\n'
+
+
+class Host:
+    """`near` has two backups of a Kubernetes cluster, and `far` has the first of them under an id of its own."""
+
+    def __init__(self, root: Path, etcd: Etcd, capsys: pytest.CaptureFixture[str]) -> None:
+        self.root, self._capsys = root, capsys
+        self.out = self.err = ""
+        self.config = root / "backstay.toml"
+        self.config.write_text(CONFIGURATION.format(root=root, endpoint=etcd.endpoint))
+        (root / "pki").mkdir()
+        (root / "pki/token").write_text("secret")
+        for name, place in (("near", "disk"), ("far", "nas")):
+            (root / place).mkdir()
+            self.json("init", name, "--new-identity", f"{name}.key", "--recovery-kit", f"{name}.kit")
+        cluster = shop()
+        cluster.file(root / "old.db")
+        cluster.delete(b"/registry/services/specs/shop/web")
+        cluster.file(root / "new.db")
+        self.old, self.new, self.far = (
+            self.json("backup", name, "--from", file)["id"]
+            for name, file in (("near", "old.db"), ("near", "new.db"), ("far", "old.db"))
+        )
+
+    def run(self, *words: str) -> int:
+        status = run(words, {"HOME": str(self.root), "TMPDIR": str(self.root), "BACKSTAY_HOST_ROOT": "/", "PATH": ""})
+        self.out, self.err = self._capsys.readouterr()
+        return status
+
+    def json(self, *words: str) -> Any:
+        assert self.run(*words, "-o", "json") == 0, self.err
+        return json.loads(self.out)
+
+
+@pytest.fixture
+def host(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> Iterator[Host]:
+    monkeypatch.chdir(tmp_path)
+    with Etcd(in_process=True) as etcd:
+        yield Host(tmp_path, etcd, capsys)
+
+
+WITH_SOURCE = (
+    "keys @", "kube top @", "kube counts @", "kube tree @", "kube get @ pods -A", "kube get @ pod/web-1 -n shop",
+    "kube get @ po,svc -A", "kube history @ pod web-1 -n shop", "kube search @ pods web", "kube dump @ pods",
+    "kube export @ -n shop -o -", "kube trace @ pod web-1 -n shop", "kube lost --from=@ --to old.db",
+)  # fmt: skip
+
+
+def test_a_source_that_is_left_out_is_the_first_repository(host: Host) -> None:
+    for line in WITH_SOURCE:
+        usual = host.run(*line.replace("@", "near").split()), host.out
+        assert usual[1], line
+        assert (host.run(*line.replace("--from=@", "").replace("@", "").split()), host.out) == usual, line
+        assert "reading the repository near" in host.err, line
+
+
+def test_a_restore_and_a_drill_need_no_repository(host: Host) -> None:
+    assert host.json("restore", "--to", "a.db")["point"]["id"] == host.new
+    assert host.json("restore", "latest~1", "--to", "b.db")["point"]["id"] == host.old
+    assert host.run("recipient", "test", "-i", "near.key") == 0, host.err
+    assert host.run("drill", "-o", "json") in (0, 3), host.err
+    assert host.json("show")["verified"]["level"] in ("rebuilt", "drilled")
+
+
+def test_an_id_is_an_argument_and_finds_its_repository(host: Host) -> None:
+    short = f"{host.far[:6]}-1"
+    for words, meant in (
+        ([host.old], host.old), (["near", host.old], host.old), ([host.far], host.far), (["--at", host.far], host.far),
+        ([short], host.far), (["latest"], host.new),
+    ):  # fmt: skip
+        assert host.json("show", *words)["id"] == meant
+    assert host.json("restore", host.far, "--to", "a.db")["point"]["id"] == host.far
+    assert host.run("verify", host.far) == 0, host.err
+    assert host.run("kube", "get", host.far, "svc/web", "-n", "shop") == 0, host.err
+    assert host.run("kube", "get", "svc/web", "-n", "shop", "--at", host.far) == 0, host.err
+    assert host.run("kube", "diff", host.old, host.new, "--exit-code") == 1
+    assert host.run("kube", "diff", host.old, host.far, "--exit-code") == 0
+
+
+def test_an_id_that_is_nowhere_names_the_repository_that_could_not_be_read(host: Host) -> None:
+    (host.root / "nas").rename(host.root / "unmounted")
+    assert host.json("show", host.old)["id"] == host.old
+    assert host.run("show", host.far) != 0
+    assert "far could not be read" in host.err
+
+
+def test_a_short_id_of_several_backups_is_refused_unless_it_is_their_lineage(host: Host) -> None:
+    lineage = host.old.partition("-")[0]
+    short = next(lineage[:length] for length in range(8, 16) if not lineage[:length].isdecimal())
+    for line in (f"restore near --at {short} --to a.db", f"restore {short} --to a.db", f"keys near@{short}"):
+        assert host.run(*line.split()) != 0
+        assert "matches 2 backups" in host.err
+    assert not Path("a.db").exists()
+    assert host.json("show", "near", "--at", lineage)["id"] == host.new
+
+
+def test_two_backups_are_not_taken_for_one(host: Host) -> None:
+    assert host.run("restore", host.old, "--at", host.new, "--to", "a.db") == 2
+    assert "you named two backups" in host.err
+
+
+def test_a_misspelled_repository_is_not_taken_for_the_next_argument(host: Host) -> None:
+    for line in ("kube get naer secrets", "keys naer", "kube search naer web"):
+        assert host.run(*line.split()) != 0
+        assert "did you mean `near`?" in host.err
+
+
+def test_the_default_is_a_repository_that_the_clusters_have_in_common(host: Host) -> None:
+    host.config.write_text(host.config.read_text() + OTHER_CLUSTER)
+    assert host.json("restore", "--to", "a.db")["point"]["id"] == host.far
+    host.config.write_text(host.config.read_text().replace('["near", "far"]', '["near"]'))
+    assert host.run("restore", "--to", "b.db") == 2
+    assert "near, far" in host.err
+    assert host.json("restore", "--to", "b.db", "--cluster", "shop")["point"]["id"] == host.new
+    assert [each["id"] for each in host.json("list")] == [host.old, host.new], "as in released versions"
+
+
+def test_without_a_configuration_the_repository_is_missing(host: Host) -> None:
+    host.config.unlink()
+    for line, missing in (("restore --to a.db", "'REPO'"), ("kube top", "'SOURCE'"), ("kube lost", "'--from'")):
+        assert host.run(*line.split()) == 2
+        assert missing in host.err
+
+
+def test_a_backup_by_hand_stores_the_configured_files_of_its_own_cluster(host: Host) -> None:
+    assert host.run("restore", host.new, "--companions", "none") != 0, "a file may come from another cluster"
+    host.run("backup", "near")  # the running etcd has other keys than the files, which is a break
+    assert host.run("restore", "--companions", "back") == 0, host.err
+    assert [path.read_text() for path in Path("back").rglob("token")] == ["secret"]
+
+
+def test_imported_files_belong_to_the_configured_cluster(host: Host) -> None:
+    host.json("import", "new.db", "far")
+    assert {each["cluster"] for each in host.json("list", "far")} == {"shop"}
