@@ -197,6 +197,7 @@ class SampleRepository:
         self.memory: WriterMemory | None = None
         self.described = {"kind": "test"}
         self.cluster = "prod"
+        self.tags: tuple[str, ...] = ()
         self.archived: Callable[[WriterMemory, int], Archived | None] = lambda memory, revision: None
         """Returns the batches since the last backup of the host."""
 
@@ -212,6 +213,17 @@ class SampleRepository:
     def repository(self, *, readable: bool = True) -> Repository:
         """The repository, opened anew."""
         return open_repository(self.store, (self.operator,) if readable else ())
+
+    def begin_day(self) -> None:
+        """The host takes a new daily key, and forgets the old one."""
+        self.epoch = new_epoch(self.now, self.entropy)
+
+    def of_host(self) -> Repository:
+        """The repository, opened with only the daily key."""
+        assert self.epoch is not None
+        repository = self.repository(readable=False)
+        repository.add_key(self.epoch)
+        return repository
 
     def catalogue(self) -> Catalogue:
         """All points."""
@@ -235,6 +247,7 @@ class SampleRepository:
                 FileFacts(built.pages_sha256, built.size, built.page_size, built.hash),
                 HashFacts(cluster.hash_kv(), cluster.revision, cluster.compact_revision),
                 self.described,
+                tags=self.tags,
                 archived=self.archived,
             ),
             self.memory,

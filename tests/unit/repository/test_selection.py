@@ -193,7 +193,7 @@ def test_a_tag_that_was_added_later_is_found_without_a_key(repo: SampleRepositor
     sealed, points = repo.repository(readable=False), repo.catalogue().points
     with pytest.raises(BackstayError) as raised:
         choose(sealed, points, "on-friday")
-    assert raised.value.kind is errors.USAGE
+    assert raised.value.kind is errors.KEY_UNAVAILABLE
     put_tag(repo.repository(), points[:1], "on-friday", repo.writer, now=repo.now, entropy=repo.entropy)
     assert choose(sealed, points, "on-friday").point == points[0]
 

@@ -41,9 +41,14 @@ class Tag:
     by: str = ""
 
 
+def is_tag(text: str) -> bool:
+    """Whether a backup can have the tag `text`."""
+    return bool(TEXT.fullmatch(text)) and not _RESERVED.fullmatch(text)
+
+
 def require_tag(text: str) -> str:
     """Return `text`, or raise `USAGE` if it is not a valid tag."""
-    if not TEXT.fullmatch(text) or _RESERVED.fullmatch(text):
+    if not is_tag(text):
         raise errors.USAGE.error(
             f"`{text}` cannot be a tag",
             why="a tag has up to 63 characters: letters, digits, `.`, `_`, `+` and `-`. It must begin with a letter or `_`. "

@@ -4,7 +4,7 @@
     before-upgrade            a tag; the newest point that has it
     5d1c9f3a77e2b014-12       an id, or a shorter form that fits one point: 5d1c9f3a-12
     5d1c9f3a77e2b014          the newest point of this lineage
-    120431                    the revision of a point, or an older revision in its history; needs an identity
+    120431                    the revision of a point, or an older revision in its history
     5d1c9f3a@120431           a revision of this point, or of this lineage
     2026-11-25T00:10          a time, here any time in that minute; in UTC, or with an offset (+02:00)
     2026-11-25T00:10:07       a second; if no backup was made in it, the archive may have the revision of that second
@@ -13,6 +13,8 @@
     yesterday 07:00, 2h       the data at that moment; `2h` is two hours ago
     before 2026-11-25         the data at the end of the day before; also `before friday`
     before-delete:KEY         the last state before the deletion of the key began (`before_delete`)
+
+Backups that no available key decrypts matter only if they could change the answer (`lineage.locked_backups`).
 
 The timeline decides what can be restored. If nothing matches exactly, or if a moment lies in a gap of the archive, the error names
 the nearest states. If the points belong to several clusters, only an id is accepted.
@@ -30,9 +32,10 @@ from backstay import errors
 from backstay.errors.suggest import fragment
 from backstay.formats.times import Span, read_relative, read_time
 from backstay.repository.archive.timeline import Newest, State, Timeline, time_of
-from backstay.repository.lineage.catalogue import facts_of
+from backstay.repository.lineage.catalogue import readable_facts
+from backstay.repository.lineage.locked_backups import key_needed, of_other_history
 from backstay.repository.lineage.manifest import Manifest
-from backstay.repository.notes.tags import read_tags
+from backstay.repository.notes.tags import is_tag, read_tags
 from backstay.repository.points.before_delete import before_delete
 from backstay.repository.repository import Repository
 from backstay.runtime.clock import SystemClock
@@ -85,7 +88,7 @@ def choose(
     if found := _BEFORE_DELETE.fullmatch(wanted):
         return before_delete(Timeline(repository, _of_one_cluster(points)), found[1], only_backups=not within_history)
     if _REVISION.fullmatch(wanted):
-        if (day := _day(wanted)) and int(wanted) > max(facts_of(repository, point).revision for point in points):
+        if (day := _day(wanted)) and _is_above_all(repository, points, int(wanted)):
             return _at_time(_of_one_cluster(points), wanted, day, timeline, now)
         return _at_revision(repository, _of_one_cluster(points), int(wanted), timeline)
     if span := _span(wanted):
@@ -108,9 +111,14 @@ def _named(
     repository: Repository, points: Sequence[Manifest], wanted: str, timeline: Timeline | None, now: datetime
 ) -> State:
     """The point that `wanted` names by its tag, its id or its time."""
-    tagged = _tagged(repository, points, wanted) if wanted else []
+    tagged, locked = _tagged(repository, points, wanted)
     if tagged:
-        return State(_of_one_cluster(tagged)[-1])
+        point = _of_one_cluster(tagged)[0]
+        if locked is not None and readable_facts(repository, point) is not None:
+            raise key_needed(repository, locked, f"look for the tag `{wanted}` in newer backups", at=point.id)
+        if locked is not None:  # the command needs no key for `point`, or asks for one anyway
+            repository.warn(f"backups after {point.id} may have the tag `{wanted}` too; no available key decrypts them")
+        return State(point)
     span = _span(wanted, lambda text: read_relative(text, now))
     if _ID.fullmatch(wanted) and (span is None or any(point.lineage.startswith(wanted) for point in points)):
         return State(_one_with_id(points, wanted))
@@ -118,6 +126,8 @@ def _named(
         meant = f"{span.begin:%Y-%m-%d}" if span.length >= timedelta(days=1) else f"{span.begin:%Y-%m-%d %H:%M} UTC"
         named = f"{wanted} ({meant})" if span.length else meant
         return _at_time(_of_one_cluster(points), named, span, timeline, now)
+    if locked is not None:
+        raise key_needed(repository, locked, f"look for the tag `{wanted}`")
     raise errors.USAGE.error(
         f"no backup has the name `{wanted}`",
         next_step="write `latest`, `latest~1` for the second newest backup, a tag or an id from "
@@ -147,17 +157,44 @@ def _of_one_cluster(points: Sequence[Manifest]) -> Sequence[Manifest]:
     return points
 
 
-def _tagged(repository: Repository, points: Sequence[Manifest], wanted: str) -> list[Manifest]:
-    """The points with the tag `wanted`, oldest first. A point gets its tags when it is made, or later."""
+def _tagged(repository: Repository, points: Sequence[Manifest], wanted: str) -> tuple[list[Manifest], Manifest | None]:
+    """The newest point of each cluster with the tag `wanted`, and the newest locked point that the search has passed.
+
+    A point gets its tags when it is made, or later. Only the later ones are not encrypted.
+    """
+    if not is_tag(wanted):
+        return [], None
     given = {point for tag in read_tags(repository) if tag.text == wanted for point in tag.points}
-    return [point for point in points if point.id in given or wanted in _own_tags(repository, point)]
+    found: dict[str, Manifest] = {}
+    locked: list[Manifest] = []
+    for point in (point for point in reversed(points) if point.cluster not in found):
+        facts = None if point.id in given else readable_facts(repository, point)
+        if point.id in given or (facts is not None and wanted in facts.tags):
+            found[point.cluster] = point
+        elif facts is None:
+            locked.append(point)
+    return list(found.values()), next((point for point in locked if not found or point.cluster in found), None)
 
 
-def _own_tags(repository: Repository, point: Manifest) -> Sequence[str]:
-    try:
-        return facts_of(repository, point).tags
-    except errors.KeyUnavailable:
-        return ()
+def _is_above_all(repository: Repository, points: Sequence[Manifest], number: int) -> bool:
+    """Whether `number` is higher than the revision of every point."""
+    timeline = Timeline(repository, points)
+    readable, locked = _by_key(timeline, points)
+    if any(number <= timeline.facts(point).revision for point in readable):
+        return False
+    later = [point for point in locked if not readable or point.time > readable[-1].time]
+    if (other := later[-1] if later else of_other_history(locked, readable[-1])) is not None:
+        raise key_needed(repository, other, f"tell whether {number} is a revision or a day")
+    return True
+
+
+def _by_key(timeline: Timeline, points: Sequence[Manifest]) -> tuple[list[Manifest], list[Manifest]]:
+    """The readable and the locked ones of `points`."""
+    readable: list[Manifest] = []
+    locked: list[Manifest] = []
+    for point in points:
+        (locked if timeline.is_locked(point) else readable).append(point)
+    return readable, locked
 
 
 def _with_id(points: Sequence[Manifest], wanted: str) -> list[Manifest]:
@@ -225,9 +262,10 @@ def _in_archive(
     last = ceil((span.begin + span.length).timestamp()) - 1
     if last in timeline.seconds:
         return timeline.at_second(last)
-    if timeline.missing_key is not None and any(point.time.timestamp() < last + 1 for point in timeline.points):
-        raise timeline.missing_key
     noted = max((second for second in timeline.seconds if second <= last), default=None)
+    known = [point.time for point in timeline.points if point.time.timestamp() < last + 1]
+    if known and (locked := timeline.locked_after(max(*known, time_of(noted or 0)))) is not None:
+        raise key_needed(timeline.repository, locked, f"read the archive at {wanted}")
     since = span.begin if span.length else None if backup is None else backup.time
     found = None if backup is None else State(backup)
     if noted is not None and (since is None or noted >= int(since.timestamp())):
@@ -260,6 +298,7 @@ def _at_revision(repository: Repository, points: Sequence[Manifest], revision: i
     Without a `timeline`, only the first of these counts.
     """
     known = timeline or Timeline(repository, points)
+    points, locked = _by_key(known, points)
     found = known.at_revision(revision, points, only_backups=timeline is None)
     if len(found) > 1:
         several = ", ".join(f"{state.point.id} of {state.point.cluster}" for state in found[-_SHOWN:])
@@ -269,7 +308,12 @@ def _at_revision(repository: Repository, points: Sequence[Manifest], revision: i
             next_step=f"write the id of a backup and the revision, for example {found[-1].point.id}@{revision}",
         )
     if found:
+        if (other := of_other_history(locked, found[0].point)) is not None:
+            purpose = f"check that revision {revision} does not occur twice, before and after a restore"
+            raise key_needed(repository, other, purpose, at=f"{found[0].point.id}@{revision}")
         return found[0]
+    if locked:
+        raise key_needed(repository, locked[-1], f"look for revision {revision}")
     if known.missing_key is not None:
         raise known.missing_key
     held = [(known.facts(point).revision, point) for point in points]
