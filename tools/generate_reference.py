@@ -20,8 +20,8 @@ import click
 
 from backstay import errors
 from backstay.cli.app import NAME, build_root
-from backstay.cli.command_groups import DEFAULT_SECTION
 from backstay.cli.commands.explain.command import Explanation, explanations
+from backstay.cli.grammar import DEFAULT_SECTION
 from backstay.cli.options import shared as options
 from tools.failure_pages import failure_pages
 

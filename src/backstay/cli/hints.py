@@ -15,7 +15,6 @@ import click
 from backstay import errors
 from backstay.cli.grammar import TypedOption, Word, arguments_of, value_of
 from backstay.cli.invocation import Invocation
-from backstay.cli.options.backup_arguments import is_type
 from backstay.cli.options.option_groups import given_flags
 from backstay.errors.suggest import Command, fragment
 
@@ -297,6 +296,7 @@ def explain_source(problem: errors.BackstayError, ctx: click.Context, words: Seq
     """Add a hint if a SOURCE that was not found is a misspelled repository, or the type that users of kubectl write first."""
     if problem.kind is not errors.SOURCE_NOT_FOUND or not re.fullmatch(r"[a-z][\w-]*", problem.where):
         return
+    from backstay.cli.options.backup_arguments import is_type
     from backstay.config.problems import nearest
     from backstay.resolve.default_repository import configured_repositories
 
