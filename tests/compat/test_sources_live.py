@@ -62,6 +62,8 @@ def test_the_commands_read_the_etcd_that_a_unit_of_this_host_describes(
     assert "found systemd unit" not in captured.err
     assert run(["keys", "live", "-v"], environment) == 0
     assert f"found systemd unit ({unit}) at {etcd.endpoint}, data in " in capsys.readouterr().err
+    assert run(["endpoint", "status", "--cluster", "-v"], environment) == 0
+    assert capsys.readouterr().err.count("found systemd unit") == 1
     assert run(["get", "live", "/registry/namespaces/default", "-o", "json", "--quiet"], environment) == 0
     captured = capsys.readouterr()
     assert (json.loads(captured.out)["text"], captured.err) == ("value", "")

@@ -2,14 +2,39 @@
 
 from __future__ import annotations
 
+import io
 import os
 import pty
 import subprocess
 import sys
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from pathlib import Path
 
+import pytest
+
 COLUMNS = 80
+ROWS = 24
+
+
+class Terminal(io.StringIO):
+    """A stream that a person looks at."""
+
+    def isatty(self) -> bool:
+        return True
+
+
+@contextmanager
+def terminal_here(*, with_stderr: bool = True) -> Iterator[Terminal]:
+    """In this block, commands that run in the test's own process print to a terminal."""
+    terminal = Terminal()
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("COLUMNS", str(COLUMNS))
+        patch.setenv("LINES", str(ROWS))
+        patch.setattr(sys, "stdout", terminal)
+        if with_stderr:
+            patch.setattr(sys, "stderr", terminal)
+        yield terminal
 
 
 def on_a_terminal(

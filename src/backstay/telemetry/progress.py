@@ -14,7 +14,11 @@ _PLAIN_WORDS = {
     "building the file": "building the database file",
     "checking": "checking the database",
     "computing the file": "computing the checksum that a restore must give",
+    "deleting": "deleting expired backups, if there are any",
     "hashing": "computing the checksums",
+    "hashing BACKUP": "comparing the checksums of BACKUP",
+    "merging BACKUP": "checking the keys and revisions of BACKUP",
+    "opening BACKUP": "reading the contents of BACKUP",
     "proving": "comparing the result with the stored checksums",
     "reading runs": "reading the backup",
     "reading the tree": "reading the structure of the database",
@@ -22,6 +26,11 @@ _PLAIN_WORDS = {
     "sealing": "encrypting",
 }
 """Sentences for phases whose names are too short to explain them. The names themselves appear in JSON, and must stay."""
+
+
+def _in_plain_words(phase: str) -> str:
+    verb, _, backup = phase.partition(" ")
+    return _PLAIN_WORDS.get(phase) or _PLAIN_WORDS.get(f"{verb} BACKUP", phase).replace("BACKUP", backup)
 
 
 class Progress(Protocol):
@@ -67,8 +76,9 @@ class LoggedProgress:
         self._done_bytes = 0
 
     def begin(self, phase: str, total_bytes: int | None) -> None:
+        if phase != self._phase:
+            tell_detail(f"{_in_plain_words(phase)} ...")
         self._end_phase()
-        tell_detail(f"{_PLAIN_WORDS.get(phase, phase)} ...")
         self._phase = phase
         self._started = time.monotonic()
         self._done_bytes = 0

@@ -22,6 +22,7 @@ from backstay.formats.times import read_relative, read_time
 from backstay.telemetry.progress import SilentProgress
 from backstay.text.times import age_text, moment_text
 from backstay.text.values import span_text
+from tests.support.terminal import Terminal
 
 NOTE = Finding("some-note", Severity.NOTE, "the file", "it is old", "")
 WARNING = Finding("some-warning", Severity.WARNING, "page 2", "odd", "look at it", 8192)
@@ -67,13 +68,6 @@ def test_columns_align_numbers_right_and_end_without_blanks() -> None:
     assert columns(("KEY",), []) == "KEY"
 
 
-class Terminal(io.StringIO):
-    """Somebody looks at it."""
-
-    def isatty(self) -> bool:
-        return True
-
-
 def test_a_table_on_a_terminal_names_paths_as_they_are_typed_here(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -83,7 +77,7 @@ def test_a_table_on_a_terminal_names_paths_as_they_are_typed_here(
     with fitted(Terminal(), {"BACKSTAY_HOST_ROOT": str(tmp_path)}):
         lines = columns(("WHAT", "WHERE"), rows).splitlines()
     assert lines[1] == "data  var/lib/etcd"
-    assert lines[2:] == [f"copy  {rows[1][1]}"], "a path is never broken"
+    assert lines[2:] == ["copy", f"  {rows[1][1]}"], "a path is never broken"
     with fitted(io.StringIO(), {"BACKSTAY_HOST_ROOT": str(tmp_path)}):
         assert rows[0][1] in columns(("WHAT", "WHERE"), rows)
 
@@ -136,6 +130,7 @@ def test_no_width_breaks_a_command_a_time_or_a_size(width: int, monkeypatch: pyt
     with fitted(Terminal(), {}):
         table = columns(("OPTIONS", "SIZE", "WHY"), rows)
     assert [part for part in whole if part not in table] == []
+    assert max(map(len, table.splitlines())) <= width
 
 
 @pytest.mark.parametrize(

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from backstay.cli.output.backups import time_plain
 from backstay.cli.output.json_yaml import Plain
-from backstay.cli.output.tables import columns
+from backstay.cli.output.tables import Cell, columns
+from backstay.cli.output.times import time_cell, time_plain
 from backstay.repository.archive.spans import ArchivedSpan, gap_ends
 
 
@@ -30,18 +30,15 @@ def spans_table(spans: Sequence[ArchivedSpan]) -> str:
     """The covered times as a table for people."""
     if not spans:
         return "There is no archive."
-    rows = spans_plain(spans)
-    headings = ("ANY SECOND FROM", "TO", "CLUSTER", "REVISIONS", "THEN A GAP UNTIL")
-    return columns(
-        headings,
-        [
-            (
-                row["from"],
-                row["to"],
-                row["cluster"],
-                f"{row['first_revision']}-{row['last_revision']}",
-                row["hole_until"] or "-",
-            )
-            for row in rows
-        ],
-    )
+    rows = [
+        (
+            time_cell(span.begin, seconds=True),
+            time_cell(span.end, seconds=True),
+            span.cluster,
+            f"{span.start}-{span.last}",
+            Cell("-", "") if until is None else time_cell(until, seconds=True),
+        )
+        for span, until in zip(spans, gap_ends(spans), strict=True)
+    ]
+    headings = ("ANY SECOND FROM", Cell("TO", "TO (UTC)"), "CLUSTER", "REVISIONS", "THEN A GAP UNTIL")
+    return columns(headings, rows, optional=("REVISIONS",))

@@ -51,6 +51,11 @@ class Reporting:
     verbose: bool = False
     """Whether -v was given: plans and reports then have their details."""
 
+    @property
+    def shows_rows(self) -> bool:
+        """Whether a result includes the table that its sentence sums up: with -v, and in files and pipes."""
+        return self.verbose or not sys.stdout.isatty()
+
     def note(self, message: str, **fields: object) -> None:
         """Print a note. `fields` are for programs, and appear only in JSON."""
         self._say("info", message, fields)

@@ -19,7 +19,7 @@ _WIDEST = 1024
 """The largest width of a column. A longer cell does not widen the column: it only shifts the rest of its own row."""
 _SENTENCE_WORDS = 6
 _SENTENCE_WIDTH = 20
-"""Sentences are not wrapped in a narrower column."""
+"""If their column would be narrower, sentences get a line below the row."""
 
 
 class Align(Enum):
@@ -70,11 +70,19 @@ def _form(value: object) -> object:
     return value
 
 
-def _lines(table: Sequence[_Column]) -> Iterator[str]:
+def _lines(table: Sequence[_Column], limit: int | None = None) -> Iterator[str]:
+    """A row that is wider than `limit` continues below, between two cells: the terminal would break it inside a cell."""
     for row in zip(*([column.heading, *column.cells] for column in table), strict=True):
-        for line in zip_longest(*(cell.split("\n") for cell in row), fillvalue=""):
-            cells = (pad(cell, column.width, column.align) for cell, column in zip(line, table, strict=True))
-            yield GAP.join(cells).rstrip()
+        for cells in zip_longest(*(cell.split("\n") for cell in row), fillvalue=""):
+            line, start = "", 0
+            for cell, column in zip(cells, table, strict=True):
+                padded = pad(cell, column.width, column.align)
+                if limit is not None and cell and line and cell_width(line + padded) > limit:
+                    yield from [line.rstrip()] if line.strip() else []
+                    line = " " * start if start + cell_width(padded) <= limit else GAP
+                line += padded + GAP
+                start += column.width + len(GAP)
+            yield line.rstrip()
 
 
 def _lines_within(table: Sequence[_Column], limit: int, optional: Sequence[str]) -> list[str]:
@@ -98,8 +106,8 @@ def _lines_within(table: Sequence[_Column], limit: int, optional: Sequence[str])
                 common.append(line_wrap.paragraph(f"{column.heading} in all rows: {column.cells[0]}"))
     if excess() > 0:
         widest = max([column for column in kept if _has_sentences(column)] or kept, key=lambda column: column.width)
-        kept[kept.index(widest)] = _narrowed(widest, widest.width - excess())
-    return [*_lines(kept), *reversed(common)]
+        kept[kept.index(widest)] = _narrowed(widest, widest.width - excess(), limit)
+    return [*_lines(kept, limit), *reversed(common)]
 
 
 def _is_uniform(column: _Column) -> bool:
@@ -112,10 +120,10 @@ def _has_sentences(column: _Column) -> bool:
     return not is_typed and any(len(cell.split()) >= _SENTENCE_WORDS for cell in column.cells)
 
 
-def _narrowed(column: _Column, width: int) -> _Column:
-    """The last resort, which loses nothing: sentences continue below, and any other long cell shifts the rest of its row."""
+def _narrowed(column: _Column, width: int, limit: int) -> _Column:
+    """The last resort, which loses nothing: sentences continue below, and any other long cell affects only its own row."""
     if _has_sentences(column):
-        width = max(width, _SENTENCE_WIDTH)
+        width = width if width >= _SENTENCE_WIDTH else min(column.width, limit - len(GAP))
         return column._replace(cells=["\n".join(line_wrap.wrapped(cell, width)) for cell in column.cells], width=width)
     fitting = [length for length in map(cell_width, column.cells) if length <= width]
     return column._replace(width=max(cell_width(column.heading), *fitting)) if fitting else column

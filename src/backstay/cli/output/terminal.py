@@ -69,7 +69,8 @@ class Printed:
 
 
 _LABELS = re.compile(
-    r"^(?:(ERROR:?|Error:|DAMAGED:|FAILED:)|(WARNING:?|warning:)|(GOOD:|OK:)|(NOTE|CAUSE:|NEXT:))(?=\s)", re.MULTILINE
+    r"^(?:(ERROR:?|Error:|DAMAGED:|FAILED:)|(WARNING:?|warning:|INCOMPLETE:)|(GOOD:|OK:)|(NOTE|CAUSE:|NEXT:))(?=\s)",
+    re.MULTILINE,
 )
 _FOREGROUND = ("red", "yellow", "green", None)
 
