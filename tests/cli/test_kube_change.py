@@ -21,6 +21,7 @@ from tests.support import kubernetes_cases
 from tests.support.etcd_process import StartEtcd
 from tests.support.kubernetes_cases import ROOT
 from tests.support.peers import Peer
+from tests.support.sample_repository import Cluster
 from tests.unit.kube.kubernetes_values import write_store
 
 MIXED = ROOT / "k1.37.2-mixed/encryption-3.yaml"
@@ -43,6 +44,27 @@ def after(directory: Path) -> Path:
 
 def kube(*arguments: object) -> int:
     return run(["kube", *map(str, arguments)], {})
+
+
+@pytest.mark.parametrize(
+    ("options", "is_shown"),
+    [((), False), (("-o", "patch"), False), (("-o", "json"), True), (("--show-managed-fields",), True),
+     (("--show-managed-fields", "-o", "patch"), True)],
+)  # fmt: skip
+def test_the_text_of_diff_has_managed_fields_only_on_request(
+    options: tuple[str, ...], is_shown: bool, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    files = []
+    for manager in ("helm", "kubectl-edit"):
+        metadata = {"name": "prices", "namespace": "shop", "managedFields": [{"manager": manager}]}
+        value = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": {"tea": str(len(manager))}}
+        cluster = Cluster()
+        cluster.put(b"/registry/configmaps/shop/prices", json.dumps(value).encode())
+        files.append(cluster.file(tmp_path / f"{manager}.db"))
+    assert kube("diff", *files, "--exit-code", *options) == 1
+    out = capsys.readouterr().out
+    assert "tea" in out
+    assert ("kubectl-edit" in out) == is_shown
 
 
 def test_diff_shows_what_happened_and_which_fields(

@@ -12,6 +12,7 @@ Pure. The caller chooses colours.
 from __future__ import annotations
 
 import difflib
+import re
 from collections import Counter
 from collections.abc import Iterator
 from typing import Any
@@ -23,6 +24,7 @@ from backstay.kube.compare import MISSING, Change, FieldChange, ObjectChange
 from backstay.kube.compare.sets import uid_of
 from backstay.kube.finalizers import unfinished_deletion
 from backstay.kube.printers.json_text import compact_json
+from backstay.kube.printers.objects import without_managed_fields
 from backstay.kube.printers.yaml_text import yaml_of
 from backstay.kube.values import JsonObject, KubernetesObject
 from backstay.sources import key_text
@@ -30,14 +32,16 @@ from backstay.sources import key_text
 SIGNS = {Change.CREATED: "+", Change.DELETED: "-", Change.CHANGED: "~", Change.RECREATED: "±"}
 COLOURS = {Change.CREATED: "green", Change.DELETED: "red", Change.CHANGED: "yellow", Change.RECREATED: "magenta"}
 
+_MANAGED_FIELDS = re.compile(r"metadata\.managedFields(?:$|[.\[])")
 _VALUE_LIMIT = 100
 _SHOWN_FIELDS = 40
 _PATCH_LINES = 20_000
 """If two texts have more lines than this, the patch replaces all lines, because finding the differences would take too long."""
 
 
-def change_lines(change: ObjectChange, colours: bool) -> Iterator[str]:
-    """A change as lines for people, with at most `_SHOWN_FIELDS` fields."""
+def change_lines(change: ObjectChange, colours: bool, *, managed_fields: bool = False) -> Iterator[str]:
+    """A change as lines for people, with at most `_SHOWN_FIELDS` fields. As in kubectl, managedFields appear only on request."""
+    fields = [field for field in change.fields if managed_fields or not _MANAGED_FIELDS.match(field.path)]
     again = " (deleted and created again)" if change.change is Change.RECREATED else ""
     deletion = unfinished_deletion(change)
     what = title(change.newest) + (" (is being deleted)" if deletion is not None else again)
@@ -46,12 +50,14 @@ def change_lines(change: ObjectChange, colours: bool) -> Iterator[str]:
         yield f"    {printable(deletion)}"
     if change.change is Change.CHANGED and not change.fields:
         yield "    (written again with the same content)"
-    for field in change.fields[:_SHOWN_FIELDS]:
+    elif change.fields and not fields:
+        yield "    (only managedFields changed)"
+    for field in fields[:_SHOWN_FIELDS]:
         path = printable(field.path) or "(value)"
         before, after = value_text(field.before), value_text(field.after)
         yield f"    {path}: {painted(before, 'red', colours)} -> {painted(after, 'green', colours)}"
-    if len(change.fields) > _SHOWN_FIELDS:
-        yield f"    ... and {len(change.fields) - _SHOWN_FIELDS} more fields (-o json has them)"
+    if len(fields) > _SHOWN_FIELDS:
+        yield f"    ... and {len(fields) - _SHOWN_FIELDS} more fields (-o json has them)"
 
 
 def title(obj: KubernetesObject) -> str:
@@ -94,9 +100,9 @@ def change_plain(change: ObjectChange) -> dict[str, Plain]:
     return plain
 
 
-def change_patch(change: ObjectChange, colours: bool) -> Iterator[str]:
+def change_patch(change: ObjectChange, colours: bool, *, managed_fields: bool = False) -> Iterator[str]:
     """A change as a unified diff of YAML."""
-    before, after = _yaml_lines(change.before), _yaml_lines(change.after)
+    before, after = _yaml_lines(change.before, managed_fields), _yaml_lines(change.after, managed_fields)
     name = key_text(change.key).lstrip("/")
     old = "/dev/null" if change.before is None else f"a/{name}"
     new = "/dev/null" if change.after is None else f"b/{name}"
@@ -133,8 +139,10 @@ def _field(field: FieldChange) -> Plain:
     return plain
 
 
-def _yaml_lines(obj: KubernetesObject | None) -> list[str]:
+def _yaml_lines(obj: KubernetesObject | None, managed_fields: bool) -> list[str]:
     if obj is None:
         return []
     json: JsonObject | str = obj.json if obj.json is not None else obj.text or f"({obj.problem or obj.encoding.value})"
+    if not managed_fields and not isinstance(json, str):
+        json = without_managed_fields(json)
     return yaml_of(json).removesuffix("\n").split("\n")

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 import click
 
 from backstay import errors
+from backstay.cli.commands.kube.hidden_secrets import HiddenSecrets
 from backstay.cli.commands.kube.options import KubeSettings, kube_options
 from backstay.cli.commands.kube.progress import awaited
 from backstay.cli.commands.kube.resource_arguments import compared, warn_if_absent
@@ -71,6 +72,9 @@ class DiffFormat(Enum):
     is_flag=True,
     help="Leave out what changes all the time, such as status, managedFields, events and heartbeats.",
 )
+@click.option(
+    "--show-managed-fields", is_flag=True, help="Show metadata.managedFields too; JSON and YAML always have them."
+)
 @click.option("--show-secrets", is_flag=True, help="Print the values of Secrets too.")
 @click.option("--exit-code", is_flag=True, help="Exit with status 1 if there are differences.")
 @click.option(
@@ -88,6 +92,7 @@ def diff(
     first: int | None,
     last: int | None,
     ignore_noise: bool,
+    show_managed_fields: bool,
     show_secrets: bool,
     exit_code: bool,
     output: str,
@@ -101,7 +106,6 @@ def diff(
 
     To see what an accident has deleted or changed, use `backstay kube lost`.
     """
-    from backstay.kube.compare import shown
     from backstay.kube.compare.changes import changes
     from backstay.kube.compare.noise import STANDARD
 
@@ -112,12 +116,17 @@ def diff(
             next_step="add a source to compare with, such as `live`, or compare two revisions of one source with --from REVISION",
         )
     types = words[1 if is_one else 2 :]
-    with _both(words, kube, call.reporting, at_a, at_b, first, last) as (before, after):
+    form = DiffFormat(output)
+    with (
+        HiddenSecrets(call.reporting, show_secrets=show_secrets) as secrets,
+        _both(words, kube, call.reporting, at_a, at_b, first, last) as (before, after),
+    ):
         resources, names = compared(types, before, after, namespace)
         noise = STANDARD if ignore_noise else None
         found = changes(before, after, resources=resources, namespace=namespace, names=names, noise=noise)
         found = awaited(found, call.reporting, "comparing")
-        counts = _print(found if show_secrets else map(shown, found), DiffFormat(output))
+        hidden = (secrets.change(change, only_fields=form is not DiffFormat.PATCH) for change in found)
+        counts = _print(hidden, form, show_managed_fields)
         if not counts and warn_if_absent((before, after), resources, namespace, call.reporting):
             return ExitStatus.WARNINGS
     return 1 if exit_code and counts.total() else None
@@ -137,7 +146,7 @@ def _both(
         yield objects.at(Revision(first or newest)), objects.at(Revision(last)) if last else objects
 
 
-def _print(found: Iterator[ObjectChange], output: DiffFormat) -> Counter[Change]:
+def _print(found: Iterator[ObjectChange], output: DiffFormat, managed_fields: bool) -> Counter[Change]:
     from backstay.cli.options.shared import Format
     from backstay.cli.output import object_changes as render
     from backstay.cli.output.result import show_each
@@ -156,7 +165,7 @@ def _print(found: Iterator[ObjectChange], output: DiffFormat) -> Counter[Change]
     lines = render.change_patch if output is DiffFormat.PATCH else render.change_lines
     for change in found:
         counts[change.change] += 1
-        for line in lines(change, colours):
+        for line in lines(change, colours, managed_fields=managed_fields):
             click.echo(line, color=colours)
     if output is DiffFormat.TABLE:
         click.echo(render.summary(counts))
