@@ -26,6 +26,17 @@ OLDEST = "the oldest, until backups cover the whole time of the policy"
 NOT_COPIED = "no other repository has it"
 LATER = "deleted later: at most a fifth of all backups at once"
 
+_PROTECTIONS = {HELD: "held", PINNED: "in use", FUTURE: "future date", NOT_COPIED: "only copy", LATER: "deleted later"}
+_SAFEGUARDS = {
+    WITHIN: "recent",
+    BEFORE_WINDOW: "last before recent",
+    OLDEST: "oldest",
+    LINEAGE: "last of its history",
+    VERIFIED: "best verified",
+    MINIMUM_SPAN: "minimum span",
+}
+_MOST_WORDS = 3
+
 
 @dataclass(frozen=True, slots=True)
 class Kept:
@@ -62,6 +73,22 @@ def fading_points(decision: Decision) -> tuple[Point, ...]:
     """The points that are kept without their history: they are older than `Policy.all_within`, and no hold or restore needs it."""
     with_history = {WITHIN, HELD, PINNED, FUTURE, NOT_COPIED}
     return tuple(point for point in decision.keep if not with_history & set(decision.reasons[point.id]))
+
+
+def short_reasons(reasons: Collection[str], policy: Policy) -> list[str]:
+    """The most telling of `reasons`, in a word or two each. A safeguard is named only if nothing else keeps the point."""
+    words = [word for reason, word in _PROTECTIONS.items() if reason in reasons]
+    if MINIMUM_POINTS in reasons:
+        words.append("newest" if policy.minimum_points == 1 else f"last {policy.minimum_points}")
+    if rules := [rule for rule in policy.rules if rule.reason in reasons]:
+        words.append(f"every {max(rules, key=lambda rule: rule.within.length).every}")
+    counts = [
+        count.word
+        for count in sorted(policy.counts, key=lambda count: count.every.length)
+        if any(count.reason(place) in reasons for place in range(1, count.number + 1))
+    ]
+    words += counts[-max(_MOST_WORDS - len(words), 1) :]
+    return words or [word for reason, word in _SAFEGUARDS.items() if reason in reasons][:1]
 
 
 def only_oldest(decision: Decision, count: int) -> Decision:

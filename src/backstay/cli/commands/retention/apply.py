@@ -8,7 +8,7 @@ from datetime import datetime
 import click
 
 from backstay import errors
-from backstay.cli.commands.retention.plan import WHY_REFUSED, as_plain, as_text
+from backstay.cli.commands.retention.plan import SHORT_HASH, WHY_REFUSED, as_plain, as_text
 from backstay.cli.commands.retention.policy import RetentionOptions, policy_options
 from backstay.cli.options.repository import RepositoryCall, repository_command
 from backstay.policy.retention.decide import decide
@@ -16,7 +16,7 @@ from backstay.resolve.retention_policy import ConfiguredPolicy, configured_polic
 from backstay.retention.mark import apply
 from backstay.retention.plan import Plan
 
-_HASH = re.compile(r"[0-9a-f]{8,64}")
+_HASH = re.compile(rf"[0-9a-f]{{{SHORT_HASH},64}}")
 
 
 @repository_command(
@@ -72,7 +72,7 @@ def apply_plan(call: RepositoryCall, *, retention: RetentionOptions, wanted: str
     faded = f", and {'would drop' if call.dry_run else 'dropped'} the history of {fading}" if fading else ""
     call.show(
         {**as_plain(plan, policy_source), "changed": not call.dry_run and count + fading > 0},
-        lambda: f"{as_text(plan, policy_source)}\n{word} {count} backups{faded}",
+        lambda: f"{as_text(plan, policy_source, verbose=call.reporting.verbose)}\n{word} {count} backups{faded}",
     )
 
 

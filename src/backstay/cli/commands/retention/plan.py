@@ -2,23 +2,31 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
+
 import click
 
 from backstay.cli.commands.retention.policy import RetentionOptions, policy_options
 from backstay.cli.options.repository import RepositoryCall, repository_command
 from backstay.cli.options.shared import given_time
 from backstay.cli.output.archive_spans import spans_plain, spans_table
-from backstay.cli.output.backups import time_plain
 from backstay.cli.output.json_yaml import Plain
-from backstay.cli.output.tables import columns
+from backstay.cli.output.line_wrap import is_screen, paragraph
+from backstay.cli.output.tables import Cell, columns
+from backstay.cli.output.times import ZONE_NOTE, day, time_cell, time_plain
 from backstay.errors import ExitStatus
 from backstay.errors.suggest import fragment
+from backstay.policy.retention.decide import short_reasons
 from backstay.policy.retention.expiry import kept_until
 from backstay.policy.retention.guards import Guard
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.resolve.retention_policy import with_entry_of
 from backstay.retention.plan import HEAD_LEVEL, Plan, lost_archive, policy_text
+from backstay.text.plural import counted
 from backstay.text.values import size_text
+
+SHORT_HASH = 8
+"""So many digits of the hash of a plan are enough for `retention apply`."""
 
 WHY_REFUSED = {
     Guard.WINDOW_REDUCED: "the policy keeps backups for a shorter time than before",
@@ -40,7 +48,7 @@ WHY_REFUSED = {
 @policy_options
 @click.option("--now", default="", metavar="TIME", help="Make the plan for this time instead of now.")
 def plan(call: RepositoryCall, *, retention: RetentionOptions, now: str) -> int:
-    """Show which backups of REPO a policy keeps, with every reason, and which it drops. Nothing is changed.
+    """Show which backups of REPO a policy keeps and why, and which it drops; -v shows every reason. Nothing is changed.
 
     A rule such as `15m:7d` keeps the last backup of every 15 minutes for 7 days, counted from the newest backup. Protected backups,
     the newest backups, and the most thoroughly verified backup always stay. A backup also has a history: the older revisions that
@@ -52,12 +60,16 @@ def plan(call: RepositoryCall, *, retention: RetentionOptions, now: str) -> int:
     with call.opened() as opened:
         plan, policy_source = retention.plan(opened, with_entry_of(call.location, call.access), call.reporting, time)
         lost = lost_archive(opened, read_catalogue(opened), plan)
-    archive = f"The archive loses these times, or a part of them:\n\n{spans_table(lost)}\n\n" if lost else ""
-    if lost is None:
-        archive = "The archive may lose times too. To see which, add --identity FILE.\n\n"
     data = as_plain(plan, policy_source)
     data["archive_lost"] = None if lost is None else [*spans_plain(lost)]
-    call.show(data, lambda: archive + as_text(plan, policy_source))
+
+    def text() -> str:
+        archive = f"The archive loses these times, or a part of them:\n\n{spans_table(lost)}\n\n" if lost else ""
+        if lost is None:
+            archive = "The archive may lose times too. To see which, add --identity FILE.\n\n"
+        return archive + as_text(plan, policy_source, verbose=call.reporting.verbose) + _how_to_apply(plan)
+
+    call.show(data, text)
     return ExitStatus.REFUSED if plan.refused else ExitStatus.OK
 
 
@@ -94,34 +106,70 @@ def as_plain(plan: Plan, policy_source: str) -> dict[str, Plain]:
     }
 
 
-def as_text(plan: Plan, policy_source: str) -> str:
-    """A plan for people."""
+def as_text(plan: Plan, policy_source: str, *, verbose: bool) -> str:
+    """A plan for people. A terminal gets the reasons in short, and with `verbose` also in full."""
     decision = plan.decision
     if not decision.points:
         return "No backups yet."
-    fading, ends = {point.id for point in plan.remove_history_of}, kept_until(decision, plan.policy)
-    rows = [
-        (
-            point.id,
-            time_plain(decision.times[point.id]),
-            point.cluster,
-            "keep without history" if point.id in fading else "keep" if decision.reasons[point.id] else "drop",
-            f"{ends[point.id].astimezone(plan.policy.zone):%Y-%m-%d}" if point.id in ends else "",
-            "; ".join(decision.reasons[point.id]),
+    fading = {point.id for point in plan.remove_history_of}
+    lines = [_table(plan, fading), ""]
+    if is_screen() and verbose:
+        lines += [*(f"{point.id}: {'; '.join(decision.reasons[point.id])}" for point in decision.keep), ""]
+    rules = ", ".join(map(str, plan.policy.every_rule)) or f"the last {plan.policy.minimum_points}"
+    if is_screen():
+        stay = counted(len(decision.keep), "backup stays", "backups stay")
+        frees = f", which frees {size_text(plan.freed_bytes)}" if plan.frees else ""
+        lines += [f"{stay}, and {len(decision.drop) or 'none'} can be deleted{frees}."]
+        lines += ["* keeps all its keys, but no longer their older revisions."] if fading else []
+        policy = f"The policy is {rules}, from {policy_source}; {ZONE_NOTE}."
+    else:
+        lines.append(
+            f"{len(decision.keep)} backups stay{f' ({len(fading)} without their history)' if fading else ''}, and "
+            f"{len(decision.drop)} can be deleted; that frees {len(plan.frees)} files, {size_text(plan.freed_bytes)}"
         )
-        for point in decision.points
-    ]
-    lines = [
-        columns(("ID", "TIME", "CLUSTER", "", "AT LEAST UNTIL", "WHY"), rows),
-        "",
-        f"{len(decision.keep)} backups stay{f' ({len(fading)} without their history)' if fading else ''}, and "
-        f"{len(decision.drop)} can be deleted; that frees {len(plan.frees)} files, {size_text(plan.freed_bytes)}",
+        policy = f"policy {rules}, from {policy_source}"
+    lines += [
         *_links(plan),
         *(f"refused: {WHY_REFUSED[guard]} ({fragment('--allow {}', guard.value)})" for guard in plan.refused),
-        f"policy {', '.join(map(str, plan.policy.every_rule)) or f'the last {plan.policy.minimum_points}'}, from {policy_source}",
-        f"plan {plan.hash}",
+        policy,
     ]
-    return "\n".join(lines)
+    if verbose or not is_screen():
+        lines.append(f"plan {plan.hash}")
+    table, *sentences = lines
+    return "\n".join([table, *map(paragraph, sentences)])
+
+
+def _table(plan: Plan, fading: Collection[str]) -> str:
+    decision = plan.decision
+    ends = {name: end.astimezone(plan.policy.zone) for name, end in kept_until(decision, plan.policy).items()}
+    rows = []
+    for point in decision.points:
+        reasons, end = decision.reasons[point.id], ends.get(point.id)
+        action = Cell("keep", "keep") if reasons else Cell("drop", "delete")
+        rows.append(
+            (
+                point.id,
+                time_cell(decision.times[point.id]),
+                point.cluster,
+                Cell("keep without history", "keep*") if point.id in fading else action,
+                "" if end is None else Cell(f"{end:%Y-%m-%d}", day(end)),
+                Cell("; ".join(reasons), ", ".join(short_reasons(reasons, plan.policy))),
+            )
+        )
+    has_one_cluster = len({point.cluster for point in decision.points}) == 1
+    return columns(
+        ("ID", "TIME", "CLUSTER", Cell("", "ACTION"), "AT LEAST UNTIL", "WHY"),
+        rows,
+        optional=(*(("CLUSTER",) if has_one_cluster else ()), "AT LEAST UNTIL"),
+    )
+
+
+def _how_to_apply(plan: Plan) -> str:
+    """The last line on a terminal, which has the hash only if somebody needs it."""
+    if not is_screen() or plan.refused or not (plan.decision.drop or plan.remove_history_of):
+        return ""
+    option = fragment("--plan {}", plan.hash[:SHORT_HASH])
+    return "\n" + paragraph(f"To apply it, give `retention apply` the same options, and `{option}`.")
 
 
 def _links(plan: Plan) -> list[str]:
