@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import time
 from collections.abc import Iterator
 from pathlib import Path
@@ -84,7 +85,7 @@ def test_a_missing_file_makes_restore_and_status_warn_with_the_last_time_before_
     cli.place.store.delete(cli.writing.names[2])
     for status, text in (cli("restore", "--to", str(tmp_path / "restored.db")), cli("status")):
         assert status == 3
-        assert "2026-11-25T00:15:01Z" in text
+        assert re.search("25 Nov( 2026)? 00:15:01 UTC", text)
         assert cli.writing.names[2].rpartition("-")[2] in text
     assert (tmp_path / "restored.db").exists()
     assert cli("restore", "--to", str(tmp_path / "now.db"), "--at", "before 2026-11-26")[0] == 5

@@ -44,7 +44,9 @@ def test_a_first_restore_names_each_mistake_and_the_command_after_it(
     key = ("--identity", "kit.txt")
     (tmp_path / "old" / "member").mkdir(parents=True)
     assert "do not move the data" in said("restore", "near", "--to", "old/", *key, status=9)
-    assert "sudo backstay recover --from restored.db" in said("restore", "near", "--to", "restored.db", *key, status=0)
+    assert "sudo backstay recover --from restored.db" in said(
+        "restore", "near", "--to", "restored.db", *key, "-v", status=0
+    )
     parent = tmp_path / "of-etcd"
     parent.mkdir()
     owner = 65534 if os.geteuid() == 0 else os.geteuid()

@@ -49,7 +49,7 @@ def test_a_backup_and_the_log_lose_nothing_and_the_runners_up_say_what_they_woul
     assert [step["name"] for step in plan["steps"]][:3] == ["check", "stop", "restore"]
     assert host.run("recover", "--plan") == 0
     assert "Loses:    nothing (0 revisions, 0 seconds)" in host.out
-    assert f"1h, {LATE} revisions" in host.out
+    assert f"1 h, {LATE} revisions" in host.out
     assert sorted(host.plane.root.rglob("*")) == before
 
 

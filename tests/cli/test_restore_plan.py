@@ -45,7 +45,7 @@ def test_the_plan_lists_visible_and_missing_kubernetes_objects(cli: RepositoryCl
     assert plan["seconds_measured"] is None
     assert any("images" in each for each in plan["not_in_etcd"])
     assert cli.run("restore", cli.place, "--plan", "--to", cli.directory / "x.db", "-i", cli.key) == 0
-    for words in ("csi.example.com", "Minutes", "container images", "persistentvolumes", "Nothing was changed."):
+    for words in ("csi.example.com", "Would take", "container images", "persistentvolumes", "Nothing was changed."):
         assert words in cli.out
     assert sorted(cli.place.rglob("*")) == before
     assert not (cli.directory / "x.db").exists()

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import signal
 import subprocess
 import sys
@@ -36,6 +37,12 @@ def test_the_first_lines_are_etcdctls(member: FakeMember, tmp_path: Path, capsys
     assert run(["--endpoints", member.endpoint, "snapshot", "save", str(target)], {}) == 0
     out, err = capsys.readouterr()
     assert out.splitlines()[:2] == [f"Snapshot saved at {target}", "Server version 3.6.0"]
+    assert re.fullmatch(
+        rf"Verified: \d+ keys at revision {member.revision}, .*; the same as in etcd.", out.splitlines()[2]
+    )
+    assert "SHA-256" not in out and err == ""
+    assert run(["--endpoints", member.endpoint, "snapshot", "save", str(target), "--replace", "-v"], {}) == 0
+    out, err = capsys.readouterr()
     assert "mode 0600" in out
     assert f"Revision: {member.revision} " in out
     assert "the same on member a1" in out

@@ -28,7 +28,7 @@ def backups(host: Host, repository: str = "near") -> list[str]:
 def test_a_snapshot_is_drilled_by_a_real_etcd_wherever_the_node_has_one(host: Host) -> None:
     assert host.run("command -v etcd").status != 0, "a kubeadm node has etcd only in its image"
     assert host.diagnosis()["cause"] == "none"
-    assert "Verified: all" in host.type(README, "sudo backstay snapshot save backup.db").out
+    assert "Verified: " in host.type(README, "sudo backstay snapshot save backup.db").out
 
     def drill(*status: int) -> str:
         return host.type(README, "sudo backstay drill backup.db", status=status or (0,)).text

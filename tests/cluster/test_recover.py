@@ -213,7 +213,7 @@ def test_a_recovery_is_resumed_after_a_power_cut_and_kubeadm_upgrades_the_result
     assert UPGRADE.etcd in host.check("ectl endpoint status")
     assert UPGRADE.kubernetes in host.check("api /version")
     host.save("/backup/upgraded.db")
-    assert UPGRADE.etcd in host.check("sudo backstay drill /backup/upgraded.db")
+    assert UPGRADE.etcd in host.check("sudo backstay drill /backup/upgraded.db -v")
 
 
 def test_a_recovery_is_rolled_back_after_a_power_cut(host: Host, scenario: Scenario) -> None:

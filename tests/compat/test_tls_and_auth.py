@@ -244,7 +244,7 @@ def guarded(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EtcdProcess]:
 
 def test_root_may_save(guarded: EtcdProcess, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     target = str(tmp_path / "saved.db")
-    assert run(["snapshot", "save", target, "--endpoints", guarded.endpoint, "--user", "root:secret"], {}) == 0
+    assert run(["snapshot", "save", target, "--endpoints", guarded.endpoint, "--user", "root:secret", "-v"], {}) == 0
     assert "the same on member" in capsys.readouterr().out
 
 

@@ -3,7 +3,8 @@
 A session is a fenced `console` block below a comment that names its scene: `<!-- executed: dead-etcd -->`. Each `$ backstay ...`
 line is run on a scratch host, with absolute paths taken below its root. A line `...` stands for any lines; numbers, hashes,
 times and the width of columns do not count. Where a scene has several hosts, `cp2$ backstay ...` is typed on that one, and what a
-page copies out of an earlier answer (an id, an address) is what that answer really had there.
+page copies out of an earlier answer (an id, an address) is what that answer really had there. With `, on a terminal` after the
+scene, stdout is a terminal of 80 columns.
 """
 
 from __future__ import annotations
@@ -14,7 +15,12 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
-SESSION = re.compile(r"<!-- executed: (?P<scene>[\w-]+) -->\n+```console\n(?P<text>.*?)^```$", re.DOTALL | re.MULTILINE)
+from backstay.text.times import MONTHS
+
+SESSION = re.compile(
+    r"<!-- executed: (?P<scene>[\w-]+)(?P<terminal>, on a terminal)? -->\n+```console\n(?P<text>.*?)^```$",
+    re.DOTALL | re.MULTILINE,
+)
 _FENCED = re.compile(r"^ *```.*?^ *```", re.DOTALL | re.MULTILINE)
 _IN_SENTENCE = re.compile(r"(?:`|^    (?:\$ )?)(?P<line>(?:sudo )?backstay [^`\n]*)(?:`|$)", re.MULTILINE)
 _NAME_ALONE = re.compile(r"(?:sudo )?backstay(?: [a-z][a-z-]*)*")
@@ -25,6 +31,7 @@ SERVED = "address"
 USUAL_ADDRESS = "127.0.0.1:2379"
 _NUMBERS = re.compile(r"\b[0-9a-f]*\d[0-9a-f]*\b|\d+")
 _WRAPPED = re.compile(r"^[A-Z ]{3,5}: .*(?:\n {7}\S.*)+", re.MULTILINE)
+_DATES = re.compile(rf"\b\d\d? (?:{'|'.join(MONTHS)})\b(?: \d{{4}}\b)?")
 _AROUND = "',;"
 _ELSEWHERE = re.compile(r"://(?!127\.|localhost)")
 _UNITS = re.compile(r"# (B|kB|MB|GB)\b")
@@ -63,12 +70,13 @@ class Session:
     page: Path
     scene: str
     calls: tuple[Call, ...]
+    on_terminal: bool = False
 
 
 def sessions(page: Path) -> Iterator[Session]:
     """The executed sessions of a page."""
     for found in SESSION.finditer(page.read_text(encoding="utf-8")):
-        yield Session(page, found["scene"], tuple(_calls(found["text"])))
+        yield Session(page, found["scene"], tuple(_calls(found["text"])), bool(found["terminal"]))
 
 
 def command_lines(page: Path) -> Iterator[str]:
@@ -148,5 +156,5 @@ def _is_path(word: str) -> bool:
 
 
 def _plain(line: str) -> str:
-    words = " ".join(line.split())
+    words = _DATES.sub("1", " ".join(line.split()))
     return words if words == ELISION else _UNITS.sub("# B", re.sub(r"#(\.#)?", "#", _NUMBERS.sub("#", words)))

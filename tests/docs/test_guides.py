@@ -16,6 +16,7 @@ from backstay.lab.definition import NAMES
 from tests.docs.guide_runner import Session, command_lines, commands_in_sentences, copied_words, difference, sessions
 from tests.docs.guide_scenes import SCENES, scene
 from tests.support.command_parser import backstay_lines, parse
+from tests.support.terminal import terminal_here
 from tools.failure_pages import BEGIN
 
 DOCS = Path(__file__).parents[2] / "docs"
@@ -78,10 +79,15 @@ def test_a_session_prints_what_its_page_shows(
         for call in session.calls:
             capsys.readouterr()
             place = root / call.host if call.host else root
+            environment = {"BACKSTAY_HOST_ROOT": str(place), "PATH": os.environ["PATH"]}
             if call.line.startswith("cat "):
                 sys.stdout.write(Path(call.line.removeprefix("cat ")).read_text())
+            elif session.on_terminal:
+                with terminal_here(with_stderr=False) as terminal:
+                    run(call.arguments(place, copied), environment | {"NO_COLOR": "1"})
+                sys.stdout.write(terminal.getvalue())
             else:
-                run(call.arguments(place, copied), {"BACKSTAY_HOST_ROOT": str(place), "PATH": os.environ["PATH"]})
+                run(call.arguments(place, copied), environment)
             printed, said = capsys.readouterr()
             wrong = difference(call.expected, printed, place)
             assert not wrong, f"$ {call.line}\n{wrong}\n{said}"

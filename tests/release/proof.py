@@ -39,7 +39,7 @@ def saves_verifies_and_restores(backstay: Run, directory: Path, etcd: EtcdProces
     """`directory` is where the commands run, as this process sees it. A real etcd starts on what was restored."""
     answer = json.loads(backstay("version", "-o", "json"))
     assert (answer["version"], answer["implementation"]) == (version, "native")
-    assert "checks passed" in backstay("snapshot", "save", "saved.db", "--endpoints", etcd.endpoint)
+    assert "checks passed" in backstay("snapshot", "save", "saved.db", "--endpoints", etcd.endpoint, "-v")
     assert "Level:    coherent" in backstay("snapshot", "verify", "saved.db")
     assert "HashKV" in backstay("snapshot", "restore", "saved.db", "--data-dir", "restored")
     for path in (directory / "restored", *(directory / "restored").rglob("*")):

@@ -47,7 +47,7 @@ def test_the_first_lines_of_the_guide_on_a_bare_debian_12(release: Release, etcd
     shutil.copy(package, host.root / "srv")
     host.run("apt-get", "install", "-y", f"./{package.name}", "systemd")
     variables = {"ETCDCTL_ENDPOINTS": etcd.endpoint}
-    assert "checks passed" in host.run(*save.removeprefix("sudo ").split(), **variables)
+    assert "Verified: " in host.run(*save.removeprefix("sudo ").split(), **variables)
     saves_verifies_and_restores(partial(host.run, "backstay"), host.root / "srv", etcd, release.version)
     assert host.run("kubectl-backstay", "counts", "saved.db")
     assert (host.root / "usr/share/man/man1/backstay-run.1.gz").is_file()

@@ -31,6 +31,7 @@ def check(call: RepositoryCall, *, read_data: bool) -> int:
 
     To prove that the backups decrypt and restore, use `backstay verify`.
     """
+    level = Level.INTACT if read_data else Level.LISTED
     with call.progress() as progress, call.opened(writes=True) as opened:
         catalogue = read_catalogue(opened)
         say_shared_names(opened, catalogue.points, call.reporting)
@@ -38,12 +39,12 @@ def check(call: RepositoryCall, *, read_data: bool) -> int:
             opened,
             catalogue,
             catalogue.points,
-            Level.INTACT if read_data else Level.LISTED,
+            level,
             spill=call.access.scratch(),
             entropy=os.urandom,
             progress=progress,
         )
-    call.show(as_data(verified), lambda: as_text(verified))
+    call.show(as_data(verified), lambda: as_text(verified, str(level), call.reporting))
     if catalogue.damage:
         return ExitStatus.TAMPERED
     if worst(verified.all_findings) is Severity.ERROR:

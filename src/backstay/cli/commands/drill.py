@@ -5,6 +5,7 @@ from __future__ import annotations
 import functools
 import os
 from dataclasses import replace
+from datetime import timedelta
 from pathlib import Path
 
 import click
@@ -18,6 +19,7 @@ from backstay.cli.options.shared import switch_option
 from backstay.cli.output.line_wrap import paragraph
 from backstay.cli.output.reporter import Reporting
 from backstay.cli.output.tables import columns, pairs, printable
+from backstay.cli.output.times import moment
 from backstay.durable import LocalDisk, scratch_place
 from backstay.errors import KEY_UNAVAILABLE, ExitStatus, RepositoryMissing
 from backstay.repository.lineage.catalogue import read_catalogue
@@ -36,6 +38,10 @@ from backstay.restore.verify_levels import POINT_SEALED
 from backstay.runtime.clock import SystemClock
 from backstay.snapshot.verify import Level
 from backstay.telemetry import Progress
+from backstay.text.plural import counted
+from backstay.text.values import span_text
+
+_STORED = "the result is stored in the repository, signed by this host"
 
 
 @own_command(
@@ -106,7 +112,7 @@ def command(
     repository = find_repository(file, access)
     try:
         if repository is not None:
-            report = _drill_repository(
+            report, what = _drill_repository(
                 *repository, call.reporting,
                 functools.partial(
                     drill_point, program=program, scratch=scratch or scratch_place(), user=name,
@@ -120,6 +126,7 @@ def command(
             with local_snapshot(file, access, progress, scratch) as path:
                 options = DrillOptions(path, program, scratch, skip_hash_check, name, password, unpacking, members)
                 report = drill(options, disk=LocalDisk(), clock=call.clock, progress=progress)
+            what = report.source
     except RepositoryMissing as problem:
         explain_address(problem, file, access)
         raise
@@ -127,7 +134,7 @@ def command(
         progress.finish()
     if program is None:
         report = replace(report, notes=(*report.notes, *unused_images(access.environment)))
-    call.show(report, lambda: as_text(report, in_full=call.reporting.verbose))
+    call.show(report, lambda: as_text(report, what, in_full=call.reporting.verbose))
     if report.passed is False:
         return ExitStatus.VERIFICATION_FAILED
     return ExitStatus.OK if report.level == DRILLED else ExitStatus.WARNINGS
@@ -135,8 +142,8 @@ def command(
 
 def _drill_repository(
     location: str, point: str, access: Access, reporting: Reporting, run: Drill, progress: Progress
-) -> DrillReport:
-    """Verify a backup up to the level `rebuilt`, drill it, and store the signed result.
+) -> tuple[DrillReport, str]:
+    """Verify a backup up to the level `rebuilt`, drill it, and store the signed result. Returns also the backup in words.
 
     If the verification fails, the report says so, and there is no drill. Raises `KEY_UNAVAILABLE` if no identity opens the backup:
     such a backup may be valid, so it gets no report.
@@ -169,29 +176,24 @@ def _drill_repository(
         )
         seconds = round(clock.monotonic() - begun, 3)
         report = DrillReport(f"{location}@{chosen.id}", began, False, "listed", 0, 0, {}, "", (), seconds, failed, ())
-    note = (
-        f"the result is not stored in the repository: {unstored}"
-        if unstored
-        else "the result is stored in the repository, signed by this host"
-    )
-    return replace(report, notes=(*report.notes, note))
+    note = f"the result is not stored in the repository: {unstored}" if unstored else _STORED
+    return replace(report, notes=(*report.notes, note)), f"the backup of {moment(chosen.time)}"
 
 
-def as_text(report: DrillReport, *, in_full: bool) -> str:
-    """The report for a person, which ends with the verdict. `in_full` adds phases, comparisons and resources."""
+def as_text(report: DrillReport, what: str, *, in_full: bool) -> str:
+    """The report about `what`, which ends with the verdict. `in_full` adds phases, comparisons, resources and the server."""
+    what = report.source if in_full else what
     differing = ", ".join(comparison.what for comparison in report.comparisons if not comparison.agrees)
     why = "its etcd was not asked for the data" if report.server else "no etcd was started"
-    verdict = f"INCOMPLETE: {report.source} was restored and verified, but {why}"
+    verdict = f"INCOMPLETE: {what} was restored and verified, but {why}"
     if report.passed is False:
-        verdict = f"FAILED: {report.source} differs from what was saved: {differing}"
+        verdict = f"FAILED: {what} differs from what was saved: {differing}"
     elif report.level == DRILLED and report.encrypted_with:
-        verdict = f"passed: {report.source} has all data, encrypted with {' and '.join(report.encrypted_with)}"
+        verdict = f"passed: {what} has all data, encrypted with {' and '.join(report.encrypted_with)}"
     elif report.level == DRILLED and report.members > 1:
-        verdict = (
-            f"passed: {report.source} was restored to a cluster of {report.members} members, and each has all data"
-        )
+        verdict = f"passed: {what} was restored to a cluster of {report.members} members, and each has all data"
     elif report.level == DRILLED:
-        verdict = f"passed: a real etcd started on {report.source} and has all data"
+        verdict = f"passed: a real etcd started on {what} and has all data"
     raised = " (a restore raises the revision of Kubernetes' data by 1,000,000,000)" if report.resources else ""
     result = pairs(
         [
@@ -220,5 +222,7 @@ def as_text(report: DrillReport, *, in_full: bool) -> str:
         parts.append(columns(("RESOURCE", "KEYS"), list(report.resources.items())))
     if report.comparisons and (in_full or differing):
         parts.append(compared)
-    parts += [paragraph(f"Note: {printable(note)}") for note in report.notes]
-    return "\n\n".join([*parts, result])
+    parts += [paragraph(f"Note: {printable(note)}") for note in report.notes if in_full or note != _STORED]
+    if report.passed is not False and report.level == DRILLED:
+        verdict = f"Drill {verdict} ({counted(report.keys, 'key')}, {span_text(timedelta(seconds=report.seconds))})"
+    return "\n\n".join([*parts, result if in_full else paragraph(printable(f"{verdict}."))])

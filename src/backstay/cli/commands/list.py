@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
+from typing import TypeAlias
 
 from backstay.cli.options.repository import RepositoryCall, cluster_option, repository_command
 from backstay.cli.options.shared import Format, switch_option
@@ -14,23 +15,28 @@ from backstay.cli.output.backups import (
     point_plain,
     say_other_clusters,
     say_shared_names,
-    time_plain,
-    verified_text,
+    verified_cell,
 )
+from backstay.cli.output.line_wrap import is_screen, paragraph
 from backstay.cli.output.reporter import Reporting
-from backstay.cli.output.tables import columns
+from backstay.cli.output.tables import Align, Cell, columns, printable
+from backstay.cli.output.times import ZONE_NOTE, time_cell
 from backstay.errors import ExitStatus
 from backstay.repository.archive.spans import ArchivedSpan, archived_spans
 from backstay.repository.archive.timeline import Timeline
 from backstay.repository.lineage.catalogue import read_catalogue, readable_facts
 from backstay.repository.lineage.manifest import Manifest, PointFacts
 from backstay.repository.notes.tags import read_tags, tags_by_point
-from backstay.repository.notes.verification_results import newest_by_point, read_facts
+from backstay.repository.notes.verification_results import failed_points, newest_by_point, read_facts
 from backstay.repository.repository import Repository
 from backstay.resolve.breaks import warn_of_breaks
 from backstay.restore.verify_archive import ARCHIVE_DAMAGED
 from backstay.retention.policy_check import notice, read_marked_points
+from backstay.text.plural import counted
 from backstay.text.values import size_text
+
+_Known: TypeAlias = tuple[Manifest, PointFacts | None, Verified, tuple[str, ...]]
+_HEADER = ("ID", "TIME", "CLUSTER", "REVISION", "KEYS", "SIZE", Cell("VERIFIED", "CHECKED"), "TAGS")
 
 
 @repository_command(
@@ -48,6 +54,8 @@ from backstay.text.values import size_text
 def list_backups(call: RepositoryCall, *, cluster: str, expired: bool, archive: bool) -> int:
     """List the backups in REPO, oldest first. Other commands take an id from this list as BACKUP.
 
+    A narrow terminal gets fewer columns; a pipe gets all of them, with exact times.
+
     Without an identity you see times and sizes, but no revisions and no number of keys. If the signed list of backups is broken,
     the command lists the backups that it can still trust, and then fails with exit status 6.
     """
@@ -61,19 +69,22 @@ def list_backups(call: RepositoryCall, *, cluster: str, expired: bool, archive: 
             call.show(spans_plain(found), lambda: spans_table(found))
             return ExitStatus.OK
         spans = spans_of(opened, points, call.reporting) if call.output is Format.TABLE else None
-        verified = newest_by_point(read_facts(opened))
+        results = read_facts(opened)
+        verified = newest_by_point(results)
         tags = tags_by_point(read_tags(opened))
         told = notice(opened, catalogue, call.state(opened).own_marks())
         say_shared_names(opened, points, call.reporting)
         known = [
             (point, readable_facts(opened, point), verified.get(point.id), tags.get(point.id, ())) for point in points
         ]
+    place = call.location if call.access.named is None else call.access.named.entry.name
+    nothing = "Nothing is marked." if expired else "No backups yet."
     call.show(
         []
         if call.output is Format.TABLE
         else [point_plain(*backup) for backup in known],  # slow for thousands of backups, and a table does not need it
         lambda: (
-            _backups_table(known, "Nothing is marked." if expired else "No backups yet.")
+            (_backups_table(known, failed_points(results), place) if known else nothing)
             + (f"\n\n{spans_table(spans)}" if spans else "")
         ),
     )
@@ -90,25 +101,30 @@ def list_backups(call: RepositoryCall, *, cluster: str, expired: bool, archive: 
     return ExitStatus.TAMPERED if opened.unchecked else ExitStatus.OK
 
 
-def _backups_table(known: list[tuple[Manifest, PointFacts | None, Verified, tuple[str, ...]]], nothing: str) -> str:
-    if not known:
-        return nothing
-    return columns(
-        ("ID", "TIME", "CLUSTER", "REVISION", "KEYS", "SIZE", "VERIFIED", "TAGS"),
-        [
-            (
-                manifest.id,
-                time_plain(manifest.time),
-                manifest.cluster,
-                facts.revision if facts is not None else SEALED,
-                facts.keys if facts is not None else SEALED,
-                size_text(manifest.stored_bytes),
-                verified_text(verified),
-                ",".join(all_tags(facts, tags)),
-            )
-            for manifest, facts, verified, tags in known
-        ],
-    )
+def _backups_table(known: Sequence[_Known], failed: Collection[str], place: str) -> str:
+    rows = [
+        (
+            manifest.id,
+            time_cell(manifest.time),
+            manifest.cluster,
+            facts.revision if facts is not None else SEALED,
+            facts.keys if facts is not None else SEALED,
+            size_text(manifest.stored_bytes),
+            verified_cell(verified, has_failed=manifest.id in failed),
+            ",".join(all_tags(facts, tags)),
+        )
+        for manifest, facts, verified, tags in known
+    ]
+    if not is_screen():
+        return columns(_HEADER, rows)
+    cluster, *others = dict.fromkeys(manifest.cluster for manifest, *_ in known)
+    aligns = [Align.RIGHT if heading in ("REVISION", "KEYS", "SIZE") else Align.LEFT for heading in _HEADER]
+    optional = (*(() if others else ("CLUSTER",)), "REVISION", "SIZE", "KEYS", "TAGS")
+    whose = counted(len(others) + 1, "cluster") if others else cluster
+    summary = f"{counted(len(known), 'backup')} of {whose} in {place}; {ZONE_NOTE}"
+    if any(facts is None for _, facts, _, _ in known):
+        summary += '; "-" needs --identity'
+    return f"{columns(_HEADER, rows, aligns=aligns, optional=optional)}\n{paragraph(printable(summary))}"
 
 
 # --- the archive ---

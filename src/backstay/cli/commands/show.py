@@ -4,14 +4,15 @@ from __future__ import annotations
 
 from backstay.cli.commands.restore.companions import companion_plain, companions_table
 from backstay.cli.options.repository import RepositoryCall, at_option, cluster_option, repository_command
-from backstay.cli.output.backups import point_plain, point_rows, verified_text
+from backstay.cli.output.backups import point_plain, point_rows, summary_rows, verified_cell
 from backstay.cli.output.tables import columns, pairs
 from backstay.repository.lineage.catalogue import read_catalogue, readable_facts
 from backstay.repository.notes.tags import read_tags, tags_by_point
-from backstay.repository.notes.verification_results import newest_by_point, read_facts
+from backstay.repository.notes.verification_results import failed_points, newest_by_point, read_facts
 from backstay.repository.points.companions import companions_of
 from backstay.repository.points.reader import PointReader
 from backstay.repository.points.selection import choose_point
+from backstay.text.plural import counted
 from backstay.text.values import size_text
 
 
@@ -24,23 +25,34 @@ from backstay.text.values import size_text
 @at_option
 @cluster_option
 def show(call: RepositoryCall, *, at: str, cluster: str) -> None:
-    """Show one backup of REPO: what it holds, where it comes from, the certificates and settings that were stored with it, and
-    the files of REPO that it needs.
+    """Show one backup of REPO: what it holds, where it comes from, and how it was checked.
+
+    -v adds its hashes, the files of REPO that it needs, and the certificates and settings that were stored with it.
     """
     with call.opened() as opened:
         points = read_catalogue(opened).require_sound().of_cluster(cluster)
         point = choose_point(opened, points, at)
         facts = readable_facts(opened, point)
-        verified = newest_by_point(read_facts(opened)).get(point.id)
+        results = read_facts(opened)
+        verified = newest_by_point(results).get(point.id)
         tags = tags_by_point(read_tags(opened)).get(point.id, ())
         companions = None if facts is None else companions_of(PointReader(opened, point))
-    rows = [*point_rows(point, facts, tags), ("Verified", verified_text(verified))]
-    runs = columns(("CLASS", "SIZE", "OBJECT"), [(run.kind.label, size_text(run.size), run.name) for run in point.runs])
     data = point_plain(point, facts, verified, tags)
-    text = f"{pairs(rows)}\n\n{runs}"
+    rows = (point_rows if call.reporting.verbose else summary_rows)(point, facts, tags)
+    checked = verified_cell(verified, has_failed=point.id in failed_points(results), with_day=True)
     if companions is not None:
-        readers = list(companions.recipients)
-        data["companions"] = {"recipients": [*readers], "files": [companion_plain(file) for file in companions.files]}
-        who = f" (contents for {', '.join(readers)})" if readers else ""
-        text += f"\n\nCompanions{who}:\n\n{companions_table(companions.files)}"
-    call.show(data, lambda: text)
+        files = [companion_plain(file) for file in companions.files]
+        data["companions"] = {"recipients": [*companions.recipients], "files": files}
+        rows.append(("Also has", f"{counted(len(files), 'file')} of certificates and configuration"))
+
+    def text() -> str:
+        parts = [pairs([*rows, ("Checked", checked)])]
+        if call.reporting.shows_rows:
+            runs = [(run.kind.label, size_text(run.size), run.name) for run in point.runs]
+            parts.append(columns(("CLASS", "SIZE", "OBJECT"), runs))
+            if companions is not None:
+                who = f" (contents for {', '.join(companions.recipients)})" if companions.recipients else ""
+                parts += [f"Companions{who}:", companions_table(companions.files)]
+        return "\n\n".join(parts)
+
+    call.show(data, text)

@@ -16,14 +16,17 @@ from backstay import errors
 from backstay.cli.grammar import TextType
 from backstay.cli.options.repository import RepositoryCall, at_option, cluster_option, repository_command
 from backstay.cli.options.shared import switch_option
-from backstay.cli.output.backups import say_other_clusters, say_shared_names, time_plain
+from backstay.cli.output.backups import say_other_clusters, say_shared_names
 from backstay.cli.output.findings import findings_plain, findings_table
 from backstay.cli.output.json_yaml import Plain
-from backstay.cli.output.tables import columns
+from backstay.cli.output.line_wrap import wrapped_lines
+from backstay.cli.output.reporter import Reporting
+from backstay.cli.output.tables import Cell, columns
+from backstay.cli.output.times import moment, time_cell, time_plain
 from backstay.cluster import MOST_MEMBERS
 from backstay.durable import LocalDisk
 from backstay.errors import ExitStatus
-from backstay.errors.findings import Severity, worst
+from backstay.errors.findings import Finding, Severity, worst
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.notes.verification_results import DRILLED, Fact, put_fact, rank, read_facts
@@ -32,14 +35,22 @@ from backstay.repository.repository import Repository
 from backstay.resolve.repositories import Access, state_of
 from backstay.restore.verify import RepositoryVerification, fact_of, verify
 from backstay.restore.verify_archive import archive_findings
+from backstay.restore.verify_levels import POINT_SEALED
 from backstay.runtime.clock import SystemClock
 from backstay.snapshot.verify import Level
+from backstay.text.plural import counted
 
 MEMBERS = click.IntRange(1, MOST_MEMBERS)
 _NO_KEY = "this host has no signing key"
 _LEVELS = [*(str(level) for level in Level if level is not Level.NONE), DRILLED]
-
-
+_PROVEN = {
+    "listed": "all files exist, but their contents were not read",
+    "intact": "every byte was read, and the checksums are right",
+    "authentic": "every byte was read and decrypted",
+    "coherent": "every byte was read and checked",
+    "rebuilt": "a test restore gave the saved data",
+    DRILLED: "a real etcd started, and had all data",
+}
 _NEVER = datetime.min.replace(tzinfo=UTC)
 
 
@@ -163,7 +174,7 @@ def verify_backups(
             unstored = store_fact(opened, call.access, verified, level) if record else ""
     finally:
         progress.finish()
-    call.show(as_data(verified), lambda: as_text(verified))
+    call.show(as_data(verified), lambda: as_text(verified, level, call.reporting))
     failed = unstored not in ("", _NO_KEY)
     if failed:
         call.reporting.warn(f"the result of the verification was not stored in the repository: {unstored}")
@@ -216,12 +227,41 @@ def as_data(verified: RepositoryVerification) -> dict[str, Plain]:
     }
 
 
-def as_text(verified: RepositoryVerification) -> str:
-    """The result for people."""
+def as_text(verified: RepositoryVerification, wanted: str, reporting: Reporting) -> str:
+    """The result for people, which ends with the verdict. A terminal gets only the backups and findings that add to the verdict."""
+    points, found = verified.points, verified.all_findings
+    if not reporting.shows_rows:
+        found = tuple(filter(_adds_to_verdict, found))
+        points = tuple(point for point in points if len(points) > 1 and any(map(_adds_to_verdict, point.findings)))
     rows = [
-        (point.manifest.id, time_plain(point.manifest.time), point.manifest.cluster, point.level)
-        for point in verified.points
+        (point.manifest.id, time_cell(point.manifest.time), point.manifest.cluster, point.level) for point in points
     ]
-    table = columns(("ID", "TIME", "CLUSTER", "REACHED"), rows) if rows else "No backups yet."
-    found = findings_table(verified.all_findings)
-    return f"{table}\n\n{found}" if found else table
+    header = ("ID", Cell("TIME", "TIME (UTC)"), "CLUSTER", "REACHED")
+    table = columns(header, rows, optional=("CLUSTER",)) if rows else ""
+    return "\n\n".join(filter(None, (table, findings_table(found), wrapped_lines(_verdict(verified, wanted)))))
+
+
+def _adds_to_verdict(finding: Finding) -> bool:
+    return finding.severity > Severity.NOTE and finding.code != POINT_SEALED.code
+
+
+def _verdict(verified: RepositoryVerification, wanted: str) -> str:
+    points = verified.points
+    which = f"the backup of {moment(points[0].manifest.time)}" if len(points) == 1 else counted(len(points), "backup")
+
+    def part_of_them(count: int) -> str:
+        return which if count == len(points) else f"{count} of {which}"
+
+    if damaged := sum(worst(point.findings) is Severity.ERROR for point in points):
+        return f"FAILED: there are errors in {part_of_them(damaged)}."
+    if worst(verified.findings) is Severity.ERROR:
+        return "FAILED: there are errors in the repository."
+    if not points:
+        return "No backups yet."
+    reached = min((point.level for point in points), key=rank)
+    proven = _PROVEN.get(reached, "nothing was proven")
+    if sealed := sum(any(finding.code == POINT_SEALED.code for finding in point.findings) for point in points):
+        return f"INCOMPLETE: no given key decrypts {part_of_them(sealed)}; {proven}.\nNEXT: {POINT_SEALED.remedy}"
+    if rank(reached) < rank(wanted):
+        return f"INCOMPLETE: not every check of {which} could be made; {proven}."
+    return f"No errors in {which}: {proven}."

@@ -2,26 +2,40 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from datetime import datetime
+from functools import partial
 from string import Formatter
 from typing import TYPE_CHECKING, TypeAlias
 
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.reporter import Reporting
-from backstay.cli.output.tables import printable
+from backstay.cli.output.tables import Cell, printable
+from backstay.cli.output.times import day, moment
+from backstay.cli.output.times import time_plain as time_plain
 from backstay.repository.lineage.catalogue import Catalogue
 from backstay.repository.lineage.manifest import Manifest, PointFacts
 from backstay.repository.points.name_conflicts import NAME_SHARED, name_conflicts
 from backstay.repository.repository import Repository
+from backstay.text.plural import counted
 from backstay.text.values import Revision, compaction_text, size_text
 
 if TYPE_CHECKING:
     from backstay.repository.archive.timeline import State
     from backstay.repository.notes.verification_results import Fact, PointFact
 
-SEALED = "encrypted"
+SEALED = Cell("encrypted", "-")
 """Printed instead of a value that can be read only with an identity."""
+
+_ENCRYPTED = "encrypted: give an identity to see it"
+_LEVEL_WORDS = {
+    "listed": "files exist",
+    "intact": "checksums OK",
+    "authentic": "decrypted",
+    "coherent": "verified",
+    "rebuilt": "restore passed",
+    "drilled": "drill passed",
+}
 
 
 Verified: TypeAlias = "tuple[Fact, PointFact] | None"
@@ -84,9 +98,33 @@ def verified_plain(verified: Verified) -> dict[str, Plain] | None:
     return {"level": point.level, "time": time_plain(fact.time), "by": fact.by, "engine": fact.engine}
 
 
-def verified_text(verified: Verified) -> str:
-    """A verification in a few words."""
-    return "never" if verified is None else f"{verified[1].level} {verified[0].time:%Y-%m-%d}"
+def level_text(level: str) -> str:
+    """What a level of verification has shown, in a word or two."""
+    return _LEVEL_WORDS.get(level, level)
+
+
+def verified_cell(verified: Verified, *, has_failed: bool, with_day: bool = False) -> Cell:
+    """The best verification of a backup. A terminal shows a later failure instead, because `drill passed` would hide it."""
+    if verified is None:
+        return Cell("never", "FAILED" if has_failed else "never")
+    fact, point = verified
+    words = level_text(point.level) + (f" on {day(fact.time)}" if with_day else "")
+    return Cell(f"{point.level} {fact.time:%Y-%m-%d}", "FAILED" if has_failed else words)
+
+
+def summary_rows(manifest: Manifest, facts: PointFacts | None, tags: Sequence[str] = ()) -> list[tuple[str, object]]:
+    """A backup as labels and values, without the hashes and counters of `point_rows`."""
+    words = all_tags(facts, tags)
+    content = _ENCRYPTED if facts is None else f"{counted(facts.keys, 'key')} at revision {facts.revision}"
+    return [
+        ("Backup", manifest.id),
+        ("Time", Cell(time_plain(manifest.time), moment(manifest.time))),
+        ("Cluster", manifest.cluster),
+        *([("Tags", ", ".join(words))] if words else []),
+        ("Content", content),
+        ("Size", size_text(manifest.stored_bytes)),
+        *([] if facts is None else [("Source", _source_text(facts.source, in_full=False))]),
+    ]
 
 
 def point_rows(manifest: Manifest, facts: PointFacts | None, tags: Sequence[str] = ()) -> list[tuple[str, object]]:
@@ -103,12 +141,12 @@ def point_rows(manifest: Manifest, facts: PointFacts | None, tags: Sequence[str]
     if words:
         rows.append(("Tags", ", ".join(words)))
     if facts is None:
-        return [*rows, ("Content", "encrypted: give an identity to see it")]
+        return [*rows, ("Content", _ENCRYPTED)]
     source = ("Source", _source_text(facts.source))
     if manifest.is_state_only:
         return [
             *rows,
-            ("Revision", f"{facts.revision}, and no other, because its history was deleted"),
+            ("Revision", f"{facts.revision} (this backup keeps no older revisions)"),
             ("Keys", facts.keys),
             ("File", f"{size_text(facts.file.size)} at most"),
             source,
@@ -138,18 +176,42 @@ def state_rows(state: State, facts: PointFacts, keys: int | None = None) -> list
         later = f"{time_plain(time)}; nothing changed since the backup of {time_plain(point.time)}"
         return [(label, later if label == "Time" else value) for label, value in rows]
     origin = "the archive after" if state.window is not None else "the history in"
-    when = f"before {time_plain(point.time)}" if time is None else time_plain(time)
-    if state.since is not None and state.time is None:
-        when = f"{when} or later"
-    elif state.since is not None and time is not None and (time - state.since).total_seconds() > 1:
-        when = f"between {time_plain(state.since)} and {when}"
     return [
-        ("Time", when),
+        ("Time", _when(state, time_plain)),
         ("Cluster", point.cluster),
         ("Revision", state.revision),
         *([] if keys is None else [("Keys", keys)]),
         ("From", f"{origin} the backup {point.id}"),
     ]
+
+
+def state_summary(state: State, facts: PointFacts, keys: int | None = None) -> list[tuple[str, object]]:
+    """Like `state_rows`, but a backup comes without its hashes and sizes."""
+    if state.revision is None and (state_time(state) or state.point.time) <= state.point.time:
+        rows = summary_rows(state.point, facts)
+    else:
+        rows = state_rows(state, facts, keys)
+    return [(label, value) for label, value in rows if label not in ("Size", "Needs", "File", "HashKV")]
+
+
+def state_name(state: State) -> str:
+    """A state in a sentence: `the backup of 29 Dec 02:00 UTC`, or `revision 812 (29 Dec 14:07:11 UTC)`."""
+    if state.revision is not None:
+        return f"revision {state.revision} ({_when(state, partial(moment, seconds=True))})"
+    name, time = f"the backup of {moment(state.point.time)}", state_time(state)
+    return (
+        name if time is None or time <= state.point.time else f"{name} (unchanged until {moment(time, seconds=True)})"
+    )
+
+
+def _when(state: State, written: Callable[[datetime], str]) -> str:
+    time = state_time(state)
+    when = f"before {written(state.point.time)}" if time is None else written(time)
+    if state.since is not None and state.time is None:
+        return f"{when} or later"
+    if state.since is not None and time is not None and (time - state.since).total_seconds() > 1:
+        return f"between {written(state.since)} and {when}"
+    return when
 
 
 def state_plain(state: State, facts: PointFacts, keys: int | None = None) -> dict[str, Plain]:
@@ -161,11 +223,6 @@ def state_plain(state: State, facts: PointFacts, keys: int | None = None) -> dic
         "time": None if time is None else time_plain(time),
         "keys": facts.keys if state.revision is None else keys,
     }
-
-
-def time_plain(time: datetime) -> str:
-    """A time as all commands print it; `--at` accepts this form."""
-    return f"{time:%Y-%m-%dT%H:%M:%S}Z"
 
 
 def say_shared_names(repository: Repository, points: Sequence[Manifest], reporting: Reporting) -> None:
@@ -187,19 +244,22 @@ def say_other_clusters(catalogue: Catalogue, cluster: str, reporting: Reporting)
         )
 
 
+_MEMBER = ", member {member} of cluster {cluster}"
 _SOURCES = {
-    "etcd": "etcd {version} at {endpoint}, member {member} of cluster {cluster}",
+    "etcd": "etcd {version} at {endpoint}" + _MEMBER,
     "import": "the imported file {name}, dated by the {time}",
     "file": "the file {name}",
     "directory": "the directory {name}",
 }
 
 
-def _source_text(source: Mapping[str, str]) -> str:
+def _source_text(source: Mapping[str, str], *, in_full: bool = True) -> str:
     """What a backup was made of. Every further fact follows with its name, such as the encryption keys that the backup needs."""
     template = _SOURCES.get(source.get("kind", ""), "")
     used = {"kind", *(name for _, name, _, _ in Formatter().parse(template) if name)}
     if not template or not used <= source.keys():
         template, used = "", set()
+    if not in_full:
+        template = template.removesuffix(_MEMBER)
     others = (f"{name} {value}" for name, value in source.items() if name not in used)
     return ", ".join(filter(None, (template.format_map(source), *others)))

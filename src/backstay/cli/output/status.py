@@ -7,15 +7,17 @@ from datetime import timedelta
 
 from backstay.agent.destination import Verified
 from backstay.agent.status import ATTEMPT_FAILED, ClusterStatus, CopyStatus
-from backstay.cli.output.backups import time_plain
+from backstay.cli.output.backups import level_text
 from backstay.cli.output.findings import findings_table
 from backstay.cli.output.line_wrap import paragraph
-from backstay.cli.output.tables import columns, pairs, printable
+from backstay.cli.output.tables import Cell, columns, pairs, printable
+from backstay.cli.output.times import day, moment, time_cell
 from backstay.errors import ExitStatus
 from backstay.errors.findings import Finding, Severity
 from backstay.errors.suggest import OWN, suggest
 from backstay.repository.notes.verification_results import DRILLED
 from backstay.text.plural import counted
+from backstay.text.times import age_text
 from backstay.text.values import span_text
 
 WORST_FIRST = (
@@ -27,6 +29,7 @@ WORST_FIRST = (
     ExitStatus.OK,
 )
 _PROBLEMS_SHOWN = 3
+_HEADER = ("REPOSITORY", Cell("NEWEST BACKUP", "NEWEST BACKUP (UTC)"), Cell("VERIFIED", "CHECKED"))
 
 
 def status_text(clusters: Sequence[ClusterStatus], *, verbose: bool) -> str:
@@ -65,13 +68,13 @@ def _overview(clusters: Sequence[ClusterStatus]) -> str:
     rows = [
         (
             cluster.cluster,
-            "-" if cluster.lost_now is None else span_text(cluster.lost_now),
-            "-" if cluster.newest is None else time_plain(cluster.newest),
+            "-" if cluster.lost_now is None else age_text(cluster.lost_now),
+            "-" if cluster.newest is None else time_cell(cluster.newest),
             next(map(str, _problems(cluster)), "OK"),
         )
         for cluster in clusters
     ]
-    table = columns(("CLUSTER", "AT RISK", "LAST BACKUP", "STATE"), rows)
+    table = columns(("CLUSTER", "AT RISK", Cell("LAST BACKUP", "LAST BACKUP (UTC)"), "STATE"), rows)
     return f"{verdict}\n\n{table}\n\nTo see everything about one cluster, add --cluster NAME."
 
 
@@ -80,7 +83,7 @@ def _cluster_text(cluster: ClusterStatus, *, verbose: bool) -> str:
     parts = [
         "\n".join(paragraph(printable(line)) for line in _verdict(cluster, problems)),
         pairs(list(_facts(cluster))),
-        columns(("REPOSITORY", "NEWEST BACKUP", "VERIFIED"), [_row(copy, verbose=verbose) for copy in cluster.copies]),
+        columns(_HEADER, [_row(copy, verbose=verbose) for copy in cluster.copies]),
     ]
     if verbose:
         parts.append(findings_table(cluster.findings))
@@ -103,7 +106,7 @@ def _verdict(cluster: ClusterStatus, problems: Sequence[Finding]) -> Iterator[st
     if cluster.newest is None:
         yield "No backups yet."
         return
-    age = span_text(max(cluster.now - cluster.newest, timedelta()))
+    age = age_text(max(cluster.now - cluster.newest, timedelta()))
     unchecked = " Without backstay.toml, any age counts as OK." if cluster.promised is None else ""
     yield f"OK: the last backup is {age} old.{unchecked}"
 
@@ -113,13 +116,13 @@ def _facts(cluster: ClusterStatus) -> Iterator[tuple[str, object]]:
     yield "At risk", _at_risk(cluster)
     yield "Last drill", _last_drill(cluster)
     if cluster.archived is not None:
-        yield "Archive", f"every change up to {time_plain(cluster.archived)}"
+        yield "Archive", f"every change up to {moment(cluster.archived, seconds=True)}"
     if encrypted := [copy for copy in cluster.copies if copy.state and copy.state.is_encrypted]:
         yield "Secret key", _key_use(encrypted)
     if store_keys := sorted({name for copy in cluster.copies if copy.state for name in copy.state.store_keys}):
         yield "Encryption", f"`backstay serve` encrypts the values; a restore needs {' and '.join(store_keys)}"
     if cluster.promised is not None:
-        start = "as soon as `backstay run` starts" if cluster.next_start is None else time_plain(cluster.next_start)
+        start = "as soon as `backstay run` starts" if cluster.next_start is None else moment(cluster.next_start)
         yield "Next backup", "a backup is being made now" if cluster.is_running else start
 
 
@@ -132,13 +135,13 @@ def _at_risk(cluster: ClusterStatus) -> str:
 
 def _last_drill(cluster: ClusterStatus) -> str:
     if failures := [copy.state.failed_drill.time for copy in cluster.copies if copy.state and copy.state.failed_drill]:
-        return f"failed on {max(failures):%Y-%m-%d}"
+        return f"failed on {day(max(failures))}"
     drill = cluster.rebuilt
     if drill is None or drill.seconds is None:
         return "none yet"
     result = "passed" if drill.level == DRILLED else "restored a file, but started no etcd,"
     limit = "" if cluster.promised is None else f"; the limit is {span_text(cluster.promised.rto)} (RTO)"
-    return f"{result} on {drill.time:%Y-%m-%d} in {span_text(timedelta(seconds=drill.seconds))}{limit}"
+    return f"{result} on {day(drill.time)} in {span_text(timedelta(seconds=drill.seconds))}{limit}"
 
 
 def _key_use(copies: Sequence[CopyStatus]) -> str:
@@ -146,7 +149,7 @@ def _key_use(copies: Sequence[CopyStatus]) -> str:
     used = {copy.name: copy.state.key_used for copy in copies if copy.state and copy.state.key_used}
     if not used:
         return f"not tested yet: `{suggest(OWN, 'backstay recipient test {} --identity FILE', copies[0].name)}`"
-    text = f"last opened a backup on {max(used.values()):%Y-%m-%d}"
+    text = f"last opened a backup on {day(max(used.values()))}"
     untested = [copy.name for copy in copies if copy.name not in used]
     return f"{text}; not tested yet with {', '.join(untested)}" if untested else text
 
@@ -155,12 +158,13 @@ def _row(copy: CopyStatus, *, verbose: bool) -> Sequence[object]:
     name = f"{copy.name} ({copy.place.site})" if copy.place.site else copy.name
     if copy.state is None:
         return (name, "does not answer", "?")
-    newest = "-" if copy.state.newest is None else time_plain(copy.state.newest)
+    newest = "-" if copy.state.newest is None else time_cell(copy.state.newest)
     return (name, newest, _verification(copy.state.verified, verbose=verbose))
 
 
-def _verification(verified: Verified | None, *, verbose: bool) -> str:
+def _verification(verified: Verified | None, *, verbose: bool) -> str | Cell:
     if verified is None:
         return "never"
     text = f"{verified.level} {verified.time:%Y-%m-%d}"
-    return f"{verified.point}: {text} by {verified.engine}" if verbose else text
+    whole = f"{verified.point}: {text} by {verified.engine}" if verbose else text
+    return Cell(whole, f"{level_text(verified.level)} on {day(verified.time)}")

@@ -110,6 +110,12 @@ def standing_failures(facts: Sequence[Fact]) -> Mapping[str, tuple[Fact, PointFa
     return failed
 
 
+def failed_points(facts: Sequence[Fact]) -> set[str]:
+    """The ids of the points with a standing failure, or whose last drill has failed."""
+    drills = {point.point: point.level for fact in facts for point in fact.points if point.wanted == DRILLED}
+    return {*standing_failures(facts), *(name for name, level in drills.items() if level != DRILLED)}
+
+
 def rank(level: str) -> int:
     """The index of a level in `LEVELS`; -1 for `none`."""
     return LEVELS.index(level) if level in LEVELS else -1

@@ -217,7 +217,14 @@ def command(
     call.show(
         {**as_data(file, text, repositories, kept, dry_run=call.dry_run), "findings": findings_plain(lacking)},
         lambda: as_text(
-            file, text, chosen, repositories, kept, next_commands(file, cluster or _CLUSTER), dry_run=call.dry_run
+            file,
+            text,
+            settings.endpoints,
+            chosen,
+            repositories,
+            kept,
+            next_commands(file, cluster or _CLUSTER),
+            dry_run=call.dry_run,
         ),
     )
 
@@ -352,6 +359,7 @@ def as_data(file: Path, text: str, repositories: dict[str, str], keys: Keys, *, 
 def as_text(
     file: Path,
     text: str,
+    endpoints: Sequence[str],
     tier: Tier,
     repositories: dict[str, str],
     keys: Keys,
@@ -363,7 +371,11 @@ def as_text(
     if dry_run:
         preview = pairs([(f"Would make {name}", location) for name, location in repositories.items()])
         return f"{text}\n{preview}\nNothing was written."
-    rows = [("Wrote", str(file)), *((f"Made {name}", location) for name, location in repositories.items())]
+    rows = [
+        ("Wrote", str(file)),
+        ("etcd", ", ".join(endpoints)),
+        *((f"Made {name}", location) for name, location in repositories.items()),
+    ]
     when = f"every {tier.every}" if tier.schedule is None else str(tier.schedule)
     rows += [("Backups", when), ("Kept", f"{tier.kept}; this host deletes older ones, and runs a drill each day")]
     away = [
@@ -378,9 +390,9 @@ def next_commands(file: Path, cluster: str) -> tuple[Command, ...]:
     """The command that makes all backups from now on: by systemd, or by itself on a host without systemd."""
     config = options("--config", [] if str(file) == NAME else [file])
     if systemd.running_systemd() is None:
-        note = "this host has no systemd, so keep this command running"
+        note = "no systemd here: keep it running"
         if os.geteuid() == 0:  # then the state directory belongs to root
             return (suggest(OWN, "sudo backstay run --cluster {}{}", cluster, config, note=note),)
         return (suggest(OWN, "backstay run --cluster {}{}", cluster, config, note=note),)
-    note = "the first backup now, and all later ones by systemd"
+    note = "back up now, and then on schedule"
     return (suggest(OWN, "sudo backstay deploy systemd --start{}", config, note=note),)

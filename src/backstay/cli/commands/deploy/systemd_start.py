@@ -10,6 +10,7 @@ from pathlib import Path
 from backstay import errors
 from backstay.agent.journal import RunJournal
 from backstay.cli.context import Call
+from backstay.cli.output.line_wrap import wrapped_lines
 from backstay.config.search_path import SYSTEM
 from backstay.deploy.deployment import Deployment
 from backstay.deploy.environment import save_variables
@@ -49,9 +50,10 @@ def start_units(
         RunJournal(Path(deployment.state), deployment.cluster, LocalDisk()).request()
     enabled = enabled_units(units)
     printed, has_warnings = start(f"{deployment.name}.service", enabled, manager, replaced)
+    lines = [*printed, ""] if has_warnings or call.reporting.shows_rows else ["The first backup is made."]
     call.show(
         {"directory": str(unit_dir), "units": list(units), "enabled": enabled, "output": list(printed)},
-        lambda: "\n".join((*printed, "", f"From now on, systemd makes the backups: {', '.join(enabled)}")),
+        lambda: wrapped_lines("\n".join((*lines, f"From now on, systemd makes the backups: {', '.join(enabled)}"))),
     )
     if has_warnings:
         call.reporting.warn(

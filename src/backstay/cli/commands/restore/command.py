@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Callable, Iterator
+from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
@@ -13,10 +15,19 @@ from backstay.cli.commands.restore.companions import CompanionsRestore
 from backstay.cli.commands.restore.data_dir import DirectoryOptions, directory_options
 from backstay.cli.options.repository import RepositoryCall, cluster_option, repository_command
 from backstay.cli.options.time_zone import utc_remark
-from backstay.cli.output.backups import say_shared_names, state_plain, state_rows, state_time, time_plain
+from backstay.cli.output.backups import (
+    say_shared_names,
+    state_name,
+    state_plain,
+    state_rows,
+    state_summary,
+    state_time,
+)
 from backstay.cli.output.json_yaml import Plain
+from backstay.cli.output.line_wrap import paragraph
 from backstay.cli.output.reporter import Reporting
-from backstay.cli.output.tables import bullets, pairs
+from backstay.cli.output.tables import bullets, pairs, printable
+from backstay.cli.output.times import moment
 from backstay.durable import LocalDisk
 from backstay.errors import ExitStatus
 from backstay.errors.suggest import OWN, fragment, suggest
@@ -37,6 +48,8 @@ from backstay.restore.verify_archive import ARCHIVE_DAMAGED
 from backstay.runtime.malloc import keep_small_blocks
 from backstay.snapshot.restore.plan import encryption_notice
 from backstay.telemetry import Progress
+from backstay.telemetry.details import tell_detail
+from backstay.text.plural import counted
 from backstay.text.values import size_text
 
 
@@ -154,27 +167,30 @@ def command(
         if companions is not None and not only_plan:
             beside = CompanionsRestore(PointReader(opened, choice.backup), companions, call.access)
         plan = plan_restore(point, Path(target), directory=options, revision=state.revision) if target else None
+        text: Callable[[], str]
         if only_plan:
-            data, text = _forecast(opened, point, state, target, encryption_config, progress)
+            data, text = _forecast(opened, point, state, target, encryption_config, progress, call.reporting)
         elif plan is None:
             assert beside is not None
             if not call.dry_run:
                 beside.run()
-            data, text = _data(beside), beside.as_text()
+            data, text = _data(beside), str
         elif call.dry_run:
-            data, text = {**_plan_data(plan, state), **_data(beside)}, _plan_text(plan, state) + _text(beside)
+            data = {**_plan_data(plan, state), **_data(beside)}
+            text = partial(_plan_text, plan, state, in_full=call.reporting.verbose)
         else:
             restored = _restore(call, opened, choice, point, plan, progress, beside)
-            data, text = {**as_data(restored, state), **_data(beside)}, as_text(restored, state) + _text(beside)
+            data = {**as_data(restored, state), **_data(beside)}
+            text = partial(as_text, restored, state, in_full=call.reporting.verbose)
     if opened.unchecked:
         data = {**data, "unchecked": list(opened.unchecked)}
-    call.show(data, lambda: text)
+    call.show(data, lambda: _with_companions(text(), beside, call.reporting))
     if state.doubt:
         call.reporting.warn(state.doubt)
         return ExitStatus.WARNINGS
     if choice.problem is None or not (target or only_plan):
         return ExitStatus.WARNINGS if opened.unchecked else ExitStatus.OK
-    until = time_plain(state_time(state) or state.point.time)
+    until = moment(state_time(state) or state.point.time, seconds=True)
     call.reporting.warn(
         f"the chosen state is from {until}, and newer changes cannot be restored: {choice.problem}; {ARCHIVE_DAMAGED.remedy}",
         code=ARCHIVE_DAMAGED.code,
@@ -221,12 +237,13 @@ def _forecast(
     target: str,
     encryption_config: Path | None,
     progress: Progress,
-) -> tuple[dict[str, Plain], str]:
+    reporting: Reporting,
+) -> tuple[dict[str, Plain], Callable[[], str]]:
     from backstay.cli.commands.restore.plan import RestorePreview
 
     progress.begin("reading keys", None)
     outlook = RestorePreview(repository, point, state, decryption_of(encryption_config))
-    return outlook.as_data(target), outlook.as_text(target)
+    return outlook.as_data(target), partial(outlook.as_text, target, in_full=reporting.verbose)
 
 
 def _restore(
@@ -239,7 +256,7 @@ def _restore(
     beside: CompanionsRestore | None,
 ) -> RestoredPoint:
     keep_small_blocks()
-    call.reporting.note(_announcement(plan))
+    _announce(plan, call.reporting)
     with kept_from_deletion(
         repository, choice.state.point, clock=call.clock, entropy=os.urandom, progress=progress, since=choice.since
     ) as watched:
@@ -266,8 +283,8 @@ def _data(beside: CompanionsRestore | None) -> dict[str, Plain]:
     return {} if beside is None else {"companions": beside.as_data()}
 
 
-def _text(beside: CompanionsRestore | None) -> str:
-    return "" if beside is None else f"\n\n{beside.as_text()}"
+def _with_companions(text: str, beside: CompanionsRestore | None, reporting: Reporting) -> str:
+    return text if beside is None else f"{text}\n\n{beside.as_text(with_files=reporting.shows_rows)}".lstrip()
 
 
 def as_data(restored: RestoredPoint, state: State) -> dict[str, Plain]:
@@ -293,12 +310,30 @@ def as_data(restored: RestoredPoint, state: State) -> dict[str, Plain]:
     }
 
 
-def as_text(restored: RestoredPoint, state: State) -> str:
-    """The result for people."""
+def as_text(restored: RestoredPoint, state: State, *, in_full: bool) -> str:
+    """The result for people: one sentence, and what they must know to use it. `in_full` adds the proof and every change."""
+    plan, directory_plan = restored.plan, restored.directory_plan
+    target = plan.target if directory_plan is None else f"{plan.target}/"
+    sentence = f"Restored {state_name(state)} to {target}: {counted(restored.rebuilt.keys, 'key')}, verified."
+    parts = [paragraph(printable(sentence))]
+    if in_full:
+        parts.append(pairs(_details(restored, state)))
+    if notes := list(_notes(restored, in_full=in_full)):
+        parts.append(f"Note:\n{bullets(notes)}")
+    if directory_plan is not None:
+        from backstay.cli.commands.snapshot.restore import next_steps
+
+        parts.append(paragraph(next_steps(directory_plan)))
+    elif in_full:
+        parts.append(paragraph(_next_with_file(plan)))
+    return "\n\n".join(parts)
+
+
+def _details(restored: RestoredPoint, state: State) -> list[tuple[str, object]]:
     plan = restored.plan
     proven = "SHA-256 of all pages, HASH, HashKV, and read back from the disk"
     if plan.manifest.is_state_only:
-        proven = "digest of the state and of the other buckets, and read back from the disk; its history was deleted"
+        proven = "digest of the state and of the other buckets, and read back from the disk"
     elif plan.is_archived:
         proven = "SHA-256 of each object, and the signed notes of the archive; read back from the disk"
     elif plan.is_of_history:
@@ -307,7 +342,7 @@ def as_text(restored: RestoredPoint, state: State) -> str:
         )
     rows: list[tuple[str, object]] = [
         *state_rows(state, plan.facts, restored.rebuilt.keys),
-        ("Restored", f"{plan.target}, {'a snapshot file' if plan.directory is None else 'a data directory for etcd'}"),
+        ("Restored", f"{plan.target}, {_kind(plan)}"),
         ("SHA-256", restored.sha256),
         ("Proven", proven),
         *((("HashKV", restored.rebuilt.hash_kv),) if plan.is_of_history else ()),
@@ -315,35 +350,41 @@ def as_text(restored: RestoredPoint, state: State) -> str:
     if restored.directory is not None:
         made = restored.directory
         rows.append(("Server", f"must answer HashKV {made.hash} at revision {made.hash_revision}"))
-    text = pairs([*rows, ("Seconds", f"{restored.seconds:.1f}")])
-    notes = [_OF_HISTORY] if plan.is_of_history else []
-    if restored.compact_revision > plan.facts.compact_revision:
-        notes.append(f"the history before revision {restored.compact_revision} is left out: etcd may have compacted it")
-    directory_plan, keys = restored.directory_plan, store_keys(plan.facts.source)
-    if directory_plan is not None:
-        notes += [*directory_plan.changes, *directory_plan.notices]
-    elif keys:
-        notes.append(encryption_notice(keys))
-    parts = [text, *([f"Note:\n{bullets(notes)}"] if notes else [])]
-    if directory_plan is not None:
-        from backstay.cli.commands.snapshot.restore import next_steps
+    return [*rows, ("Seconds", f"{restored.seconds:.1f}")]
 
-        parts.append(next_steps(directory_plan))
+
+def _notes(restored: RestoredPoint, *, in_full: bool) -> Iterator[str]:
+    plan, directory_plan = restored.plan, restored.directory_plan
+    if plan.is_of_history:
+        yield "users, roles, alarms and leases are those of the backup: only keys have a history"
+    if in_full and restored.compact_revision > plan.facts.compact_revision:
+        yield f"the history before revision {restored.compact_revision} is left out: etcd may have compacted it"
+    if directory_plan is not None:
+        yield from directory_plan.changes if in_full else ()
+        yield from directory_plan.notices
+    elif keys := store_keys(plan.facts.source):
+        yield encryption_notice(keys)
+
+
+def _next_with_file(plan: PointPlan) -> str:
+    recover = suggest(OWN, "sudo backstay recover --from {}", plan.target)
+    unpack = suggest(OWN, "backstay snapshot restore {} --data-dir NEW", plan.target)
+    if store_keys(plan.facts.source):
+        return f"Next: `{unpack}` makes a data directory for `backstay serve`"
+    return f"Next: on a control plane, `{recover}`; elsewhere, `{unpack}` makes a data directory for etcd"
+
+
+def _announce(plan: PointPlan, reporting: Reporting) -> None:
+    """A name without a suffix may be meant as a directory."""
+    sentence = f"restoring to {plan.target}, {_kind(plan)}"
+    if plan.directory is None and not plan.target.suffix:
+        reporting.note(f"{sentence} (for a data directory, end the name with a slash)")
     else:
-        recover = suggest(OWN, "sudo backstay recover --from {}", plan.target)
-        unpack = suggest(OWN, "backstay snapshot restore {} --data-dir NEW", plan.target)
-        for_etcd = f"on a control plane, `{recover}`; elsewhere, `{unpack}` makes a data directory for etcd"
-        parts.append(f"Next: `{unpack}` makes a data directory for `backstay serve`" if keys else f"Next: {for_etcd}")
-    return "\n\n".join(parts)
+        tell_detail(sentence)
 
 
-_OF_HISTORY = "users, roles, alarms and leases are those of the backup: only keys have a history"
-
-
-def _announcement(plan: PointPlan) -> str:
-    if plan.directory is None:
-        return f"restoring to {plan.target}, a snapshot file (for a data directory, end the name with a slash)"
-    return f"restoring to {plan.target}, {_directories(plan.directory)} for etcd"
+def _kind(plan: PointPlan) -> str:
+    return "a snapshot file" if plan.directory is None else f"{_directories(plan.directory)} for etcd"
 
 
 def _plan_data(plan: PointPlan, state: State) -> dict[str, Plain]:
@@ -356,11 +397,11 @@ def _plan_data(plan: PointPlan, state: State) -> dict[str, Plain]:
     }
 
 
-def _plan_text(plan: PointPlan, state: State) -> str:
+def _plan_text(plan: PointPlan, state: State, *, in_full: bool) -> str:
     kind = "a snapshot file" if plan.directory is None else _directories(plan.directory)
     return pairs(
         [
-            *state_rows(state, plan.facts),
+            *(state_rows if in_full else state_summary)(state, plan.facts),
             ("Would read", f"{plan.read_objects} objects, {size_text(plan.read_bytes)}"),
             ("Would write", f"{plan.target}, {kind}, {size_text(plan.written_bytes)}"),
         ]

@@ -6,12 +6,14 @@ import os
 from pathlib import Path
 
 from backstay.cli.output.json_yaml import Plain
+from backstay.cli.output.line_wrap import paragraph
 from backstay.cli.output.tables import columns, printable
 from backstay.durable import LocalDisk
 from backstay.repository.points.companions import Companion
 from backstay.repository.points.reader import PointReader
 from backstay.resolve.repositories import Access
 from backstay.restore.companions import require_companions, restore_companions
+from backstay.text.plural import counted
 from backstay.text.values import size_text
 
 
@@ -40,10 +42,13 @@ class CompanionsRestore:
             "files": [companion_plain(file) for file in self._files],
         }
 
-    def as_text(self) -> str:
-        """The files, and whether they were restored, for people."""
+    def as_text(self, *, with_files: bool) -> str:
+        """The result for people. A dry run always lists the files."""
         word = "Certificates and configuration in" if self._done else "Would write certificates and configuration to"
         text = f"{word} {self._directory}:\n\n{companions_table(self._files)}"
+        if self._done and not with_files:
+            what = f"{counted(len(self._files), 'file')} of certificates and configuration"
+            text = paragraph(f"Restored {what} to {self._directory}.")
         if self._done and not self._owners_kept:
             text += "\n\nThe files belong to you, because only root can restore their owners."
         return text
@@ -74,4 +79,4 @@ def companions_table(files: tuple[Companion, ...]) -> str:
         )
         for file in files
     ]
-    return columns(("KIND", "MODE", "OWNER", "SIZE", "PATH"), rows)
+    return columns(("KIND", "MODE", "OWNER", "SIZE", "PATH"), rows, optional=("KIND", "SIZE", "OWNER", "MODE"))

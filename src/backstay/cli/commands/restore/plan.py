@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import os
 import tempfile
+from datetime import timedelta
 from pathlib import Path
 
-from backstay.cli.output.backups import state_plain, state_rows, time_plain
+from backstay.cli.output.backups import state_plain, state_rows, state_summary, time_plain
 from backstay.cli.output.json_yaml import Plain
-from backstay.cli.output.tables import Align, columns, pairs, printable
+from backstay.cli.output.tables import Align, bullets, columns, pairs
+from backstay.cli.output.times import day
 from backstay.kube.encryption import Decryption
 from backstay.kube.objects import Settings, open_objects
 from backstay.repository.archive.timeline import State
@@ -20,7 +22,7 @@ from backstay.repository.repository import Repository
 from backstay.restore.forecast import NOT_IN_ETCD, Duration, RestoredContent, duration, look_ahead
 from backstay.sources.repository import RepositorySource
 from backstay.text.plural import counted
-from backstay.text.values import size_text
+from backstay.text.values import size_text, span_text
 
 
 class RestorePreview:
@@ -77,17 +79,15 @@ class RestorePreview:
             "not_in_etcd": list(NOT_IN_ETCD),
         }
 
-    def as_text(self, target: str) -> str:
-        """The forecast for people."""
+    def as_text(self, target: str, *, in_full: bool) -> str:
+        """The forecast for people. `in_full` adds the hashes of the backup."""
         seen, took = self.seen, self.duration
-        how = (
-            f"as its verification took on {time_plain(took.measured)}" if took.measured else "estimated from its bytes"
-        )
+        how = f"as its verification took on {day(took.measured)}" if took.measured else "estimated from its bytes"
         rows: list[tuple[str, object]] = [
-            *state_rows(self.state, self.facts, self._keys),
+            *(state_rows if in_full else state_summary)(self.state, self.facts, self._keys),
             ("Would read", f"{len(self.manifest.runs)} objects, {size_text(self.manifest.stored_bytes)}"),
             ("Would write", f"{size_text(self.facts.file.size)}{f' to {target}' if target else ''}"),
-            ("Minutes", f"{took.seconds / 60:.1f}, {how}"),
+            ("Would take", f"{span_text(timedelta(seconds=max(took.seconds, 1)))}, {how}"),
         ]
         parts = [pairs(rows)]
         if seen.resources:
@@ -117,9 +117,10 @@ class RestorePreview:
                         )
                         for volume in seen.volumes
                     ],
+                    optional=("DRIVER", "SIZE", "VOLUME"),
                 )
             )
-        parts.append("No backup of an etcd has:\n" + "\n".join(f"  - {printable(line)}" for line in NOT_IN_ETCD))
+        parts.append("No backup of an etcd has:\n" + bullets(NOT_IN_ETCD))
         return "\n\n".join([*parts, "Nothing was changed."])
 
 

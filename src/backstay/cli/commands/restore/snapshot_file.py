@@ -28,6 +28,8 @@ def restore_file(call: RepositoryCall, target: str, directory: DirectoryOptions,
         words += [*_directory_words(target, directory), "--", call.location]
     own = click.get_current_context()
     with command.make_context(own.info_name, words, parent=own.parent) as ctx:
+        if command is restore.command:
+            ctx.params["is_brief"] = not call.reporting.verbose
         command.invoke(ctx)
 
 

@@ -9,11 +9,11 @@ from backstay import errors
 from backstay.agent.destination import OwnMaintenance
 from backstay.agent.maintainer import MaintenanceOutcome, MaintenanceReport
 from backstay.agent.scheduler import AgentPlan, AgentReport, CopyOutcome
-from backstay.cli.output.backups import time_plain
 from backstay.cli.output.findings import findings_plain
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.line_wrap import wrapped_lines
-from backstay.cli.output.tables import columns
+from backstay.cli.output.tables import Cell, columns
+from backstay.cli.output.times import moment, time_cell, time_plain
 from backstay.errors.findings import Severity
 from backstay.repository.notes.verification_results import DRILLED
 from backstay.text.plural import counted
@@ -45,14 +45,12 @@ def plan_plain(plan: AgentPlan) -> dict[str, Plain]:
 
 def plan_text(plan: AgentPlan) -> str:
     """The plan of a run for people."""
-    head = (
-        f"Would save now: {', '.join(plan.due)}"
-        if plan.due
-        else f"Nothing is due before {plan.next_start:%H:%M:%S} UTC"
-    )
-    rows = [(name, time_plain(next_run.start), next_run.why.value) for name, next_run in plan.plans.items()]
+    head = f"Would save now: {', '.join(plan.due)}" if plan.due else f"Nothing is due before {moment(plan.next_start)}"
+    rows = [(name, time_cell(next_run.start), next_run.why.value) for name, next_run in plan.plans.items()]
     problems = [f"{name} does not answer: {problem}" for name, problem in plan.unreachable.items()]
-    return "\n".join([head, "", columns(("REPOSITORY", "DUE", "WHY"), rows), *problems])
+    return "\n".join(
+        [head, "", columns(("REPOSITORY", Cell("DUE", "DUE (UTC)"), "WHY"), rows), *map(wrapped_lines, problems)]
+    )
 
 
 def agent_plain(report: AgentReport, restored: RestoredPoint | None = None) -> dict[str, Plain]:
@@ -133,9 +131,22 @@ def _problem_plain(problem: errors.BackstayError) -> dict[str, Plain]:
     return {"code": problem.kind.code, "what": str(problem), "next_step": problem.next_step}
 
 
-def agent_text(report: AgentReport, restored: RestoredPoint | None = None) -> str:
-    """The run of an agent for people. `restored` is the restore of `run --test`."""
-    following = f"next run {report.next_start:%Y-%m-%d %H:%M:%S} UTC"
+def _needs_attention(outcome: CopyOutcome) -> bool:
+    own = outcome.maintenance
+    return (
+        outcome.failure is not None
+        or bool(outcome.later_failures)
+        or any(found.severity > Severity.NOTE for found in outcome.findings)
+        or (own is not None and own.drilled is not None and own.drilled.level != DRILLED)
+    )
+
+
+def agent_text(report: AgentReport, restored: RestoredPoint | None = None, *, every_repository: bool) -> str:
+    """The run of an agent for people: one line, and the repositories that need attention, or `every_repository`.
+
+    `restored` is the restore of `run --test`.
+    """
+    following = f"next run {moment(report.next_start)}"
     if report.turn_of and not report.due:
         return f"{report.cluster}: it is the turn of {report.turn_of}; if no backup arrives, this host makes one in a few minutes"
     if not report.due:
@@ -159,9 +170,9 @@ def agent_text(report: AgentReport, restored: RestoredPoint | None = None) -> st
     if report.source_failure is not None:
         lines.append(f"  the cluster could not be read: {report.source_failure}")
     if restored is not None:
-        keys = f"{restored.plan.facts.keys} keys at revision {restored.plan.revision}"
+        keys = f"{counted(restored.plan.facts.keys, 'key')} at revision {restored.plan.revision}"
         lines.append(f"  drill: restored {keys}, in {restored.seconds:.1f} s")
-    for outcome in report.outcomes:
+    for outcome in report.outcomes if every_repository else filter(_needs_attention, report.outcomes):
         if outcome.failure is not None:
             lines.append(f"  {outcome.name}: not saved: {outcome.failure}")
             lines += _own_lines(outcome.maintenance)
@@ -181,7 +192,7 @@ def agent_text(report: AgentReport, restored: RestoredPoint | None = None) -> st
         lines += [f"    {found}" for found in dict.fromkeys(outcome.findings) if found.severity > Severity.NOTE]
         if outcome.check_failure is not None:
             lines.append(f"    saved, but not verified, and no old one marked: {outcome.check_failure}")
-    return wrapped_lines("\n".join(lines))
+    return "\n".join(lines)
 
 
 def maintenance_plain(report: MaintenanceReport) -> dict[str, Plain]:
@@ -220,7 +231,7 @@ def maintenance_text(report: MaintenanceReport) -> str:
         swept = f"{outcome.result.swept} deleted, {size_text(outcome.result.freed_bytes)} freed"
         lines.append(f"  {outcome.name}: {check.verified} verified{rebuilt}; {outcome.result.merged} merged; {swept}")
         lines += [f"    {found}" for found in outcome.result.findings if found.severity > Severity.NOTE]
-    return wrapped_lines("\n".join(lines))
+    return "\n".join(lines)
 
 
 def rebuilds_plain(rebuilds: Mapping[str, bool]) -> dict[str, Plain]:

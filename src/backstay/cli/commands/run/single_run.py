@@ -43,6 +43,7 @@ from backstay.cli.commands.run.reports import (
 from backstay.cli.commands.run.signing_keys import signing_keys
 from backstay.cli.context import Call
 from backstay.cli.options.shared import Format, chosen_file
+from backstay.cli.output.line_wrap import wrapped_lines
 from backstay.cli.output.reporter import Reporting
 from backstay.config.model import Cluster
 from backstay.config.objectives import promise_of
@@ -297,7 +298,7 @@ class SingleRun:
         status = _worse(report.exit_status, self._status)
         if isinstance(report, AgentReport):
             data = agent_plain(report, *self._restored)
-            text = agent_text(report, *self._restored)
+            text = agent_text(report, *self._restored, every_repository=self._call.reporting.shows_rows)
         else:
             data = maintenance_plain(report)
             text = maintenance_text(report)
@@ -310,7 +311,7 @@ class SingleRun:
             data = {**data, "log": str(log)}
             text = f"{text.rstrip()}\nlog: {log}"
         if is_shown:
-            self._call.show({**data, "role": role, "exit_status": int(status)}, lambda: text)
+            self._call.show({**data, "role": role, "exit_status": int(status)}, lambda: wrapped_lines(text))
 
     def _publish_metrics(self, memory: RunMemory, role: str) -> None:
         state = self._access.state_directory

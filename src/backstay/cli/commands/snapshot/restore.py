@@ -22,6 +22,7 @@ from backstay.cli.options.shared import (
     reporting_options,
     switch_option,
 )
+from backstay.cli.output.line_wrap import paragraph, wrapped_lines
 from backstay.cli.output.reporter import Reporting
 from backstay.cli.output.result import show
 from backstay.cli.output.tables import bullets, columns, pairs, printable
@@ -36,6 +37,7 @@ from backstay.snapshot.restore import Changes, LeaseTreatment, RestorePlan, Rest
 from backstay.snapshot.restore.directories import refuse_occupied_targets
 from backstay.snapshot.restore.targets import all_targets, own_target
 from backstay.snapshot.roll_forward.report import RollForward
+from backstay.text.plural import counted
 from backstay.text.values import NO_COMPACTION, size_text
 
 _FORMATS = {EtcdFormat.JSON: Format.JSON, EtcdFormat.YAML: Format.YAML}
@@ -148,6 +150,7 @@ def command(
     unpacking: Unpacking,
     output: EtcdFormat,
     reporting: Reporting,
+    is_brief: bool = False,  # set by `backstay restore FILE`
 ) -> None:
     """Create data directories of a new cluster from SOURCE: a snapshot (compressed or not), a bare db file, or a data directory.
 
@@ -222,7 +225,7 @@ def command(
     if rolled is not None and not rolled.report.is_complete:
         reporting.warn(f"later writes may be missing: {rolled.report.why}", ending=rolled.report.ending.value)
     shown = RestoreOutput(plan, result, rolled.report if rolled is not None else None)
-    show(shown, _FORMATS.get(output, Format.TABLE), lambda: _text(shown))
+    show(shown, _FORMATS.get(output, Format.TABLE), lambda: _brief_text(shown) if is_brief else _text(shown))
 
 
 def next_steps(plan: RestorePlan) -> str:
@@ -238,6 +241,16 @@ def next_steps(plan: RestorePlan) -> str:
         return f"Next: {start}"
     recover = suggest(OWN, "sudo backstay recover --from {}", first.directory)
     return f"Next: on a control plane, `{recover}` puts the data in place and restarts everything; elsewhere, {start}"
+
+
+def _brief_text(output: RestoreOutput) -> str:
+    plan, result = output.plan, output.result
+    if result is None:
+        return _text(output)
+    places = ", ".join(f"{member.directory}/" for member in plan.members if member.directory)
+    sentence = f"Restored the {plan.source} to {places}: {counted(result.live_key_count, 'key')}, verified."
+    notes = [f"Note:\n{bullets(plan.notices)}"] if plan.notices else []
+    return "\n\n".join([paragraph(printable(sentence)), *notes, paragraph(next_steps(plan))])
 
 
 def _text(output: RestoreOutput) -> str:
@@ -270,8 +283,10 @@ def _text(output: RestoreOutput) -> str:
         parts.append("Steps:\n" + "\n".join(f"  {i}. {printable(step)}" for i, step in enumerate(plan.steps, start=1)))
     else:
         parts.append(
-            "Verified: the whole new database was read back, and its structure, records and bytes are correct.\n"
-            "An etcd that runs now is not changed.\n"
-            f"{next_steps(plan)}, then compare with `etcdctl endpoint hashkv` (above; valid until the first write)."
+            wrapped_lines(
+                "Verified: the whole new database was read back, and its structure, records and bytes are correct.\n"
+                "An etcd that runs now is not changed.\n"
+                f"{next_steps(plan)}, then compare with `etcdctl endpoint hashkv` (above; valid until the first write)."
+            )
         )
     return "\n\n".join(parts)

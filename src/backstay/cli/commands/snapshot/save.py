@@ -27,6 +27,7 @@ from backstay.cli.options.shared import (
 )
 from backstay.cli.output.findings import findings_plain, findings_table
 from backstay.cli.output.json_yaml import Plain
+from backstay.cli.output.line_wrap import paragraph
 from backstay.cli.output.reporter import Reporting
 from backstay.cli.output.result import show, show_text
 from backstay.cli.output.tables import pairs
@@ -40,6 +41,8 @@ from backstay.snapshot.opened import Unpacking
 from backstay.snapshot.opened.downloads import shown
 from backstay.snapshot.save import Comparison, SaveReport, Target, Verdict, check_target, resolve_target, save
 from backstay.snapshot.save.member_choice import ChosenMember, running_source
+from backstay.telemetry.details import tell_detail
+from backstay.text.plural import counted
 from backstay.text.values import compaction_text, hex_id, size_text
 
 _FORMATS = {EtcdFormat.JSON: Format.JSON, EtcdFormat.YAML: Format.YAML}
@@ -120,7 +123,7 @@ def command(
         options = replace(options, idle_timeout_seconds=duration_seconds(stream_timeout))
     keep_small_blocks()
     with running_source(options, clock=clock, with_others=not skip_other_members) as chosen:
-        reporting.note(chosen.why, endpoint=str(chosen.endpoint))
+        tell_detail(chosen.why)
         if chosen.members_unknown is not None:
             reporting.warn(
                 f"the snapshot is not compared with other members, because etcd did not list them: {chosen.members_unknown}"
@@ -139,7 +142,7 @@ def command(
     if output in _FORMATS:
         show(as_data(report), _FORMATS[output], str)
     else:
-        show_text(lambda: as_text(report, is_short=reporting.quiet))
+        show_text(lambda: as_text(report, reporting))
 
 
 def _save_stored(
@@ -212,15 +215,31 @@ def as_data(report: SaveReport) -> dict[str, Plain]:
     }
 
 
-def as_text(report: SaveReport, *, is_short: bool) -> str:
-    """The lines of etcdctl, and the report of the verification."""
+def as_text(report: SaveReport, reporting: Reporting) -> str:
+    """The lines of etcdctl, and the result of the verification; with -v, its whole report."""
     lines = [f"Snapshot saved at {report.path}"]
     if report.storage_version:
         lines.append(f"Server version {report.storage_version}")
-    if is_short:
+    if reporting.quiet:
         return "\n".join(lines)
+    text = "\n".join([*lines, pairs(_details(report)) if reporting.verbose else paragraph(_summary(report))])
+    notes = findings_table(finding for finding in report.findings if finding.severity is not Severity.NOTE)
+    return f"{text}\n\n{notes}" if notes else text
+
+
+def _summary(report: SaveReport) -> str:
+    same, asked = sum(comparison.verdict is Verdict.SAME for comparison in report.comparisons), len(report.comparisons)
+    compared = f"the same as on {same} of {asked} members" if asked > 1 else "the same as in etcd"
+    if not same:
+        compared = "not compared with etcd"
+    return (
+        f"Verified: {counted(report.keys, 'key')} at revision {report.revision}, {size_text(report.size)}; {compared}."
+    )
+
+
+def _details(report: SaveReport) -> list[tuple[str, str]]:
     own, *others = report.comparisons
-    rows = [
+    return [
         ("Size", f"{report.size} bytes ({size_text(report.size)}), mode {report.mode:04o}"),
         ("Revision", f"{report.revision} ({compaction_text(report.compact_revision)})"),
         ("Keys", f"{report.keys} in {report.records} records"),
@@ -230,9 +249,6 @@ def as_text(report: SaveReport, *, is_short: bool) -> str:
         ("HashKV", _compared(own)),
         *((f"  {comparison.endpoint}", _compared(comparison)) for comparison in others),
     ]
-    text = "\n".join([*lines, pairs(rows)])
-    notes = findings_table(finding for finding in report.findings if finding.severity is not Severity.NOTE)
-    return f"{text}\n\n{notes}" if notes else text
 
 
 def _compared(comparison: Comparison) -> str:
