@@ -1,0 +1,239 @@
+"""What a person sees in a terminal of 80 by 24, on a control plane with thirty nightly backups.
+
+Each file in `screens/` has commands, and what they print. After a change, write the files anew, and read the difference:
+
+    WRITE_SCREENS=1 .venv/bin/pytest tests/docs/test_screens.py
+
+The clock is fixed. Random ids, ports and the digits of sizes are replaced by text of the same width.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import shlex
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager, redirect_stdout
+from datetime import UTC, datetime, timedelta
+from io import StringIO
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from backstay.cli.app import run
+from backstay.cli.output.tables import cell_width
+from backstay.host import systemd
+from backstay.lab.cluster.certificates import make_certificates
+from backstay.lab.cluster.control_plane import restore
+from backstay.lab.course import read_snapshot
+from backstay.resolve import repositories
+from backstay.runtime.clock import SystemClock
+from backstay.testing import Etcd
+from tests.support import peers
+from tests.support.repository_cli import forget_daily_keys
+from tests.support.small_api_server import small_api_server
+from tests.support.terminal import COLUMNS, ROWS, terminal_here
+from tests.support.unit_runner import UnitRunner
+
+GOLDEN = Path(__file__).with_name("screens")
+LAST_NIGHT = datetime(2026, 12, 29, 2, 0, 4, tzinfo=UTC)
+NIGHTS = 30
+SCROLLED = "~~~ the rows above have scrolled out of the terminal ~~~"
+SET_UP = (
+    "config init --cluster payments-fra --to mnt/backups --to mnt/nas --schedule 02:00 --timezone UTC --keep-daily 30"
+)
+PIPE = "pipe"
+KEY = "-i usb/operator.key"
+
+_STATIC_POD = """\
+apiVersion: v1
+kind: Pod
+metadata: {{name: etcd}}
+spec:
+  containers:
+    - name: etcd
+      image: registry.k8s.io/etcd:3.7.3-0
+      command: [etcd, --name=cp1, --data-dir=/var/lib/etcd, "--listen-client-urls={url}", "--advertise-client-urls={url}"]
+"""
+_RANDOM = re.compile(r"\b(?:[0-9a-f]{64}|[0-9a-f]{16}|(?<=--plan )[0-9a-f]{8})\b")
+_SIZE = re.compile(r"[\d.]+(?= [kMG]?B\b)|(?<=127\.0\.0\.1:)\d+")
+_DIGITS = "0b75a26ef298fc3e" * 4
+
+
+class Host:
+    """A control plane in the directory `root`, where commands are typed at the time `now`."""
+
+    def __init__(self, root: Path, etcd: Etcd) -> None:
+        self.root, self.etcd = root, etcd
+        self.now = LAST_NIGHT
+        self._environment = {"BACKSTAY_HOST_ROOT": str(root), "PATH": os.environ["PATH"], "NO_COLOR": "1"}
+        self._dated: set[Path] = set()
+
+    def do(self, line: str) -> None:
+        """Run a command that must succeed."""
+        with redirect_stdout(StringIO()):
+            assert run([*shlex.split(line), "--quiet"], self._environment) == 0, line
+        self._date_new_files()
+
+    def screen(self, *lines: str) -> str:
+        """The rows of the terminal after each of the commands."""
+        shown = []
+        for line in lines:
+            with terminal_here() as terminal:
+                status = run(["--progress", "never", *shlex.split(line)], self._environment)
+            self._date_new_files()
+            rows = [f"$ backstay {line}", *_stable(terminal.getvalue()).splitlines()]
+            if len(rows) >= ROWS:  # the prompt takes the last row
+                rows.insert(1 - ROWS, SCROLLED)
+            shown.append("\n".join([*rows, *([f"[exit status {status:d}]"] if status else []), ""]))
+        return "\n".join(shown)
+
+    def pipe(self, *lines: str) -> str:
+        """The first lines that each of the commands writes into a pipe."""
+        shown = []
+        for line in lines:
+            with redirect_stdout(StringIO()) as pipe:
+                run(shlex.split(line), self._environment)
+            shown.append("\n".join([f"$ backstay {line} | head -3", *_stable(pipe.getvalue()).splitlines()[:3], ""]))
+        return "\n".join(shown)
+
+    def roll_out(self, release: int) -> None:
+        """Roll out another image, as `kubectl set image` does."""
+        fields = {"f:spec": {"f:template": {f"f:release-{release}": {}}}}
+        deployment: dict[str, Any] = {
+            "apiVersion": "apps/v1",
+            "kind": "Deployment",
+            "metadata": {
+                "name": "checkout",
+                "namespace": "production",
+                "uid": "5d1f",
+                "managedFields": [{"manager": "kubectl-set", "operation": "Update", "fieldsV1": fields}],
+            },
+            "spec": {"template": {"spec": {"containers": [{"name": "app", "image": f"shop:1.{release}"}]}}},
+        }
+        with self.etcd.client() as client:
+            client.kv.put(b"/registry/deployments/production/checkout", json.dumps(deployment).encode())
+            if release % 3 == 0:
+                client.kv.put(b"/registry/configmaps/production/prices-%d" % release, b'{"kind": "ConfigMap"}')
+
+    def _date_new_files(self) -> None:
+        """The storages get the fixed clock too."""
+        for path in set((self.root / "mnt").rglob("*")) - self._dated:
+            os.utime(path, (self.now.timestamp(),) * 2)
+            self._dated.add(path)
+
+
+def _stable(text: str) -> str:
+    text = _RANDOM.sub(lambda found: _DIGITS[: len(found[0])], text)
+    text = re.sub(r"(?<=HASH )\w+", _DIGITS[:8], text)
+    return _SIZE.sub(lambda found: re.sub(r"\d", "#", found[0]), text)
+
+
+@contextmanager
+def control_plane(root: Path) -> Iterator[Host]:
+    """A host with the course's Kubernetes cluster, on which no work takes any time."""
+    for directory in ("etc/kubernetes/manifests", "mnt", "var/lib"):
+        (root / directory).mkdir(parents=True)
+    make_certificates(root / "etc/kubernetes/pki")
+    (root / "course.db").write_bytes(read_snapshot("before"))
+    restore(root / "course.db", root / "var/lib/etcd", "http://127.0.0.1:2380")
+    state = root / "var/lib/backstay"
+    with Etcd(root / "var/lib/etcd") as etcd, pytest.MonkeyPatch.context() as patch:
+        with etcd.client() as client:  # they would expire by the real clock
+            for lease in sorted(client.lease.leases()):
+                client.lease.revoke(lease)
+        (root / "etc/kubernetes/manifests/etcd.yaml").write_text(_STATIC_POD.format(url=etcd.endpoint))
+        patch.setattr(repositories, "SYSTEM_STATE", str(state))
+        patch.setattr(repositories, "usual_state_directory", lambda *_: state)  # as for root
+        patch.setattr(systemd, "running_systemd", lambda: UnitRunner(root / "etc/systemd/system"))
+        patch.setattr(sys, "argv", ["backstay/__main__.py"])
+        patch.setenv("PATH", str(peers.newest().etcd.parent))
+        patch.setenv("HOME", str(root))
+        patch.chdir(root)
+        host = Host(root, etcd)
+        patch.setattr(SystemClock, "now", lambda _: host.now)
+        patch.setattr(SystemClock, "monotonic", lambda _: 0.0)
+        yield host
+
+
+def first_day(host: Host) -> Iterator[tuple[str, str]]:
+    """The screens of a host without backups."""
+    yield "snapshot-save", host.screen("snapshot save backup.db")
+    yield "drill", host.screen("drill backup.db")
+    yield "restore-file", host.screen("restore backup.db --to etcd-new/")
+    yield "kube-get", host.screen("kube get backup.db deployments -A")
+    yield "kube-top", host.screen("kube top live --limit 3")
+    with host.etcd.client() as client:
+        client.kv.delete_range(b"/registry/configmaps/production/", range_end=b"/registry/configmaps/production0")
+    with small_api_server(host.etcd.endpoint, host.root / "admin.conf"):
+        yield "kube-restore", host.screen("kube restore backup.db -n production --kubeconfig admin.conf --yes")
+    host.now = datetime.now(UTC)  # these commands compare the clock with the disk's, and start another process
+    yield "config-init", host.screen(SET_UP)
+    yield "deploy-systemd", host.screen("deploy systemd --start")
+
+
+def day_30(host: Host) -> Iterator[tuple[str, str]]:
+    """The screens after thirty nights. Only the last night has the whole run, because its drills take seconds."""
+    host.now = LAST_NIGHT - timedelta(days=NIGHTS)
+    host.do(SET_UP)
+    (host.root / "usb").mkdir()
+    (host.root / "operator.key").rename(host.root / "usb/operator.key")
+    for night in range(1, NIGHTS + 1):
+        host.now += timedelta(days=1)
+        host.roll_out(night)
+        forget_daily_keys(host.root / "var/lib/backstay")
+        if night < NIGHTS:
+            host.do("backup near --cluster payments-fra" + (" --tag before-upgrade" if night == 21 else ""))
+            host.do("verify near")
+    yield "run", host.screen("run --dry-run", "run --once", "run --once")
+    host.now += timedelta(hours=14, minutes=20)
+    yield "status", host.screen("status", "status -v")
+    yield "list", host.screen("list", f"list {KEY}")
+    yield "show", host.screen("show")
+    yield "check", host.screen("check", "check --read-data")
+    yield "verify", host.screen("verify", f"verify --all {KEY}", "verify --at 2026-12-20")
+    yield "restore", host.screen(
+        f"restore near --at yesterday --to yesterday.db {KEY}",
+        f"restore near --at '20 Dec 02:00' --to etcd-new/ {KEY}",
+        f"restore near --at yesterday --to again.db {KEY} -v",
+    )  # fmt: skip
+    yield "kube-diff", host.screen(f"kube diff near@latest~1 near@latest {KEY}")
+    config = host.root / "backstay.toml"
+    config.write_text(config.read_text().replace("keep_daily = 30", "keep_daily = 7\nkeep_weekly = 4"))
+    yield "retention-plan", host.screen("retention plan", "retention plan --allow many-points")
+    yield PIPE, host.pipe("list", "retention plan", "check")
+    (file,) = (host.root / "mnt/backups/runs").glob(f"*/base/{LAST_NIGHT:%Y/%m/%d}/*")
+    file.unlink()
+    host.now += timedelta(hours=1)
+    yield "damage", host.screen("check", "verify", "list")
+
+
+@pytest.fixture(scope="module")
+def screens(tmp_path_factory: pytest.TempPathFactory) -> dict[str, str]:
+    """Every screen by its name."""
+    made: dict[str, str] = {}
+    for story in (first_day, day_30):
+        with control_plane(tmp_path_factory.mktemp(story.__name__)) as host:
+            made.update(story(host))
+    if os.environ.get("WRITE_SCREENS"):
+        for name, screen in made.items():
+            (GOLDEN / f"{name}.txt").write_text(screen)
+    return made
+
+
+@pytest.mark.parametrize("file", sorted(GOLDEN.iterdir()), ids=lambda file: file.stem)
+def test_a_screen_is_that_of_its_file(file: Path, screens: dict[str, str]) -> None:
+    assert screens[file.stem] == file.read_text()
+
+
+def test_every_screen_has_a_file(screens: dict[str, str]) -> None:
+    assert screens.keys() == {file.stem for file in GOLDEN.iterdir()}
+
+
+def test_no_line_is_left_to_the_terminal_to_break(screens: dict[str, str]) -> None:
+    """Only a single word can be wider, such as the name of a data file."""
+    lines = [line for name, screen in screens.items() if name != PIPE for line in screen.splitlines()]
+    assert [line for line in lines if cell_width(line) > COLUMNS and " " in line.strip() and line[0] != "$"] == []
