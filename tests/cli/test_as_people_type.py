@@ -155,7 +155,7 @@ SLIPS = [
     ("snapshot|save|r.db|--ca-file|ca.crt", 1, "Did you mean `--cacert`?"),
     ("ctl|--ca-file|ca.crt|member|list", 2, "Did you mean `--cacert`?"),
     ("list|latest", 2, "`near --at latest`"),
-    ("kube|get|pods", 12, "`backstay kube get live pods` reads the running etcd"),
+    ("kube|get|widgets", 12, "write the source first: a repository (near"),
     ("config|validate", 2, "Did you mean `backstay config check`?"),
     ("snapshot|salvage|backup.db", 2, "for example `backstay snapshot salvage damaged.db --to"),
     ("retention|apply|near|--plan|3f0c", 2, "at least the first 8"),

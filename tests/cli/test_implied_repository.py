@@ -153,6 +153,8 @@ def test_without_a_configuration_the_repository_is_missing(host: Host) -> None:
     for line, missing in (("restore --to a.db", "'REPO'"), ("kube top", "'SOURCE'"), ("kube lost", "'--from'")):
         assert host.run(*line.split()) == 2
         assert missing in host.err
+    assert host.run("kube", "get", "pods", "web", "-n", "shop", "--password", "secret") != 0
+    assert "`backstay kube get live pods web -n=shop` reads the running etcd" in host.err
 
 
 def test_a_backup_by_hand_stores_the_configured_files_of_its_own_cluster(host: Host) -> None:
