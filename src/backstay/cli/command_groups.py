@@ -16,6 +16,7 @@ import click
 from click.shell_completion import CompletionItem
 
 from backstay import errors
+from backstay.cli.advice_context import keeping_options, naming_subjects
 from backstay.cli.arguments import check_new_paths, check_words, overridden, with_home
 from backstay.cli.command_table import ALONE, WRITES, CommandRow, Section
 from backstay.cli.early_options import readings, split_line
@@ -105,13 +106,15 @@ class Command(click.Command):
         _start_log(ctx)
         for warning in overridden(ctx.meta.get(_TYPED_WORDS, ())):  # also with --quiet: a script may lose a cluster so
             Reporting(log_format=LogFormat.JSON if _wants_json(ctx) else LogFormat.TEXT).warn(warning)
-        return self._run(ctx)
+        with keeping_options(ctx):
+            return self._run(ctx)
 
     def _run(self, ctx: click.Context) -> Any:
         try:
             ctx.meta[option_groups.TYPED] = ctx.params
             ctx.params = option_groups.made(self.callback, ctx.params)
-            return super().invoke(ctx)
+            with naming_subjects(ctx):
+                return super().invoke(ctx)
         except errors.BackstayError as problem:
             from backstay.cli.hints import explain_source
             from backstay.cli.key_question import with_typed_key

@@ -22,7 +22,7 @@ from typing import TYPE_CHECKING
 
 from backstay import errors
 from backstay.errors import FormatError, OtherDatabase
-from backstay.errors.suggest import OWN, suggest
+from backstay.errors.suggest import OWN, advice, suggest
 from backstay.resolve.buckets import explain_address, is_address, is_bucket_snapshot, local_snapshot
 from backstay.resolve.clusters import host_root, reach_and_report
 from backstay.resolve.connection_options import ConnectionSettings, password_required
@@ -170,8 +170,10 @@ def refuse_point(source: str, at: str, cluster: str) -> None:
         raise errors.USAGE.error(
             f"`{source}` is not a repository, so you cannot choose a backup in it",
             where=source,
-            next_step="remove --at and --cluster; to read an older state of a file, specify its revision, "
-            "as in `backstay keys FILE --revision 120`",
+            next_step=advice(
+                "remove --at and --cluster; to read an older state of a file, specify its revision, "
+                "as in `backstay keys FILE --revision 120`"
+            ),
         )
 
 

@@ -29,7 +29,7 @@ from datetime import datetime, timedelta
 from math import ceil
 
 from backstay import errors
-from backstay.errors.suggest import fragment
+from backstay.errors.suggest import advice, fragment
 from backstay.formats.times import Span, read_relative, read_time
 from backstay.repository.archive.timeline import Newest, State, Timeline, time_of
 from backstay.repository.lineage.catalogue import readable_facts
@@ -75,7 +75,7 @@ def choose(
     """
     if not points:
         raise errors.POINT_NOT_FOUND.error(
-            "the repository has no backups yet", next_step="make a backup with `backstay backup REPO`"
+            "the repository has no backups yet", next_step=advice("make a backup with `backstay backup REPO`")
         )
     timeline = (timeline or Timeline(repository, points)) if within_history else None
     wanted, now = wanted.strip(), now or SystemClock().now()
@@ -130,8 +130,10 @@ def _named(
         raise key_needed(repository, locked, f"look for the tag `{wanted}`")
     raise errors.USAGE.error(
         f"no backup has the name `{wanted}`",
-        next_step="write `latest`, `latest~1` for the second newest backup, a tag or an id from "
-        "`backstay list REPO`, a revision, `yesterday`, or a time such as 2026-11-25T00:10",
+        next_step=advice(
+            "write `latest`, `latest~1` for the second newest backup, a tag or an id from "
+            "`backstay list REPO`, a revision, `yesterday`, or a time such as 2026-11-25T00:10"
+        ),
     )
 
 

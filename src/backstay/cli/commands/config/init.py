@@ -33,7 +33,7 @@ from backstay.config.template import ClusterSettings, text_of
 from backstay.config.tiers import COUNTS
 from backstay.durable import LocalDisk, write_durable
 from backstay.errors.findings import Finding, Severity
-from backstay.errors.suggest import OWN, Command, fragment, options, suggest
+from backstay.errors.suggest import OWN, Command, advice, fragment, options, suggest
 from backstay.host import systemd
 from backstay.policy.tiers import BUILT_IN, Tier
 from backstay.resolve.clusters import Reached, host_root, reach
@@ -233,8 +233,10 @@ def _exists_error(file: Path) -> errors.BackstayError:
     return errors.TARGET_EXISTS.error(
         f"the file `{file}` already exists, and this command does not change existing files",
         where=str(file),
-        next_step="to add a repository, run `backstay config add --to REPO`. For other changes, such as the schedule, edit the "
-        "file, and run `backstay config check` and `sudo backstay deploy systemd --start`. Or specify another file name",
+        next_step=advice(
+            "to add a repository, run `backstay config add --to REPO`. For other changes, such as the schedule, edit the "
+            "file, and run `backstay config check` and `sudo backstay deploy systemd --start`. Or specify another file name"
+        ),
     )
 
 

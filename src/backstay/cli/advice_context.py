@@ -1,0 +1,46 @@
+"""Tells suggested commands what the user has typed: the options that they must repeat, and the subjects for their placeholders."""
+
+from __future__ import annotations
+
+import os
+from contextlib import AbstractContextManager
+from typing import Any
+
+import click
+
+from backstay.cli.options.option_groups import TYPED
+from backstay.errors.known_values import Shell, Subjects, known, typed_in
+
+_READ = ("source", "file", "damaged")
+"""The parameters that name a snapshot or a data directory. A command reads the first of them that it has."""
+
+
+def keeping_options(ctx: click.Context) -> AbstractContextManager[None]:
+    """In this block, suggested commands repeat --config and --state-dir. A variable needs no repetition: the shell still has it."""
+    is_check = ctx.command_path.endswith(" config check")  # it also takes the configuration as an argument
+    config = _typed(ctx.params, "config") or (_typed(ctx.params, "file") if is_check else "")
+    return typed_in(Shell(config=config, state_directory=_typed(ctx.params, "state_dir")))
+
+
+def naming_subjects(ctx: click.Context) -> AbstractContextManager[None]:
+    """In this block, suggested commands name what the command works on. Its families of options must have been made."""
+    typed = ctx.meta[TYPED]
+    subjects = Subjects(cluster=_typed(typed, "cluster"))
+    call = ctx.params.get("call")
+    if call is not None and (location := getattr(call, "location", "")):
+        name = call.access.named.entry.name if call.access.named is not None else location
+        subjects["repository"] = "" if "target" in typed else name  # an error of `copy` may be about either side
+    arguments = [parameter.name for parameter in ctx.command.params if isinstance(parameter, click.Argument)]
+    read = next((name for name in _READ if name in typed), "")
+    path = _typed(typed, read)
+    if os.path.isfile(path):
+        subjects["file"] = path
+    if path and read in arguments:  # the value of --from is only one of the sources that a command looks at
+        subjects["source"] = f"{path}@{at}" if (at := _typed(typed, "at")) else path
+        if os.path.isdir(path):
+            subjects["directory"] = path
+    return known(**subjects)
+
+
+def _typed(values: dict[str, Any], name: str) -> str:
+    return str(values.get(name) or "")
