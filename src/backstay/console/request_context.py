@@ -17,6 +17,7 @@ from backstay.console.site import LIVE, Dataset, Site
 from backstay.console.source_cache import State, StateCache
 from backstay.console.text_format import short_moment, stamp
 from backstay.console.urls import address
+from backstay.errors.suggest import advice
 from backstay.formats.times import read_relative
 from backstay.kube.redaction import redact
 from backstay.kube.values import Identity, KubernetesObject
@@ -118,7 +119,7 @@ class Visit:
                 raise errors.POINT_NOT_FOUND.error(
                     "the repository does not contain a backup yet",
                     where=self.dataset.source,
-                    next_step="make the first backup with `backstay backup REPO`",
+                    next_step=advice("make the first backup with `backstay backup REPO`"),
                 )
             return Moment(backups[-1].at, revision, backups[-1])
         if (found := self.dataset.backup(wanted)) is not None:

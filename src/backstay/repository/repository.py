@@ -19,6 +19,7 @@ from backstay.crypto.key_services import KeyServices
 from backstay.crypto.key_slots import LARGEST_SLOT, SlotIdentity, open_epoch, wrap_epoch
 from backstay.crypto.object_encryption import PLAIN_EPOCH, EpochId, EpochKey
 from backstay.crypto.signatures import LARGEST_DOCUMENT, SigningKey
+from backstay.errors.suggest import advice
 from backstay.repository import object_names
 from backstay.repository.damage_reports import DamageReports
 from backstay.repository.description import Description, Encryption, decode_description, encode_description
@@ -259,7 +260,7 @@ def open_repository(
                 f"this location has backups, but `{object_names.DESCRIPTION}` was deleted",
                 where=store.location,
                 why="it is the oldest file of a repository, so a lifecycle rule or a cleanup job deletes it first",
-                next_step=_RESTORE_OR_REPAIR,
+                next_step=advice(_RESTORE_OR_REPAIR),
             ) from problem
         raise errors.REPOSITORY_MISSING.error(
             "there is no repository at this location", where=store.location
@@ -287,7 +288,7 @@ def _read_trust(store: BlobStore, description: Description, documents: dict[str,
             where=store.location,
             why="the files there must be numbered 1, 2, 3 and so on; numbers found: "
             f"{', '.join(map(str, numbers[:20])) or 'none'}",
-            next_step=_RESTORE_OR_REPAIR,
+            next_step=advice(_RESTORE_OR_REPAIR),
         )
     trust = None
     for number in numbers:

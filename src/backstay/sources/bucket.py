@@ -16,7 +16,7 @@ from backstay import errors
 from backstay.blobs.interface import Blob, BlobStore
 from backstay.durable import scratch_directory, translated
 from backstay.durable.free_space import require_room
-from backstay.errors.suggest import fragment
+from backstay.errors.known_values import known
 from backstay.snapshot.opened.downloads import ADDRESS_FILE, path_of
 from backstay.telemetry import Progress
 
@@ -61,11 +61,11 @@ class BucketFile:
             path = self.download(directory, progress)
             progress.finish()
             try:
-                yield path
+                with known(file=self.typed, download=(str(path), self.typed)):
+                    yield path
             except errors.BackstayError as problem:
                 for field in ("what", "where", "why"):
                     setattr(problem, field, getattr(problem, field).replace(str(path), self.address))
-                problem.next_step = problem.next_step.replace(fragment("{}", path), fragment("{}", self.typed))
                 raise
 
 

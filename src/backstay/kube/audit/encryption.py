@@ -14,19 +14,22 @@ import re
 from collections.abc import Iterator
 
 from backstay.errors.findings import Finding, Severity, declare
-from backstay.errors.suggest import ROUTINE, suggest
+from backstay.errors.suggest import ROUTINE, advice, options, suggest
 from backstay.kube.audit.tally import Tallies
 from backstay.kube.encryption import Decryption
 from backstay.kube.envelope import ENCRYPTED_MAGIC
 from backstay.kube.resources import SPECIAL
 from backstay.kube.values import Identity, KubernetesObject
 
+_ENCRYPT = (
+    "encrypt at rest: `backstay kube audit SOURCE{} --remedy encryption.yaml` writes an EncryptionConfiguration and "
+    "prints the steps to use it"
+)
 PLAIN = declare(
     "kube-secret-plain",
     Severity.ERROR,
     "Secrets are stored in plain text: anyone who can read etcd's files or an unencrypted backup can read these Secrets.",
-    "encrypt at rest: `backstay kube audit SOURCE --remedy encryption.yaml` writes an EncryptionConfiguration and "
-    "prints the steps to use it",
+    _ENCRYPT.format(""),
 )
 NOT_REWRITTEN = declare(
     "kube-not-encrypted",
@@ -126,9 +129,8 @@ class EncryptionAudit:
 
     def findings(self) -> Iterator[Finding]:
         for resource, tally in self._plain.by_subject.items():
-            remedy = PLAIN.remedy
-            if self._encrypted and self._decryption is None:
-                remedy = remedy.replace("--remedy", "--encryption-config PRESENT.yaml --remedy")
+            needs_keys = self._encrypted and self._decryption is None
+            remedy = advice(_ENCRYPT, options("--encryption-config", ["PRESENT.yaml"] if needs_keys else []))
             yield PLAIN.at(resource, f"{tally.count} of {self._totals[resource]} in plain text: {tally}", remedy=remedy)
         for resource, tally in self._unwritten.by_subject.items():
             yield NOT_REWRITTEN.at(

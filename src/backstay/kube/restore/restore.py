@@ -8,7 +8,7 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.durable import LocalDisk
-from backstay.errors.suggest import READ_ONLY, Command, fragment, suggest
+from backstay.errors.suggest import READ_ONLY, Command, advice, fragment, suggest
 from backstay.kube.api_server import ApiServer, Served
 from backstay.kube.export.references import FIRST_NAMESPACE
 from backstay.kube.history.accidents import EarlierChanges
@@ -211,7 +211,7 @@ class Restore:
         if step.action is Action.OVERWRITE and _UNCHANGEABLE.search(step.problem):
             return _by_deleting(step)
         if step.problem.startswith(STILL_THERE):
-            return errors.NAMESPACE_ENDING.next_step
+            return advice(errors.NAMESPACE_ENDING.next_step)
         if step.is_awaited:
             namespace = step.identity.namespace or "default"
             events = suggest(READ_ONLY, "kubectl get events -n {}", namespace)

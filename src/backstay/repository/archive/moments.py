@@ -15,6 +15,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
 from backstay import errors
+from backstay.errors.suggest import advice
 from backstay.repository.archive.batches import require_content
 from backstay.repository.archive.timeline import State
 from backstay.repository.archive.windows import Window, new_runs
@@ -110,7 +111,7 @@ class MomentReader(PointReader):
                 "so no time between this backup and the next can be restored",
                 where=window.point.where,
                 why=f"only {count} of {window.notes[0].records} changes are left",
-                next_step=f"restore the backup {window.point.id} or the next backup in `backstay list REPO`",
+                next_step=advice("restore the backup {} or the next backup in `backstay list REPO`", window.point.id),
             )
         for reader in found:
             # `vanished` lists records that compaction removed before the next backup. They still existed at this moment.

@@ -10,7 +10,7 @@ from __future__ import annotations
 import re
 
 from backstay import errors
-from backstay.errors.suggest import fragment
+from backstay.errors.suggest import advice, fragment
 from backstay.formats.deletion_timestamp import is_terminating
 from backstay.formats.kubernetes_storage import KUBERNETES_PREFIXES
 from backstay.formats.mvcc import KeyValue
@@ -48,12 +48,14 @@ def before_delete(timeline: Timeline, name: str, *, only_backups: bool = False) 
             f"the repository has no state from before the deletion of `{name}`",
             why=f"every stored version of the object is already Terminating, since revision {terminating.mod_revision} or "
             "earlier",
-            next_step="use an older backup from another repository. If a Terminating copy of the object is enough for you, "
-            "choose a backup from `backstay list REPO`",
+            next_step=advice(
+                "use an older backup from another repository. If a Terminating copy of the object is enough for you, "
+                "choose a backup from `backstay list REPO`"
+            ),
         )
     raise errors.POINT_NOT_FOUND.error(
         f"no backup contains the key `{name}`",
-        next_step="check the name of the key: `backstay keys REPO` lists the keys of the newest backup",
+        next_step=advice("check the name of the key: `backstay keys REPO` lists the keys of the newest backup"),
     )
 
 

@@ -22,6 +22,7 @@ from backstay.crypto.key_slots import AgeIdentity
 from backstay.crypto.object_encryption import ObjectClass, damaged
 from backstay.crypto.recipients import AgeRecipients, read_recipients
 from backstay.crypto.signatures import parse_object
+from backstay.errors.suggest import advice
 from backstay.repository.document_fields import Fields
 from backstay.repository.lineage.manifest import RunReference
 from backstay.repository.points.reader import PointReader
@@ -202,6 +203,11 @@ def _opened(sealed: bytes, identities: Sequence[AgeIdentity], point: PointReader
     raise errors.COMPANIONS_SEALED.error(
         "none of the given identities can decrypt the certificates and other files in this backup",
         where=point.manifest.where,
+        next_step=advice(
+            "run `backstay show REPO --at {} --identity FILE` to see which recipients can decrypt these files. Then give the "
+            "private key of one of these recipients with --identity FILE",
+            point.id,
+        ),
     )
 
 

@@ -16,6 +16,7 @@ from typing import NamedTuple
 
 from backstay.crypto.object_encryption import ObjectClass
 from backstay.durable import translated
+from backstay.errors.known_values import with_known_values
 from backstay.formats.bbolt import Buffer, Grown
 from backstay.repository.points.reader import PointReader, vanished_records
 from backstay.repository.points.source import (
@@ -153,9 +154,10 @@ def _read_ahead(reader: RunReader, pool: ThreadPoolExecutor, size: int) -> Itera
     if count <= 0:
         yield from frames
         return
-    following = deque(pool.submit(next, frames, None) for _ in range(count))
+    read_next = with_known_values(lambda: next(frames, None))
+    following = deque(pool.submit(read_next) for _ in range(count))
     while (frame := following.popleft().result()) is not None:
-        following.append(pool.submit(next, frames, None))
+        following.append(pool.submit(read_next))
         yield frame
 
 

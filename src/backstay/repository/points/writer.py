@@ -11,6 +11,7 @@ from dataclasses import replace
 
 from backstay import errors
 from backstay.crypto.object_encryption import SALT_SIZE
+from backstay.errors.suggest import advice
 from backstay.repository.lineage.catalogue import head_number
 from backstay.repository.lineage.commit import OvertakenError, commit, read_following, require_runs
 from backstay.repository.lineage.lineage_ids import lineage_id
@@ -65,7 +66,9 @@ def back_up(
         "the new backup could not be added to the list of backups",
         where=repository.store.location,
         why=why,
-        next_step="run the command again; if the error comes back, run `backstay check REPO` to see what is damaged",
+        next_step=advice(
+            "run the command again; if the error comes back, run `backstay check REPO` to see what is damaged"
+        ),
     )
 
 

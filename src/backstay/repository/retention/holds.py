@@ -17,6 +17,7 @@ from datetime import datetime, timedelta
 
 from backstay import errors
 from backstay.crypto.signatures import SigningKey, read_document, sign_document
+from backstay.errors.suggest import advice
 from backstay.repository import object_names
 from backstay.repository.document_fields import Fields, head_of, open_document, time_text
 from backstay.repository.lineage.commit import put_once
@@ -214,7 +215,9 @@ def _require_trusted(repository: Repository, key: SigningKey, *, maintains: bool
             "this host is not allowed to change which backups are protected from deletion",
             where=repository.store.location,
             why=f"the key of this host is {key.public}",
-            next_step="run the command on a host that may delete backups; `backstay maintainers REPO` shows `maintains` "
-            "beside such hosts",
+            next_step=advice(
+                "run the command on a host that may delete backups; `backstay maintainers REPO` shows `maintains` "
+                "beside such hosts"
+            ),
         )
     return writer.label

@@ -26,6 +26,7 @@ from backstay.cli.context import Call, own_command
 from backstay.cli.options.backup_arguments import source_argument
 from backstay.cli.output.reporter import Reporting
 from backstay.cli.output.terminal import Printed
+from backstay.errors.suggest import advice
 
 if TYPE_CHECKING:
     from backstay.kube.objects import Objects
@@ -184,8 +185,10 @@ def _refuse_single(question: Question, obj: KubernetesObject) -> None:
             why=why,
             next_step=""
             if is_closed
-            else "`backstay kube history SOURCE TYPE NAME` shows older revisions; "
-            "`backstay get SOURCE KEY --show-secrets` shows the stored bytes",
+            else advice(
+                "`backstay kube history SOURCE TYPE NAME` shows older revisions; "
+                "`backstay get SOURCE KEY --show-secrets` shows the stored bytes"
+            ),
         )
 
 

@@ -17,6 +17,7 @@ from backstay.cli.options.option_groups import CommandBody, Family, attach
 from backstay.cli.options.shared import OUTPUT, collecting, given_flags
 from backstay.cli.output.tables import printable
 from backstay.errors import FormatError
+from backstay.errors.suggest import advice
 
 if TYPE_CHECKING:
     from backstay.cli.commands.kube.external_sort import Listing
@@ -135,7 +136,7 @@ def _printed(
         raise errors.USAGE.error(
             "an object is nested too deeply for this format",
             where=f"-o {form.name}",
-            next_step="`backstay get SOURCE KEY --show-secrets` shows the stored bytes of an object",
+            next_step=advice("`backstay get SOURCE KEY --show-secrets` shows the stored bytes of an object"),
         ) from problem
 
 
