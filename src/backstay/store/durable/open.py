@@ -23,6 +23,7 @@ from backstay import errors
 from backstay.durable import translated
 from backstay.errors import FormatError
 from backstay.errors.findings import Finding, Severity
+from backstay.errors.known_values import known
 from backstay.errors.suggest import OWN, advice, options, suggest
 from backstay.formats.bbolt import Database
 from backstay.formats.data_directory import DATABASE, FIRST_SEGMENT, MEMBER, SNAP, WAL
@@ -178,8 +179,8 @@ def _read(directory: Path, opened: contextlib.ExitStack) -> tuple[Database, Stor
     database = open_base(path)
     opened.callback(unmap, database.buffer)
     with _errors_name(path):
-        known = consistent_index(database)
-    log = read_segments(wal_dir, known)
+        applied = consistent_index(database)
+    log = read_segments(wal_dir, applied)
     _refuse_damage(directory, database, log)
     with _errors_name(path):
         state = load_state(database)
@@ -247,12 +248,12 @@ def _refuse_damage(directory: Path, database: Database, log: Log) -> None:
                 why=finding.evidence,
                 next_step=finding.remedy,
             )
-    known = consistent_index(database)
+    applied = consistent_index(database)
     why = ""
-    if log.last_index < known:
-        why = f"the database includes entry {known}, but the log ends at entry {log.last_index}"
-    elif log.entries and log.entries[0].index != known + 1:
-        why = f"the database ends at entry {known}, but the log continues with entry {log.entries[0].index}"
+    if log.last_index < applied:
+        why = f"the database includes entry {applied}, but the log ends at entry {log.last_index}"
+    elif log.entries and log.entries[0].index != applied + 1:
+        why = f"the database ends at entry {applied}, but the log continues with entry {log.entries[0].index}"
     if why:
         raise _mismatch(directory, why, _without_log(directory))
 
