@@ -23,6 +23,7 @@ from backstay.crypto.recipients import read_recipients
 from backstay.errors import BackstayError
 from backstay.etcd.connection_options import Endpoint, meant_endpoint
 from backstay.formats.cron import interval_of
+from backstay.formats.durations import InvalidLength
 from backstay.policy.cron_schedule import CronSchedule
 from backstay.policy.retention.periods import Period
 from backstay.policy.retention.policy import Rule
@@ -89,8 +90,8 @@ def period(value: object) -> Period:
             raise Wrong(f"{shown(written)} is a schedule", _PERIOD, hint) from None
         if written.strip().lower() in _ENDLESS:
             raise Wrong(f"{shown(written)} is not a period", _PERIOD, 'write a long time, such as "10y"') from None
-        _, _, hint = str(problem).partition(": ")
-        raise Wrong(f"{shown(written)} is not a period", _PERIOD, hint or "write whole minutes, such as 2m") from None
+        hint = problem.hint if isinstance(problem, InvalidLength) else "write whole minutes, such as 2m"
+        raise Wrong(f"{shown(written)} is not a period", _PERIOD, hint) from None
 
 
 def kept(value: object) -> Period | tuple[Rule, ...]:

@@ -50,19 +50,30 @@ class Length(NamedTuple):
         return f"{self.number}{self.unit}"
 
 
+class InvalidLength(ValueError):
+    """A text that is not a length of time. `hint` has examples of the right form."""
+
+    def __init__(self, reason: str, hint: str) -> None:
+        super().__init__(reason, hint)
+        self.reason, self.hint = reason, hint
+
+    def __str__(self) -> str:
+        return f"{self.reason}: {self.hint}"
+
+
 def read_length(text: str) -> Length:
-    """Parse `text`. Raises `ValueError` with the reason and examples of the right form."""
+    """Parse `text`. Raises `InvalidLength`."""
     plain = text.strip()
     if re.search(r"\d\s*M\s*$", plain, re.ASCII) and not plain.startswith("P"):
         number = re.sub(r"\D", "", plain)
-        raise ValueError(f"{text!r} can be minutes or months: write {number}min or {number}mo")
+        raise InvalidLength(f"{text!r} can be minutes or months", f"write {number}min or {number}mo")
     parts = _iso_parts(plain) or _parts(_WORDS.get(plain.lower(), plain.lower()))
     if parts is None:
         what = "has no unit" if plain.isdecimal() else "is not a length of time"
-        raise ValueError(f"{text!r} {what}: {_EXAMPLES}")
+        raise InvalidLength(f"{text!r} {what}", _EXAMPLES)
     found = _in_one_unit(parts)
     if found is None or not 0 < found.number <= _MOST:
-        raise ValueError(f"{text!r} must be one whole number from 1 to {_MOST} with one unit: {_EXAMPLES}")
+        raise InvalidLength(f"{text!r} must be one whole number from 1 to {_MOST} with one unit", _EXAMPLES)
     return found
 
 
