@@ -106,7 +106,7 @@ def test_a_location_needs_no_configuration_and_meets_no_mistake_in_it(
     say(capsys, "list", "near", status=2)
     (root / "work" / "near").mkdir()
     _, said = say(capsys, "list", "near", status=10)  # the directory, in which nothing is
-    assert "init" in said
+    assert "mount the disk or share that has `near`" in said
 
 
 def test_the_cluster_of_the_configuration_is_reached_as_it_says(root: Path, capsys: pytest.CaptureFixture[str]) -> None:

@@ -206,7 +206,7 @@ def _opened(sealed: bytes, identities: Sequence[AgeIdentity], point: PointReader
         next_step=advice(
             "run `backstay show REPO --at {} --identity FILE` to see which recipients can decrypt these files. Then give the "
             "private key of one of these recipients with --identity FILE",
-            point.id,
+            point.manifest.id,
         ),
     )
 
