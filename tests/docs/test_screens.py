@@ -30,6 +30,7 @@ from backstay.lab.cluster.certificates import make_certificates
 from backstay.lab.cluster.control_plane import restore
 from backstay.lab.course import read_snapshot
 from backstay.resolve import repositories
+from backstay.runtime import native
 from backstay.runtime.clock import SystemClock
 from backstay.testing import Etcd
 from tests.support import peers
@@ -149,6 +150,7 @@ def control_plane(root: Path) -> Iterator[Host]:
         patch.setattr(repositories, "SYSTEM_STATE", str(state))
         patch.setattr(repositories, "usual_state_directory", lambda *_: state)  # as for root
         patch.setattr(systemd, "running_systemd", lambda: UnitRunner(root / "etc/systemd/system"))
+        patch.setattr(native, "slowness_note", str)  # the screens are the same without cargo
         patch.setattr(sys, "argv", ["backstay/__main__.py"])
         patch.setenv("PATH", str(peers.newest().etcd.parent))
         patch.setenv("HOME", str(root))

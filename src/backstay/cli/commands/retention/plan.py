@@ -15,7 +15,7 @@ from backstay.cli.output.line_wrap import is_screen, paragraph
 from backstay.cli.output.tables import Cell, columns
 from backstay.cli.output.times import ZONE_NOTE, day, time_cell, time_plain
 from backstay.errors import ExitStatus
-from backstay.errors.suggest import fragment
+from backstay.errors.suggest import fragment, options
 from backstay.policy.retention.decide import short_reasons
 from backstay.policy.retention.expiry import kept_until
 from backstay.policy.retention.guards import Guard
@@ -166,10 +166,13 @@ def _table(plan: Plan, fading: Collection[str]) -> str:
 
 def _how_to_apply(plan: Plan) -> str:
     """The last line on a terminal, which has the hash only if somebody needs it."""
-    if not is_screen() or plan.refused or not (plan.decision.drop or plan.remove_history_of):
+    if not is_screen() or not (plan.decision.drop or plan.remove_history_of):
         return ""
-    option = fragment("--plan {}", plan.hash[:SHORT_HASH])
-    return "\n" + paragraph(f"To apply it, give `retention apply` the same options, and `{option}`.")
+    allowed = options("--allow", [guard.value for guard in plan.refused])
+    option = fragment("--plan {}{}", plan.hash[:SHORT_HASH], allowed)
+    return "\n" + paragraph(
+        f"To apply it{' anyway' if plan.refused else ''}, give `retention apply` the same options, and `{option}`."
+    )
 
 
 def _links(plan: Plan) -> list[str]:
