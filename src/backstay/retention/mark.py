@@ -15,6 +15,7 @@ from datetime import datetime
 
 from backstay import errors
 from backstay.crypto.signatures import SigningKey
+from backstay.errors.suggest import advice
 from backstay.policy.retention.points import Point
 from backstay.repository.lineage.catalogue import Catalogue
 from backstay.repository.lineage.commit import OvertakenError, commit
@@ -51,8 +52,10 @@ def apply(repository: Repository, plan: Plan, key: SigningKey, *, now: datetime)
             "the retention plan was refused, so no backup was marked for deletion",
             where=repository.store.location,
             why="these safety checks failed: " + ", ".join(guard.value for guard in plan.refused),
-            next_step="read the plan with `backstay retention plan REPO`; if the plan is correct, repeat the "
-            "command with " + " ".join(f"--allow {guard.value}" for guard in plan.refused),
+            next_step=advice(
+                "read the plan with `backstay retention plan REPO`; if the plan is correct, repeat the command with "
+            )
+            + " ".join(f"--allow {guard.value}" for guard in plan.refused),
         )
     require_maintainer(repository, key)
     reason = policy_text(plan.policy)[:LONGEST_REASON]
@@ -207,8 +210,10 @@ def commit_change(
             "another command changed the repository at the same time, so this command has stopped",
             where=repository.store.location,
             why=str(problem),
-            next_step="run the same command again; for `retention apply`, first get the hash of the new plan from "
-            "`backstay retention plan REPO`",
+            next_step=advice(
+                "run the same command again; for `retention apply`, first get the hash of the new plan from "
+                "`backstay retention plan REPO`"
+            ),
         ) from problem
 
 
@@ -229,6 +234,8 @@ def require_maintainer(repository: Repository, key: SigningKey) -> None:
             f"the key of {writer.label} may add backups, but not delete them or mark them for deletion",
             where=repository.store.location,
             why=f"only these hosts, the maintainers, may do that: {maintainers}",
-            next_step="run the command on the host of a maintainer, or make this host a maintainer: `backstay "
-            "admit REPO --maintainer --root-key KIT`",
+            next_step=advice(
+                "run the command on the host of a maintainer, or make this host a maintainer: `backstay "
+                "admit REPO --maintainer --root-key KIT`"
+            ),
         )

@@ -24,6 +24,7 @@ from datetime import datetime, timedelta
 from backstay import errors
 from backstay.blobs.interface import Blob
 from backstay.crypto.signatures import SigningKey
+from backstay.errors.suggest import advice
 from backstay.policy.retention.decide import Kept
 from backstay.policy.retention.guards import LARGEST_SHARE
 from backstay.policy.retention.policy import Policy
@@ -321,16 +322,20 @@ def _refuse_many(repository: Repository, plan: SweepPlan) -> None:
             "at the time when it was made",
             where=repository.store.location,
             why="without --allow-many, at most a fifth of all backups may be changed at once",
-            next_step="check the plan with `backstay retention plan REPO`; if the plan is correct, repeat the "
-            "command with --allow-many",
+            next_step=advice(
+                "check the plan with `backstay retention plan REPO`; if the plan is correct, repeat the "
+                "command with --allow-many"
+            ),
         )
     if removed > LARGEST_SHARE * plan.points:
         raise errors.RETENTION_REFUSED.error(
             f"{removed} of {plan.points} backups would be deleted for good",
             where=repository.store.location,
             why="without --allow-many, at most a fifth of all backups may be deleted at once",
-            next_step="check the backups with `backstay list REPO --expired`; if all of them may be deleted, "
-            "repeat the command with --allow-many",
+            next_step=advice(
+                "check the backups with `backstay list REPO --expired`; if all of them may be deleted, "
+                "repeat the command with --allow-many"
+            ),
         )
 
 

@@ -22,6 +22,7 @@ from backstay.cli.output.reporter import Reporting
 from backstay.cli.output.tables import Align, Cell, columns, printable
 from backstay.cli.output.times import ZONE_NOTE, time_cell
 from backstay.errors import ExitStatus
+from backstay.errors.suggest import advice
 from backstay.repository.archive.spans import ArchivedSpan, archived_spans
 from backstay.repository.archive.timeline import Timeline
 from backstay.repository.lineage.catalogue import read_catalogue, readable_facts
@@ -93,8 +94,11 @@ def list_backups(call: RepositoryCall, *, cluster: str, expired: bool, archive: 
         call.reporting.warn("none of the given keys can decrypt these backups: check the passphrase or the identity")
     if told:
         call.reporting.warn(
-            f"{told}; to see these backups, run `backstay list REPO --expired`; to keep them, run `backstay retention "
-            "undelete REPO --all --reason TEXT`"
+            advice(
+                "{}; to see these backups, run `backstay list REPO --expired`; to keep them, run `backstay retention "
+                "undelete REPO --all --reason TEXT`",
+                told,
+            )
         )
     for problem in catalogue.damage:
         raise problem
@@ -139,7 +143,9 @@ def spans_of(
     timeline = Timeline(repository, points)
     found = archived_spans(timeline)
     for problem in timeline.damage:
-        reporting.warn(f"{problem}, so the changes up to the next backup cannot be restored; {ARCHIVE_DAMAGED.remedy}")
+        reporting.warn(
+            f"{problem}, so the changes up to the next backup cannot be restored; {advice(ARCHIVE_DAMAGED.remedy)}"
+        )
     if timeline.missing_key is not None and found:
         reporting.warn(f"a part of the archive is not listed: {timeline.missing_key}")
     elif timeline.missing_key is not None and needs_key:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from backstay.agent.status import ClusterStatus
 from backstay.cli.output.backups import say_other_clusters
 from backstay.cli.output.reporter import Reporting
+from backstay.errors.suggest import advice
 from backstay.resolve.repositories import Access
 from backstay.resolve.repository_status import read_status
 
@@ -15,7 +16,10 @@ def repository_statuses(location: str, cluster: str, access: Access, reporting: 
     say_other_clusters(status.catalogue, cluster, reporting)
     if status.notice:
         reporting.warn(
-            f"{status.notice}; to see these backups, run `backstay list REPO --expired`; to keep them, run `backstay retention "
-            "undelete REPO --all --reason TEXT`"
+            advice(
+                "{}; to see these backups, run `backstay list REPO --expired`; to keep them, run `backstay retention "
+                "undelete REPO --all --reason TEXT`",
+                status.notice,
+            )
         )
     return status.clusters

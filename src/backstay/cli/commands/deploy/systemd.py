@@ -15,7 +15,7 @@ from backstay.cli.options.hosts import hosts_option
 from backstay.cli.options.shared import Format, chosen_file, config_option
 from backstay.deploy.systemd import systemd_units
 from backstay.errors import ExitStatus
-from backstay.errors.suggest import ROUTINE, arguments, suggest
+from backstay.errors.suggest import ROUTINE, advice, arguments, suggest
 from backstay.resolve.deployments import deployment_of, host_path, key_services_of
 from backstay.runtime.child_processes import program_of
 
@@ -114,7 +114,7 @@ def systemd(
     if remove and (start or host_names is not None):
         raise errors.USAGE.error(
             "--remove cannot be combined with --start or --hosts",
-            next_step="run `sudo backstay deploy systemd --remove` on each host",
+            next_step=advice("run `sudo backstay deploy systemd --remove` on each host"),
         )
     if host_names is not None:
         from backstay.cli.commands.deploy.systemd_hosts import start_hosts
@@ -123,7 +123,8 @@ def systemd(
         return start_hosts(call, host_names, file, cluster, metrics_dir=metrics_dir, kit_files=kit_files, start=start)
     if kit_files:
         raise errors.USAGE.error(
-            "--root-key needs --hosts", next_step="to admit only this host, run `backstay admit REPO --root-key KIT`"
+            "--root-key needs --hosts",
+            next_step=advice("to admit only this host, run `backstay admit REPO --root-key KIT`"),
         )
     deployment = deployment_of(chosen_file(config), cluster, state=state_dir, metrics=metrics_dir)
     if remove:

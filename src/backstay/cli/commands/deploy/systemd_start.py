@@ -17,6 +17,7 @@ from backstay.deploy.environment import save_variables
 from backstay.deploy.systemd_install import UNITS, enabled_units, install, link_configuration, start
 from backstay.durable import LocalDisk
 from backstay.errors import ExitStatus
+from backstay.errors.suggest import advice
 from backstay.host import systemd
 from backstay.resolve.clusters import host_root
 
@@ -57,7 +58,9 @@ def start_units(
     )
     if has_warnings:
         call.reporting.warn(
-            "the first backup was made, but it has a warning, or did not reach every repository; `backstay status` has the "
-            "details"
+            advice(
+                "the first backup was made, but it has a warning, or did not reach every repository; `backstay status` has the "
+                "details"
+            )
         )
     return ExitStatus.WARNINGS if has_warnings else ExitStatus.OK

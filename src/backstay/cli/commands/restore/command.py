@@ -30,7 +30,7 @@ from backstay.cli.output.tables import bullets, pairs, printable
 from backstay.cli.output.times import moment
 from backstay.durable import LocalDisk
 from backstay.errors import ExitStatus
-from backstay.errors.suggest import OWN, fragment, suggest
+from backstay.errors.suggest import OWN, advice, fragment, suggest
 from backstay.formats.times import lacks_offset, read_time
 from backstay.repository.archive.moments import open_chosen
 from backstay.repository.archive.timeline import State
@@ -192,7 +192,8 @@ def command(
         return ExitStatus.WARNINGS if opened.unchecked else ExitStatus.OK
     until = moment(state_time(state) or state.point.time, seconds=True)
     call.reporting.warn(
-        f"the chosen state is from {until}, and newer changes cannot be restored: {choice.problem}; {ARCHIVE_DAMAGED.remedy}",
+        f"the chosen state is from {until}, and newer changes cannot be restored: {choice.problem}; "
+        f"{advice(ARCHIVE_DAMAGED.remedy)}",
         code=ARCHIVE_DAMAGED.code,
     )
     return ExitStatus.WARNINGS

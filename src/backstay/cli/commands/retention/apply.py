@@ -11,6 +11,7 @@ from backstay import errors
 from backstay.cli.commands.retention.plan import SHORT_HASH, WHY_REFUSED, as_plain, as_text
 from backstay.cli.commands.retention.policy import RetentionOptions, policy_options
 from backstay.cli.options.repository import RepositoryCall, repository_command
+from backstay.errors.suggest import advice
 from backstay.policy.retention.decide import decide
 from backstay.resolve.retention_policy import ConfiguredPolicy, configured_policies, with_entry_of
 from backstay.retention.mark import apply
@@ -45,7 +46,7 @@ def apply_plan(call: RepositoryCall, *, retention: RetentionOptions, wanted: str
             f"`{wanted}` is not the hash of a plan",
             where="--plan",
             why="--plan needs at least the first 8 characters of the hash, which has only 0-9 and a-",
-            next_step="copy the hash from the last line of `backstay retention plan REPO`",
+            next_step=advice("copy the hash from the last line of `backstay retention plan REPO`"),
         )
     with call.opened() as opened:
         access = with_entry_of(call.location, call.access)

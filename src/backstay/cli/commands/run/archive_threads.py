@@ -19,6 +19,7 @@ from backstay.backup.archive.status_files import ArchiveReport, put_report, read
 from backstay.cli.options.shared import ask_password
 from backstay.cli.output.reporter import Reporting
 from backstay.config.model import Cluster
+from backstay.errors.known_values import with_known_values
 from backstay.etcd.connection_options import ConnectionOptions
 from backstay.resolve.clusters import host_root, reach
 from backstay.resolve.connection_options import ConnectionSettings
@@ -76,7 +77,7 @@ class Archives(Closing):
             if isinstance(copy, RepositoryCopy) and (cluster, copy.name) not in self._threads:
                 reports = _Reports(cluster, copy.name, state, self._reporting, self._clock)
                 self._reports.setdefault(cluster, []).append(reports)
-                work = partial(self._work, cluster, copy, options, reports)
+                work = partial(with_known_values(self._work), cluster, copy, options, reports)
                 thread = threading.Thread(target=work, name=f"archive-{copy.name}", daemon=True)
                 self._threads[cluster, copy.name] = thread
                 thread.start()

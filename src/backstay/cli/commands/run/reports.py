@@ -15,6 +15,7 @@ from backstay.cli.output.line_wrap import wrapped_lines
 from backstay.cli.output.tables import Cell, columns
 from backstay.cli.output.times import moment, time_cell, time_plain
 from backstay.errors.findings import Severity
+from backstay.errors.suggest import advice
 from backstay.repository.notes.verification_results import DRILLED
 from backstay.text.plural import counted
 from backstay.text.values import size_text
@@ -155,9 +156,12 @@ def agent_text(report: AgentReport, restored: RestoredPoint | None = None, *, ev
         if problem := report.memory.source_problem or next(iter(waiting.values()), ""):
             kind = errors.catalogue().get(problem)
             cause = problem if kind is None else f"{problem}: {kind.meaning}"
-            return (
-                f"{report.cluster}: the last run failed, and the next one starts after a pause; {following}\n  {cause}\n"
-                "  `backstay run --now` tries again at once"
+            return advice(
+                "{}: the last run failed, and the next one starts after a pause; {}\n  {}\n"
+                "  `backstay run --now` tries again at once",
+                report.cluster,
+                following,
+                cause,
             )
         if any(report.memory.of(name).is_elsewhere for name in report.copies):
             found = "another host has made a backup"
