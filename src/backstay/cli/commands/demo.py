@@ -59,7 +59,7 @@ def _tell(cluster: SampleCluster) -> None:
         for line in chapter.lines:
             click.echo(painted(f"\n$ {line}", "cyan", wants_colours()))
             first_paragraph, _, _ = cluster.run(line).partition("\n\n")
-            _say(first_paragraph)
+            _say(first_paragraph.partition("\n  ")[0])  # a pipe gets indented details, which a terminal would not show
 
 
 def _open_console(call: Call, cluster: SampleCluster) -> int:

@@ -14,6 +14,7 @@ import click
 from backstay import errors
 from backstay.cli.commands.kube.options import KubeSettings, kube_options
 from backstay.cli.context import Call, own_command
+from backstay.cli.output.line_wrap import is_screen
 from backstay.errors.suggest import READ_ONLY, Command, fragment, suggest
 from backstay.lab.isolation.console_socket import claim_socket
 from backstay.text.values import Revision
@@ -101,12 +102,10 @@ async def _serve(
         url = address(console.guard.token)
         is_remote = bool(call.environment.get("SSH_CONNECTION"))
         tunnel = _tunnel(call, found)
-        lines = [f"Open:                    {url}", f"From your own computer:  {tunnel}"]
+        ways = [("Open:", url), ("From your own computer:", str(tunnel))]
         call.show(
             {"url": url, "port": found, "tunnel": str(tunnel)},
-            lambda: "\n".join(
-                [*(reversed(lines) if is_remote else lines), "The pages are read-only. Ctrl-C stops the console."]
-            ),
+            lambda: _ways_text(ways[::-1] if is_remote else ways),
         )
         has_display = bool(call.environment.get("DISPLAY") or call.environment.get("WAYLAND_DISPLAY"))
         if opens and has_display and not is_remote:
@@ -137,6 +136,12 @@ async def _until_interrupted() -> None:
     for signum in (signal.SIGINT, signal.SIGTERM):
         loop.add_signal_handler(signum, ended.set)
     await ended.wait()
+
+
+def _ways_text(ways: list[tuple[str, str]]) -> str:
+    """On a terminal, the link and the command get lines of their own: beside a label, they would be broken."""
+    lines = [f"{label}\n  {way}" if is_screen() else f"{label:<25}{way}" for label, way in ways]
+    return "\n".join([*lines, "The pages are read-only. Ctrl-C stops the console."])
 
 
 def _tunnel(call: Call, port: int) -> Command:
