@@ -163,6 +163,11 @@ def test_help_before_a_command_shows_its_help(words: str, capsys: pytest.Capture
     assert capsys.readouterr().out == usual
 
 
+def test_help_never_runs_the_command(capsys: pytest.CaptureFixture[str]) -> None:
+    assert run(["help", "explain", "--", "usage"], {}) == 0
+    assert capsys.readouterr().out.startswith("Usage: ")
+
+
 @pytest.mark.parametrize(
     ("line", "warning"),
     [

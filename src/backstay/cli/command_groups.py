@@ -10,6 +10,7 @@ from __future__ import annotations
 import importlib
 import inspect
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from itertools import takewhile
 from typing import Any, TypeVar
 
 import click
@@ -272,7 +273,8 @@ class LazyGroup(click.Group):
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         own, rest = split_line(self, ctx, args, options_by_name(self.get_params(ctx)))
         if rest[:1] == [HELP]:
-            return self.parse_args(ctx, [*rest[1:], "--help"])
+            # After `--` or an option, the command would take --help as a value, and run.
+            return self.parse_args(ctx, [*takewhile(lambda word: not word.startswith("-"), rest[1:]), "--help"])
         try:
             return super().parse_args(ctx, [*for_click(_note_words(ctx, own)), *rest])
         except click.NoSuchOption as problem:
