@@ -47,3 +47,18 @@ def test_a_receiver_that_fails_gets_the_alert_later_and_the_other_only_once(
     config.write_text(text)
     assert run(["run", "--now"], environment) == 0
     assert (got(broken), got(other)) == (["test", "failing", "ok"], ["test", "test", "failing", "ok"])
+
+
+def test_a_mistake_in_the_list_does_not_silence_the_valid_receivers(tmp_path: Path) -> None:
+    program, config = receiver(tmp_path / "pager"), tmp_path / "backstay.toml"
+    lists = (
+        f'[\n  # Bob\'s pager [night]\n  "{program}",\n]',
+        f'["ops.example.org", "{program}"]',
+        f'["ops.example.org" "{program}"',
+    )
+    for number, written in enumerate(lists):
+        state = tmp_path / str(number)
+        (state / "clusters/shop").mkdir(parents=True)
+        config.write_text(f'alert = {written}\nstate_dir = "{state}"\n[clusters.shop]\n')
+        assert run(["run", "--once", "--config", str(config)], {"PATH": ""}) == 2
+        assert Path(f"{program}.got").read_text().split() == ["failing"] * (number + 1), written

@@ -12,7 +12,6 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from datetime import datetime
 from pathlib import Path
-from typing import Any
 
 from backstay import errors
 from backstay.agent import troubles
@@ -53,10 +52,11 @@ from backstay.text.encoding import decode_text
 from backstay.text.values import span_text
 
 _INTERRUPTED = f"the run ended during its drill or while it deleted old backups\nNext: {RUN_KILLED.remedy}"
+_STRING_OR_COMMENT = r""""(?:[^"\\\n]|\\.)*"|'[^'\n]*'|#.*"""
 _HOST_SETTING = re.compile(
-    r"""^\s*(?:alert|state_dir)\s*=\s*(?:\[(?:"[^"\n]*"|'[^'\n]*'|[^]"'])*]|[^\r\n]*)""", re.MULTILINE
+    rf"^\s*(alert|state_dir)\s*=[ \t]*(\[(?:{_STRING_OR_COMMENT}|[\s,])*|[^\r\n]*)", re.MULTILINE
 )
-"""A setting of the host in backstay.toml: one line, or a list on several lines."""
+"""A setting of the host in backstay.toml, and its value: the rest of the line, or a list up to its end or a mistake."""
 _OF_START = frozenset((UNIT_FAILED.code, errors.CONFIGURATION_INVALID.code))
 """These troubles are over as soon as a run starts."""
 
@@ -107,25 +107,29 @@ def tell_invalid_configuration(
     file: Path, problem: errors.BackstayError, cluster: str, access: Access, reporting: Reporting
 ) -> None:
     """Send the alert about a backstay.toml with a mistake, with the settings of those lines that can still be read."""
-    settings: dict[str, Any] = {}
     with suppress(OSError, ValueError, errors.BackstayError):
         text = decode_text(file.read_bytes())
-        for line in _HOST_SETTING.findall(text):
-            settings |= tomllib.loads(line)
-        alert = settings.get("alert", "")
-        state = Path(str(settings["state_dir"])) if "state_dir" in settings else None
-        configuration = Configuration(
-            clusters={},
-            repositories={},
-            tiers={},
-            state_dir=state,
-            alert=tuple(map(str, alert)) if isinstance(alert, list) else str(alert),
-        )
+        settings = dict(_HOST_SETTING.findall(text))
+        state = Path(_toml_text(settings["state_dir"])) if "state_dir" in settings else None
+        alert = tuple(_valid_receivers(settings.get("alert", "")))
+        configuration = Configuration(clusters={}, repositories={}, tiers={}, state_dir=state, alert=alert)
         access = access.of(configuration)
         # Only clusters that this host has backed up: a mistake in a first draft needs no alert.
         for directory in sorted((access.state_directory / "clusters").iterdir()):
             if directory.name == cluster or (not cluster and directory.name in text):
                 Alerts(configuration, directory.name, access, reporting).tell_error(problem)
+
+
+def _toml_text(value: str) -> str:
+    return str(tomllib.loads(f"value = {value}")["value"])
+
+
+def _valid_receivers(value: str) -> Iterator[str]:
+    """The receivers in the value of `alert`. A mistake in one of them must not keep the alert from the others."""
+    for written in re.findall(_STRING_OR_COMMENT, value) if value.startswith("[") else (value,):
+        with suppress(ValueError):
+            read_receiver(said := _toml_text(written))
+            yield said
 
 
 class Alerts:
