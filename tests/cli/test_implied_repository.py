@@ -87,6 +87,14 @@ def test_a_source_that_is_left_out_is_the_first_repository(host: Host) -> None:
         assert "reading the repository near" in host.err, line
 
 
+def test_a_file_with_the_name_of_the_repository_is_not_read_in_its_place(host: Host) -> None:
+    Path("old.db").rename("near")
+    for line in ("keys", "drill", "kube lost --to new.db"):
+        assert host.run(*line.split()) == 2, line
+        assert "also exists in the current directory" in host.err
+    assert host.run("keys", "latest") == 0, host.err
+
+
 def test_a_restore_and_a_drill_need_no_repository(host: Host) -> None:
     assert host.json("restore", "--to", "a.db")["point"]["id"] == host.new
     assert host.json("restore", "latest~1", "--to", "b.db")["point"]["id"] == host.old

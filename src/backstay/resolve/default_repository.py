@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from backstay import errors
-from backstay.repository.object_names import MANIFESTS, parse_manifest_name
+from backstay.repository.object_names import DESCRIPTION, MANIFESTS, parse_manifest_name
 from backstay.resolve.repositories import Access, opened_store
 from backstay.resolve.repository_names import Named, configuration_file
 
@@ -59,6 +59,20 @@ def require_default(repositories: list[Named], cluster: str) -> Named:
         where=str(repositories[0].file),
         next_step=f"add one of these names to the command: {', '.join(named.entry.name for named in repositories)}",
     )
+
+
+def name_as_source(named: Named) -> str:
+    """The name of a repository, for a SOURCE that was left out. Raises `USAGE` if a file or a directory would be opened instead."""
+    name = named.entry.name
+    path = Path(name)
+    if path.exists() and not (path / DESCRIPTION).exists() and path.resolve() != Path(named.entry.location).resolve():
+        raise errors.USAGE.error(
+            f"you must specify the source, because `{name}` is a repository, and also exists in the current directory",
+            where=str(path.absolute()),
+            next_step="for the newest backup in the repository, write `latest` as the source; or run the command in another "
+            "directory",
+        )
+    return name
 
 
 def is_backup_name(text: str) -> bool:

@@ -24,6 +24,7 @@ from backstay.resolve.default_repository import (
     configured_repositories,
     default_repository,
     is_backup_name,
+    name_as_source,
     repository_of,
 )
 from backstay.resolve.repositories import Access
@@ -70,7 +71,7 @@ class SourceArgument(CompletedArgument):
         repositories = _repositories(ctx, words)
         if not repositories or any(named.entry.name in arguments[:1] for named in repositories):
             return words
-        name = ctx.meta[IMPLIED_SOURCE] = _repository(ctx, words, repositories).entry.name
+        name = ctx.meta[IMPLIED_SOURCE] = name_as_source(_repository(ctx, words, repositories))
         return [name, *words]
 
 

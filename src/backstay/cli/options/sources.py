@@ -18,7 +18,7 @@ from backstay.cli.options.repository import repository_options
 from backstay.cli.options.shared import ask_password, connection_options, given_reporting
 from backstay.cli.output.reporter import Reporting
 from backstay.resolve.connection_options import ConnectionSettings
-from backstay.resolve.default_repository import configured_repositories, repository_of
+from backstay.resolve.default_repository import configured_repositories, name_as_source, repository_of
 from backstay.resolve.repositories import Access
 from backstay.resolve.sources import Sources
 
@@ -72,7 +72,7 @@ def implied_source(sources: Sources, reporting: Reporting, option: str) -> str:
     access = sources.access
     if not (repositories := configured_repositories(access.config, access.environment)):
         raise click.MissingParameter(ctx=click.get_current_context(), param_hint=repr(option), param_type="option")
-    name = repository_of(sources.at, repositories, access, sources.cluster).entry.name
+    name = name_as_source(repository_of(sources.at, repositories, access, sources.cluster))
     _tell_implied(name, reporting)
     return name
 
