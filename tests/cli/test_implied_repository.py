@@ -172,6 +172,15 @@ def test_a_backup_by_hand_stores_the_configured_files_of_its_own_cluster(host: H
     assert [path.read_text() for path in Path("back").rglob("token")] == ["secret"]
 
 
+def test_the_repository_of_another_cluster_does_not_get_the_configured_files(host: Host) -> None:
+    host.config.write_text(host.config.read_text().replace('["near", "far"]', '["near"]') + OTHER_CLUSTER)
+    host.run("backup", "far", "--cluster", "shop")
+    assert "not one of its `repositories`" in host.err
+    assert len(host.json("list", "far")) == 2
+    assert host.run("restore", "far", "--companions", "back") != 0
+    assert not list(Path("back").rglob("token"))
+
+
 def test_imported_files_belong_to_the_configured_cluster(host: Host) -> None:
     host.json("import", "new.db", "far")
     assert {each["cluster"] for each in host.json("list", "far")} == {"shop"}

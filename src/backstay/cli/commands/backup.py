@@ -149,12 +149,15 @@ def command(
     why = _reason(hold, reason, tag)
     configured = configured_cluster(call.access.named, cluster)
     # A file or another etcd does not belong to the certificates of this host.
-    is_own = configured is not None and source == LIVE and _is_same_etcd(connection, configured)
+    is_same = configured is not None and source == LIVE and _is_same_etcd(connection, configured)
+    is_own = is_same and _is_its_repository(call.access, configured)
     companion_set, left_out = _companions(companions, companion_recipients, call.access, configured, is_own=is_own)
     if configured is not None and configured.companions and not is_own and not companions:
+        foreign = (
+            "the repository is not one of its `repositories`" if is_same else "the source is not one of its `endpoints`"
+        )
         call.reporting.note(
-            f"the `companions` of {configured.name} are not stored, because the source is not one of its `endpoints`; "
-            "--with-companions stores them"
+            f"the `companions` of {configured.name} are not stored, because {foreign}; --with-companions stores them"
         )
     for finding in left_out:
         call.reporting.warn(finding.sentence, code=finding.code)
@@ -234,6 +237,11 @@ def _held(
 def _is_same_etcd(connection: ConnectionSettings, cluster: Cluster) -> bool:
     """Whether the options and variables name no other etcd than that of `cluster`."""
     return connection.discovery_srv is None and set(connection.endpoints or ()) <= set(cluster.endpoints)
+
+
+def _is_its_repository(access: Access, cluster: Cluster | None) -> bool:
+    """Whether `cluster` uses the named repository. The readers of any other one must not get its private keys."""
+    return cluster is not None and access.named is not None and access.named.entry in cluster.repositories
 
 
 def _companions(
