@@ -208,7 +208,7 @@ class StateSearch:
         window = next((window for window in windows if window.next == point), None)
         for loss in losses.after(first):
             yield _timed(loss, window if window is not None and loss.revision >= window.start else None)
-        if first == 1 and of_other_history(behind, point) is None:
+        if first == 1 and of_other_history(self._repository, (point,), behind, point) is None:
             return  # etcd has never compacted, so the locked backups have nothing else
         if window is None:
             time = max(filter(None, (behind[-1].time, timeline.last_archived(behind[-1]))))

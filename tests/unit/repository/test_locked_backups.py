@@ -75,8 +75,11 @@ def test_an_archived_second_is_read_from_the_history_of_the_newest_backup() -> N
     assert nights.chosen("2026-11-26T23:59:00")[:3] == (nights.points[-1], None, None)
 
 
-def test_a_revision_that_a_locked_history_may_have_too_needs_its_backup_named() -> None:
+@pytest.mark.parametrize("has_memory", [True, False])
+def test_a_revision_that_a_locked_history_may_have_too_needs_its_backup_named(has_memory: bool) -> None:
     nights = Nights(has_archive=False)
+    if not has_memory:
+        nights.repo.memory = None
     restored = Cluster()
     for _ in range(4):
         restored.put(b"b", b"1")

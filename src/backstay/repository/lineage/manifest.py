@@ -41,6 +41,8 @@ from backstay.repository.run.reader import Keys
 from backstay.runtime.quick_dataclass import dataclass
 
 BACKUP = "backup"
+UNCOMPARED = "history"
+"""A key in `PointFacts.source`: the writer has continued the lineage without a memory of the point before."""
 _CLUSTER = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,62}")
 _ANY_CLUSTER = r"[^\x00-\x1f\x7f]+"
 """The cluster names that are accepted when a manifest is read: releases up to commit 6084967 allowed any name."""

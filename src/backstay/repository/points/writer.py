@@ -18,6 +18,7 @@ from backstay.repository.lineage.lineage_ids import lineage_id
 from backstay.repository.lineage.maintenance_changes import Sweep
 from backstay.repository.lineage.manifest import (
     BACKUP,
+    UNCOMPARED,
     Manifest,
     Parent,
     PointFacts,
@@ -90,6 +91,8 @@ def _back_up(
         if not reason and writer.rule.is_readable:
             reason = earlier_key(repository, memory, writer.epoch)
     since = head_number(repository, lineage) if memory is None or swept else memory.sequence
+    if memory is None and since:
+        draft = replace(draft, source={**draft.source, UNCOMPARED: "not compared"})
     if memory is not None:
         try:
             return _make(repository, source, classification, draft, LineageTip(lineage, since), memory, writer, reason)
