@@ -51,7 +51,9 @@ def test_a_point_is_found_by_its_id_or_the_beginning_of_it(repo: SampleRepositor
     point = repo.catalogue().points[1]
     assert chosen(repo, point.id) == 2
     assert chosen(repo, f"{point.lineage[:6]}-2") == 2
-    assert chosen(repo, f"{point.lineage[:6]}") == 3
+    assert chosen(repo, point.lineage) == 3
+    with pytest.raises(errors.PointNotFound, match="matches 3 backups"):
+        chosen(repo, point.lineage[:6])
 
 
 @pytest.mark.parametrize(
