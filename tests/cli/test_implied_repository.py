@@ -146,14 +146,14 @@ def test_a_misspelled_repository_is_not_taken_for_the_next_argument(host: Host) 
         assert "did you mean `near`?" in host.err
 
 
-def test_the_default_is_a_repository_that_the_clusters_have_in_common(host: Host) -> None:
+def test_the_first_repository_is_no_default_if_a_cluster_does_not_use_it(host: Host) -> None:
     host.config.write_text(host.config.read_text() + OTHER_CLUSTER)
-    assert host.json("restore", "--to", "a.db")["point"]["id"] == host.far
-    host.config.write_text(host.config.read_text().replace('["near", "far"]', '["near"]'))
     assert host.run("restore", "--to", "b.db") == 2
     assert "near, far" in host.err
     assert host.json("restore", "--to", "b.db", "--cluster", "shop")["point"]["id"] == host.new
+    assert host.run("keys", "latest", "--cluster", "shop") == 0, host.err
     assert [each["id"] for each in host.json("list")] == [host.old, host.new], "as in released versions"
+    assert host.json("show", "--at", "latest")["id"] == host.new
 
 
 def test_without_a_configuration_the_repository_is_missing(host: Host) -> None:
@@ -184,3 +184,10 @@ def test_the_repository_of_another_cluster_does_not_get_the_configured_files(hos
 def test_imported_files_belong_to_the_configured_cluster(host: Host) -> None:
     host.json("import", "new.db", "far")
     assert {each["cluster"] for each in host.json("list", "far")} == {"shop"}
+
+
+def test_an_import_goes_on_under_the_name_that_an_earlier_release_gave_it(host: Host) -> None:
+    host.json("import", "new.db", "far", "--cluster", "etcd")
+    before = host.json("list", "far")
+    host.json("import", "new.db", "far")
+    assert host.json("list", "far") == before

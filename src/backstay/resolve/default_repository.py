@@ -18,7 +18,7 @@ from backstay.resolve.repositories import Access, opened_store
 from backstay.resolve.repository_names import Named, configuration_file
 
 if TYPE_CHECKING:
-    from backstay.config.model import Configuration
+    pass
 
 _ID = re.compile(r"(?P<lineage>[0-9a-f]{4,16}(?=-)|[0-9a-f]{8,16})(?:-(?P<sequence>[0-9]+))?(?:@[0-9]+)?")
 _LATEST = re.compile(r"latest(?:~[0-9]+)?")
@@ -41,23 +41,24 @@ def configured_repositories(config: str, environment: Mapping[str, str]) -> list
 
 
 def default_repository(repositories: list[Named], cluster: str) -> Named | None:
-    """The first of `repositories` that `cluster` uses; without a cluster, the first that all clusters use."""
-    return next((named for named in repositories if _is_used(named.entry.name, named.configuration, cluster)), None)
-
-
-def _is_used(repository: str, configuration: Configuration, cluster: str) -> bool:
-    wanted = {cluster} if cluster in configuration.clusters else set(configuration.clusters)
-    return wanted <= {each.name for each in configuration.clusters_of(repository)}
+    """The first of `repositories` that `cluster` uses. Without a cluster, the very first; None unless all clusters use it."""
+    configuration = repositories[0].configuration
+    is_chosen = cluster in configuration.clusters
+    wanted = {cluster} if is_chosen else set(configuration.clusters)
+    for named in repositories if is_chosen else repositories[:1]:
+        if wanted <= {each.name for each in configuration.clusters_of(named.entry.name)}:
+            return named
+    return None
 
 
 def require_default(repositories: list[Named], cluster: str) -> Named:
-    """The only one of `repositories`, or the `default_repository`. Raises `USAGE` if the clusters have none in common."""
+    """The only one of `repositories`, or the `default_repository`. Raises `USAGE` if there is none."""
     if found := repositories[0] if len(repositories) == 1 else default_repository(repositories, cluster):
         return found
     raise errors.USAGE.error(
-        "you must specify the repository, because the clusters have none in common",
+        "you must specify the repository, because the clusters do not all use the first one",
         where=str(repositories[0].file),
-        next_step=f"add one of these names to the command: {', '.join(named.entry.name for named in repositories)}",
+        next_step=f"add --cluster, or one of these names: {', '.join(named.entry.name for named in repositories)}",
     )
 
 
@@ -80,11 +81,15 @@ def is_backup_name(text: str) -> bool:
     return bool(_ID.fullmatch(text) or _LATEST.fullmatch(text)) and not os.path.lexists(text)
 
 
+def is_backup_id(text: str) -> bool:
+    """Whether a value of --at is an id. A number is a revision."""
+    return _ID.fullmatch(text) is not None and not text.isdecimal()
+
+
 def repository_of(backup: str, repositories: list[Named], access: Access, cluster: str = "") -> Named:
     """The one of `repositories` in which to look for `backup`, which is any value of --at. Raises `POINT_NOT_FOUND`, `USAGE`."""
     found = _ID.fullmatch(backup)
-    is_id = found is not None and not backup.isdecimal()  # a number is a revision
-    if found is None or not is_id or len(repositories) == 1:
+    if found is None or not is_backup_id(backup) or len(repositories) == 1:
         return require_default(repositories, cluster)
     by_lineage: dict[str, Named] = {}
     unread: list[str] = []

@@ -23,7 +23,9 @@ from backstay.cli.output.reporter import Reporting
 from backstay.cli.output.tables import columns, printable
 from backstay.durable import scratch_directory
 from backstay.errors import ExitStatus
+from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.lineage.manifest import require_cluster
+from backstay.repository.repository import Repository
 from backstay.resolve.buckets import files_at, is_address
 from backstay.resolve.repository_names import configured_cluster
 from backstay.snapshot.opened.downloads import shown
@@ -86,10 +88,12 @@ def command(
     none of the files in DIR is a backup. Files that were imported before are skipped, so you can repeat the command.
     """
     clock, progress = call.clock, call.reporting.watch()
-    if cluster is None:
-        configured = configured_cluster(call.access.named, "")
-        cluster = USUAL_CLUSTER if configured is None else configured.name
-    options = ImportOptions(require_cluster(cluster), (), zone_of(zone), DateOrder(date_order) if date_order else None)
+    options = ImportOptions(
+        require_cluster(USUAL_CLUSTER if cluster is None else cluster),
+        (),
+        zone_of(zone),
+        DateOrder(date_order) if date_order else None,
+    )
     try:
         with (
             call.opened() as opened,
@@ -102,7 +106,7 @@ def command(
                 else Path(text)
                 for text in sources
             )
-            options = replace(options, sources=tuple(places))
+            options = replace(options, sources=tuple(places), cluster=cluster or _usual_cluster(call, opened))
             if call.dry_run:
                 report = importer.make_plan(opened, options, now=clock.now())
             else:
@@ -120,6 +124,14 @@ def command(
     _say_what_else_is_there(report, call.reporting)
     is_whole = report.files and not report.count(Fate.REFUSED)
     return ExitStatus.OK if is_whole or not (report.files or report.beside) else ExitStatus.WARNINGS
+
+
+def _usual_cluster(call: RepositoryCall, repository: Repository) -> str:
+    """The cluster of backstay.toml. But earlier releases imported as `etcd`, and a repeated import must find those backups."""
+    configured = configured_cluster(call.access.named, "")
+    if configured is None or any(point.cluster == USUAL_CLUSTER for point in read_catalogue(repository).points):
+        return USUAL_CLUSTER
+    return configured.name
 
 
 def _say_what_else_is_there(report: ImportReport, reporting: Reporting) -> None:

@@ -23,6 +23,7 @@ from backstay.cli.options.option_groups import CommandBody
 from backstay.resolve.default_repository import (
     configured_repositories,
     default_repository,
+    is_backup_id,
     is_backup_name,
     name_as_source,
     repository_of,
@@ -35,7 +36,7 @@ IMPLIED_SOURCE = "backstay.implied_source"
 
 
 class RepositoryArgument(CompletedArgument):
-    """REPO. With `takes_first`, the default is the first repository even if the clusters have none in common."""
+    """REPO. With `takes_first`, the default is the first repository even if some clusters do not use it."""
 
     def __init__(self, *args: Any, takes_first: bool = False, **attributes: Any) -> None:
         super().__init__(*args, **attributes)
@@ -52,7 +53,7 @@ class RepositoryArgument(CompletedArgument):
         if arguments or not (repositories := _repositories(ctx, words)):
             return words
         backup, cluster = value_of("--at", words) or "", value_of("--cluster", words) or ""
-        if self._takes_first and not is_backup_name(backup) and default_repository(repositories, cluster) is None:
+        if self._takes_first and not is_backup_id(backup) and default_repository(repositories, cluster) is None:
             return [repositories[0].entry.name, *words]
         return [_repository(ctx, words, repositories).entry.name, *words]
 
@@ -65,7 +66,12 @@ class SourceArgument(CompletedArgument):
         self._before_type = before_type
 
     def complete(self, ctx: click.Context, words: list[Word]) -> list[Word]:
-        arguments = arguments_of(words)
+        arguments, cluster = arguments_of(words), value_of("--cluster", words)
+        if cluster and arguments and arguments[0].startswith("latest") and _names_backup(ctx, words, arguments[:1]):
+            # The source is opened without regard to --cluster, which decides where `latest` is.
+            named = repository_of(arguments[0], _repositories(ctx, words), _access(ctx, words), cluster)
+            place = words.index(arguments[0])
+            return [*words[:place], f"{name_as_source(named)}@{arguments[0]}", *words[place + 1 :]]
         if arguments and not (self._before_type and not os.path.lexists(arguments[0]) and is_type(arguments[0])):
             return words
         repositories = _repositories(ctx, words)
