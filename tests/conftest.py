@@ -18,7 +18,7 @@ import pytest
 from backstay.crypto import key_slots
 from backstay.resolve import etcd_program
 from backstay.runtime import native
-from tests.support import peers, sampling, store_servers
+from tests.support import peers, sampling, store_servers, suggestion_check
 from tests.support.cached_argon2 import CachedArgon2id
 from tests.support.etcd_process import EtcdProcess, StartEtcd
 from tests.support.etcd_server import BackstayServer
@@ -64,6 +64,21 @@ def pytest_configure(config: pytest.Config) -> None:
     hypothesis.settings.load_profile("soak" if selected_suite(config) is SOAK else "test")
     key_slots.Argon2id = CachedArgon2id
     keep_compiled_files()
+    suggestion_check.install()
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_call() -> Generator[None, object, object]:
+    """Every test also promises that the commands which it was shown can be typed."""
+    try:
+        result = yield
+    finally:
+        faults = suggestion_check.take_faults()
+    if faults:
+        pytest.fail(
+            "\n".join(("backstay has suggested a command that does not work as printed:", *faults)), pytrace=False
+        )
+    return result
 
 
 @pytest.hookimpl(wrapper=True)

@@ -21,9 +21,9 @@ def backstay_lines(line: str) -> Iterator[list[str]]:
             yield shlex.split(re.split(r"[<>)]", arguments)[0], comments=True)
 
 
-def parse(root: LazyGroup, words: list[str]) -> click.Context:
+def parse(root: LazyGroup, words: list[str], **environment: str) -> click.Context:
     """Go through the groups as click does, without running the command. Returns the context with its values."""
-    command, ctx, rest = root, root.make_context("backstay", list(words), obj=Invocation()), list(words)
+    command, ctx, rest = root, root.make_context("backstay", list(words), obj=Invocation(environment)), list(words)
     while isinstance(command, click.Group):
         rest = [*ctx._protected_args, *ctx.args]
         if not rest and getattr(command, "path", "") in ALONE:
