@@ -80,7 +80,7 @@ def test_the_key_of_the_user_who_called_sudo_and_a_missing_mount_are_found(
 
     monkeypatch.setattr(hints, "unmounted", lambda path: "/mnt/nas")
     problem = errors.REPOSITORY_MISSING.error("no repository")
-    hints.explain_location(problem, "/mnt/nas/etcd")
+    hints.explain_location(problem, "/mnt/nas/etcd", may_be_new=True)
     assert "mount /mnt/nas" in problem.next_step
     assert "init" not in problem.next_step
 
