@@ -25,12 +25,12 @@ def keeping_options(ctx: click.Context) -> AbstractContextManager[None]:
 def naming_subjects(ctx: click.Context) -> AbstractContextManager[None]:
     """In this block, suggested commands name what the command works on. Its families of options must have been made."""
     typed = ctx.meta[TYPED]
+    arguments = [parameter.name for parameter in ctx.command.params if isinstance(parameter, click.Argument)]
     subjects = Subjects(cluster=_typed(typed, "cluster"))
     call = ctx.params.get("call")
     if call is not None and (location := getattr(call, "location", "")):
         name = call.access.named.entry.name if call.access.named is not None else location
-        subjects["repository"] = "" if "target" in typed else name  # an error of `copy` may be about either side
-    arguments = [parameter.name for parameter in ctx.command.params if isinstance(parameter, click.Argument)]
+        subjects["repository"] = "" if "target" in arguments else name  # an error of `copy` may be about either side
     read = next((name for name in _READ if name in typed), "")
     path = _typed(typed, read)
     if os.path.isfile(path):
