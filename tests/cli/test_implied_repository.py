@@ -121,7 +121,8 @@ def test_an_id_is_an_argument_and_finds_its_repository(host: Host) -> None:
 def test_an_id_that_is_nowhere_names_the_repository_that_could_not_be_read(host: Host) -> None:
     (host.root / "nas").rename(host.root / "unmounted")
     assert host.json("show", host.old)["id"] == host.old
-    assert host.run("show", host.far) != 0
+    assert host.run("show", host.far, "--config", "backstay.toml") != 0
+    assert "`backstay list near --config backstay.toml`" in host.err
     assert "far could not be read" in host.err
 
 

@@ -31,11 +31,13 @@ from backstay.cli.grammar import (
     for_click,
     options_by_name,
     read_words,
+    value_of,
 )
 from backstay.cli.invocation import Invocation
 from backstay.cli.options import option_groups
 from backstay.cli.options.option_groups import CommandBody
 from backstay.cli.output.reporter import LogFormat, Reporting
+from backstay.errors.known_values import Shell, typed_in
 
 CONTEXT_SETTINGS: Mapping[str, Any] = {"help_option_names": ["-h", "--help"], "max_content_width": 100}
 HELP = "help"
@@ -101,7 +103,10 @@ class Command(click.Command):
         ):
             return words
         argument = next((each for each in self.params if isinstance(each, CompletedArgument)), None)
-        return words if argument is None else argument.complete(ctx, words)
+        with typed_in(
+            Shell(config=value_of("--config", words) or "", state_directory=value_of("--state-dir", words) or "")
+        ):
+            return words if argument is None else argument.complete(ctx, words)
 
     def invoke(self, ctx: click.Context) -> Any:
         _start_log(ctx)

@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from backstay import errors
+from backstay.errors.suggest import advice
 from backstay.repository.object_names import DESCRIPTION, MANIFESTS, parse_manifest_name
 from backstay.resolve.repositories import Access, opened_store
 from backstay.resolve.repository_names import Named, configuration_file
@@ -112,6 +113,10 @@ def repository_of(backup: str, repositories: list[Named], access: Access, cluste
         f"no backup with the id `{backup}` was found",
         where=", ".join(named.entry.name for named in repositories),
         why="; ".join(unread),
+        next_step=advice(
+            "choose a backup from `backstay list {}`, or from the list of another repository",
+            repositories[0].entry.name,
+        ),
     )
 
 

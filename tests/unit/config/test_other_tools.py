@@ -57,7 +57,7 @@ def answers(text: str) -> str:
         ('[repositories]\nnear = "/srv/backups"', "write location = ... below it"),
         (CLUSTER.replace("[clusters.eu]", '[clusters]\nname = "eu"'), "write the line [clusters.eu]"),
         (CLUSTER.replace("clusters.eu", "clusters.eu.example.org"), '[clusters."eu.example.org"]'),
-        ('alert = ["ops@example.org"]', "write one text"),
+        ('alert = { mail = "ops@example.org" }', "write a text or a list"),
         ("repositories:\n  - path: /srv", "this line is YAML"),
         ('{"clusters": {}}', "this line is JSON"),
         ("; settings\n", "this line is INI"),
