@@ -123,7 +123,8 @@ def test_every_sentence_gets_a_value_for_each_of_its_gaps_and_none_is_made_on_im
             isinstance(node, ast.Assign) and call in ast.walk(node) for node in ast.iter_child_nodes(module)
         )
         is_finished = isinstance(call.args[0], ast.JoinedStr)
-        if is_constant or is_finished or (template is not None and template.count("{}") != len(call.args) - 1):
+        has_wrong_gaps = template is not None and {template.count("{}"), template.count("{")} != {len(call.args) - 1}
+        if is_constant or is_finished or has_wrong_gaps:
             wrong.append(f"{place}: {ast.unparse(call)}")
     assert not wrong, "\n".join(wrong)
 

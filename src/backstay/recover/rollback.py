@@ -70,7 +70,7 @@ def ambiguous_rollback(plan: HostPlan, *, has_ended: bool) -> BackstayError:
         why="undoing it brings back the data from before the recovery, and loses all later writes",
         next_step=advice(
             "to {}, run `backstay recover --resume`; to return to the older data, run "
-            "`{suggest(OWN, 'backstay recover --rollback --before {}', plan.id)}` here, and roll back all other hosts too",
+            "`{}` here, and roll back all other hosts too",
             now,
             suggest(OWN, "backstay recover --rollback --before {}", plan.id),
         ),

@@ -265,7 +265,7 @@ def _disagreement(facts: RecoverFacts) -> BackstayError | None:
         why="one of these copies was already wrong before the cluster was lost, and backstay cannot find out which copy",
         next_step=advice(
             "compare the data (`backstay kube diff A B`, `backstay keys FILE`), then recover from the right data, and add "
-            "{fragment('--cluster-name {}', facts.cluster_name)}",
+            "{}",
             fragment("--cluster-name {}", facts.cluster_name),
         ),
     )
