@@ -38,14 +38,17 @@ def test_every_moment_is_its_source_after_a_compaction(
     chance, repo, cluster = random.Random(seed), SampleRepository(), small_history()
     writing = BatchWriter(repo, repo.back_up(cluster))
     sources: dict[int, Cluster] = {}
+    watched = cluster.copy()  # a watch has delivered each change before a compaction removes it
     for step in range(16):
         key = b"key-%d" % chance.randrange(3)
-        cluster.write([(key, None if key in cluster.live() and chance.random() < 0.4 else chance.randbytes(9))])
+        change = (key, None if key in cluster.live() and chance.random() < 0.4 else chance.randbytes(9))
+        cluster.write([change])
+        watched.write([change])
         if step % 5 == 3:
             cluster.compact(cluster.revision - chance.randrange(4))
         sources[cluster.revision] = cluster.copy()
         if step % 2:
-            writing.cut(cluster)
+            writing.cut(watched)
         if step == 11:
             backed_up = sources.pop(cluster.revision)
             writing = BatchWriter(repo, repo.back_up(cluster))
