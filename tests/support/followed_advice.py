@@ -20,6 +20,7 @@ from backstay.errors.suggest import OWN, READ_ONLY
 from tests.support.command_kinds import kinds_of
 from tests.support.generated_incidents import Incident, Site, blocked, settle
 from tests.support.supervised_hosts import Host, Printed
+from tests.support.typed_commands import without_note
 
 MOST_STEPS = 4
 SKIPPED = ("--skip", "clock,space,releases")
@@ -75,7 +76,7 @@ class Administrator:
         while True:
             asked.append(host)
             report = self._ask(host)
-            target, line = self._where(host(report["next_command"])[0])
+            target, line = self._where(host, without_note(report["next_command"]))
             if target in asked or not re.fullmatch(r"(sudo )?backstay doctor", line):
                 return target if changes_something(line) else host, report, line
             host = target

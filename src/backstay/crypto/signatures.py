@@ -69,7 +69,10 @@ def read_signing_keys(text: str, where: str) -> tuple[SigningKey, ...]:
             if len(digits) == SIGNING_DIGITS:
                 why = "one of its digits is not 0 to 9 or a to f"
             raise errors.SIGNING_KEY_INVALID.error(
-                "the signing key has a typing mistake", where=f"{where}:{line}", why=why
+                "the signing key has a typing mistake",
+                where=f"{where}:{line}",
+                why=why,
+                next_step="compare the key with its original, and correct it",
             )
         found.append(SigningKey(bytes.fromhex(digits)))
     if not found:

@@ -9,6 +9,7 @@ from backstay.errors import ErrorKind
 from backstay.etcd.connection_options import Endpoint
 from backstay.etcd.grpc_errors import StatusCode, translate_text
 from backstay.etcd.transport.calls import together
+from backstay.etcd.transport.diagnosis import OtherScheme
 
 PLAIN, SECURE = Endpoint.parse("http://a:1"), Endpoint.parse("https://a:1")
 CODE = StatusCode
@@ -70,6 +71,6 @@ def test_the_next_step_for_several_endpoints_names_all_of_them() -> None:
     def problem(name: str, step: str) -> errors.BackstayError:
         return errors.ENDPOINT_TLS.error("it uses TLS", where=f"http://{name}:1", next_step=step)
 
-    alike = [problem(name, f"write https://: `--endpoints https://{name}:1`") for name in "ab"]
+    alike = [problem(name, OtherScheme.of("write https://", [f"https://{name}:1"])) for name in "ab"]
     assert together(alike).next_step == "write https://: `--endpoints https://a:1,https://b:1`"
     assert together([alike[0], problem("b", "renew it")]).next_step == errors.ENDPOINT_TLS.next_step

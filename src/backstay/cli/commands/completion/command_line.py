@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 import click
 from click.shell_completion import split_arg_string
 
+from backstay.cli.grammar import TypedOption, arguments_of, options_by_name, read_words
 from backstay.runtime.quick_dataclass import dataclass
 
 if TYPE_CHECKING:
@@ -45,27 +46,13 @@ def read_line(command: click.Command, ctx: click.Context, environment: Mapping[s
     # bash and zsh pass the position of the word that is completed. fish passes the word itself, which is always the last word.
     end = int(word_index) if word_index.isdecimal() else len(words) - bool(incomplete)
     before = words[1:end]
+    typed = list(read_words(before, options_by_name(command.params)))
+    arguments = arguments_of(typed)
     for part in ctx.command_path.split()[1:]:
-        before = before[before.index(part) + 1 :] if part in before else before
-    with_value = {
-        name
-        for parameter in command.params
-        if isinstance(parameter, click.Option)
-        and not parameter.is_flag
-        and parameter.metavar != ""  # a switch has an empty metavar
-        for name in parameter.opts
+        arguments = arguments[arguments.index(part) + 1 :] if part in arguments else arguments
+    options = {
+        word.name: "true" if word.value is None else word.value
+        for word in typed
+        if isinstance(word, TypedOption) and not word.lacks_value
     }
-    arguments: list[str] = []
-    options: dict[str, str] = {}
-    waiting = ""
-    for word in before:
-        name, equals, value = word.partition("=")
-        if waiting:
-            options[waiting], waiting = word, ""
-        elif word in with_value:
-            waiting = word
-        elif word.startswith("-") and word != "-":
-            options[name] = value if equals else "true"
-        else:
-            arguments.append(word)
     return Line(environment, words, arguments, options, incomplete)

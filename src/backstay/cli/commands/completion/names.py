@@ -33,15 +33,20 @@ def offer_names(command: click.Command) -> None:
 def _offer_for(parameter: click.Parameter) -> tuple[Offer | None, bool]:
     """The function that finds the names for a parameter, and whether the value can also be a path."""
     from backstay.cli.commands.completion import kube_objects
+    from backstay.cli.options.backup_arguments import RepositoryArgument, SourceArgument
 
     shown = parameter.metavar or parameter.name or ""
     if "--cluster" in parameter.opts or "CLUSTER" in shown:
         return _clusters, False
     if "BACKUP" in shown and "REPO" not in shown:
         return _backups, False
-    if shown in ("source", "SOURCE") or shown.startswith(("FILE|DIRECTORY|REPO", "FILE|REPO")):
+    if (
+        isinstance(parameter, SourceArgument)
+        or shown in ("source", "SOURCE")
+        or shown.startswith("FILE|DIRECTORY|REPO")
+    ):
         return _sources, True
-    if shown in ("REPO", "[REPO]"):
+    if isinstance(parameter, RepositoryArgument) or shown in ("REPO", "[REPO]"):
         return _repositories, True
     if "--namespace" in parameter.opts:
         return kube_objects.namespaces, False
