@@ -215,7 +215,6 @@ def _unsupported(form: EtcdFormat) -> EtcdctlFailure:
     return EtcdctlFailure(f"{form.value} not supported as output format", BAD_FEATURE)
 
 
-NAME = "backstay ctl"
 flag = switch_option
 
 
@@ -227,14 +226,14 @@ class CtlCommand(EtcdCommand):
         try:
             return super().parse_args(ctx, args)
         except click.NoSuchOption as problem:
-            _refuse(self, _unknown_flag(problem.option_name, given))
+            _refuse(ctx, _unknown_flag(problem.option_name, given))
         except click.BadOptionUsage as problem:
             name = problem.option_name
-            _refuse(self, f"flag needs an argument: {name if name.startswith('--') else _shorthand(name, given)}")
+            _refuse(ctx, f"flag needs an argument: {name if name.startswith('--') else _shorthand(name, given)}")
         except click.BadParameter as problem:
             if not isinstance(problem.param, click.Option):
                 raise
-            _refuse(self, _bad_value(problem, problem.param, given))
+            _refuse(ctx, _bad_value(problem, problem.param, given))
 
     def invoke(self, ctx: click.Context) -> Any:
         try:
@@ -310,8 +309,8 @@ def _metavar(function: CommandBody) -> str:
     return getattr(function, "__ctl_arguments__", "")
 
 
-def _refuse(command: click.Command, sentence: str) -> NoReturn:
-    raise EtcdctlFailure(f"{sentence}\nSee `{NAME} ... {command.name} --help`.", 1) from None
+def _refuse(ctx: click.Context, sentence: str) -> NoReturn:
+    raise EtcdctlFailure(f"{sentence}\nSee `{ctx.command_path} --help`.", 1) from None
 
 
 def _unknown_flag(name: str, given: list[str]) -> str:
