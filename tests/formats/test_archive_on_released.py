@@ -52,7 +52,9 @@ def test_a_released_program_reads_a_repository_with_an_archive(release: str, tmp
     (tmp_path / "copy").mkdir()
     released("copy", repository, str(tmp_path / "copy"))
     restored = json.loads(
-        released("restore", str(tmp_path / "copy"), "--to", str(tmp_path / "restored.db"), "-o", "json")
+        released(
+            "restore", str(tmp_path / "copy"), "--at", "latest", "--to", str(tmp_path / "restored.db"), "-o", "json"
+        )
     )
     assert restored["hash_kv"] == complete.facts.hash_kv.hash
     if release == RELEASES[0]:

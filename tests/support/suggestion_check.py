@@ -123,7 +123,7 @@ def install() -> None:
     def communicating(process: Any, *arguments: Any, **keywords: Any) -> Any:
         outputs = communicate(process, *arguments, **keywords)
         words = [os.fsdecode(word) for word in process.args] if isinstance(process.args, list | tuple) else []
-        start = next((at for at, word in enumerate(words[:5]) if os.path.basename(word) == "backstay"), None)
+        start = next((at for at in range(min(5, len(words))) if _is_backstay(words, at)), None)
         for output in outputs if start is not None else ():
             _collect(output, Origin(tuple(words[(start or 0) + 1 :]), is_child=True))
         return outputs
@@ -209,6 +209,11 @@ def _calls_in(line: str, *, is_remote: bool = False) -> Iterator[tuple[tuple[str
             yield from _calls_in(" ".join(words[1:]), is_remote=True)
         elif program == "backstay":
             yield tuple(words), is_remote
+
+
+def _is_backstay(words: list[str], at: int) -> bool:
+    """Whether this word of a command line is our program. For helm, `backstay` is the name of a release."""
+    return words[at].endswith("/backstay") or (words[at] == "backstay" and (not at or words[at - 1] in ("-m", "sudo")))
 
 
 def _faults_of(line: str, origin: Origin | None, is_general: bool) -> Iterator[str]:
