@@ -18,6 +18,7 @@ import pytest
 from backstay.crypto import key_slots
 from backstay.resolve import etcd_program
 from backstay.runtime import native
+from backstay.telemetry import redaction
 from tests.support import peers, sampling, store_servers, suggestion_check
 from tests.support.cached_argon2 import CachedArgon2id
 from tests.support.etcd_process import EtcdProcess, StartEtcd
@@ -133,6 +134,12 @@ def pytest_terminal_summary(terminalreporter: Any) -> None:
         terminalreporter.write_line(f"{name}: {skipped.get(name, 0)} tests did not run ({reason})")
     for each in sorted(checks):
         terminalreporter.write_line(f"check of the console left out: {each.rpartition('::')[2]}")
+
+
+@pytest.fixture(scope="module", autouse=True)
+def without_earlier_secrets() -> None:
+    """A process masks every password that it has read. Those of another file must not mask the words that this one expects."""
+    redaction._secrets.clear()
 
 
 @pytest.fixture(params=["python"] if native.absent else ["native", "python"])
