@@ -112,13 +112,17 @@ def test_a_host_that_had_lost_its_disk_goes_back_with_the_others(hosts: Hosts, b
     shutil.rmtree(first.data)
     founded = recover(first, "--from", backup, "--cluster-name", "cp1", *lines)
     recover(others[0], *joining(founded))
-    for plane in hosts:
+    for plane in (
+        first,
+        others[0],
+    ):  # cp3 still stands by. If it did so again, it would vote again, after the answer of cp1
         recover(plane, "--stand-by")
     back = go_back(first)
     go_back(others[0])
-    assert "this host has to wait for cp1" in refused(others[1], "--rollback")
+    assert "`backstay recover --resume`" in refused(others[1], "--rollback"), "that would undo its earlier join"
+    assert "this host has to wait for cp1" in refused(others[1], "--resume")
     answer = recover(first, "--look")["survivor"]
-    recover(others[1], "--rollback", "--seen", answer)  # it has not joined since: its data is from before
+    recover(others[1], "--resume", "--seen", answer)  # it has not joined since: its data is from before
     for plane in others:
         plane.wait_ready()
     assert "etcd cannot start yet" in back["notes"][0]
