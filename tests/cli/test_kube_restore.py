@@ -544,7 +544,8 @@ def test_an_object_that_is_being_deleted_is_a_loss_with_its_finalizers(
     assert restore(server, source, "--dry-run") == 3
     assert words in capsys.readouterr().out
     assert restore(server, source, "-y") == 75
-    assert words in capsys.readouterr().out
+    said = capsys.readouterr()
+    assert words in said.out and "wait until the deletion ends" in said.err
 
 
 RBAC = "rbac.authorization.k8s.io/v1"

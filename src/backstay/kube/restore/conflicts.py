@@ -16,6 +16,7 @@ UNFINISHED = "backstay-unfinished"
 """The field manager of an object that does not have its status and its former field managers back yet."""
 
 CHANGED_SINCE_PLAN = "somebody changed the object after the restore was planned"
+STILL_THERE = "the old one is still being deleted"
 
 _AGGREGATION_CONTROLLER = "clusterrole-aggregation-controller"
 
@@ -34,7 +35,7 @@ def judge(identity: Identity, stored: JsonObject, living: JsonObject | None, con
         return Verdict(Action.CREATE)
     metadata = mapping(living, "metadata")
     if text(metadata, "deletionTimestamp"):
-        return Verdict(Action.CREATE, "the old one is still being deleted")
+        return Verdict(Action.CREATE, STILL_THERE)
     if is_unfinished(living):
         return Verdict(Action.FINISH, "an earlier run was interrupted")
     is_same = text(metadata, "uid") == text(stored, "metadata", "uid")

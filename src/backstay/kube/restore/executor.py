@@ -11,7 +11,7 @@ import time
 from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
 
-from backstay.kube.restore.object_writer import NotYet, Refused, Writer
+from backstay.kube.restore.object_writer import NotYet, WriteFailure, Writer
 from backstay.kube.restore.order import rank
 from backstay.kube.restore.steps import Plan, Step
 
@@ -60,10 +60,10 @@ def _round(pool: ThreadPoolExecutor, writer: Writer, steps: Iterable[Step]) -> t
     """Try each step once. Returns the steps that must wait, and the steps that the server refuses."""
     later, refused = [], []
 
-    def attempt(step: Step) -> Exception | None:
+    def attempt(step: Step) -> WriteFailure | None:
         try:
             writer.write(step)
-        except (NotYet, Refused) as problem:
+        except WriteFailure as problem:
             return problem
         return None
 
@@ -71,7 +71,7 @@ def _round(pool: ThreadPoolExecutor, writer: Writer, steps: Iterable[Step]) -> t
     for _, group in itertools.groupby(ordered, key=lambda planned: rank(planned.identity)):
         batch = list(group)
         for step, problem in zip(batch, pool.map(attempt, batch), strict=True):
-            step.problem = str(problem) if problem is not None else ""
+            step.problem, step.cause = (str(problem), problem.cause) if problem is not None else ("", None)
             if isinstance(problem, NotYet):
                 later.append(step)
             elif problem is not None:

@@ -20,11 +20,18 @@ from backstay.kube.export.drift import status_for
 from backstay.kube.export.references import Reference
 from backstay.kube.finalizers import is_terminating, pending_deletion
 from backstay.kube.resources import is_of_kubernetes
-from backstay.kube.restore.conflicts import CHANGED_SINCE_PLAN, UNFINISHED, Verdict, has_changed, is_unfinished
+from backstay.kube.restore.conflicts import (
+    CHANGED_SINCE_PLAN,
+    STILL_THERE,
+    UNFINISHED,
+    Verdict,
+    has_changed,
+    is_unfinished,
+)
 from backstay.kube.restore.live_objects import Living
 from backstay.kube.restore.request_bodies import MANAGER, managers, missing_parts, replacement
 from backstay.kube.restore.service_addresses import without
-from backstay.kube.restore.steps import Action, Step
+from backstay.kube.restore.steps import Action, Cause, Step
 from backstay.kube.restore.volumes import freeing
 from backstay.kube.safe_access import has_condition, text
 from backstay.kube.values import JsonObject
@@ -35,19 +42,26 @@ _TEMPORARY_WORDS = (
     "error looking up service account", "no API token found",
 )  # fmt: skip
 """An answer with status 403 or 409 and one of these texts means that a later try may succeed."""
-STILL_THERE = "the old one is still being deleted"
 _DEFINITIONS = "customresourcedefinitions.apiextensions.k8s.io"
 _SERVED_SECONDS = 15.0
 _TRIES = 6
 _PAUSE_SECONDS = 0.1
 
 
-class NotYet(Exception):
-    """The object cannot be written now; the text says why."""
+class WriteFailure(Exception):
+    """The object was not written; the text says why."""
+
+    def __init__(self, why: str, cause: Cause | None = None) -> None:
+        super().__init__(why)
+        self.cause = cause
 
 
-class Refused(Exception):
-    """The server rejects the object; the text says why."""
+class NotYet(WriteFailure):
+    """A later try may succeed."""
+
+
+class Refused(WriteFailure):
+    """The server rejects the object."""
 
 
 class Writer:
@@ -258,7 +272,7 @@ def _precedes(step: Step, owner: Reference) -> bool:
 
 def _require_gone(old: JsonObject | None) -> None:
     if (deletion := pending_deletion(old)) is not None:
-        raise NotYet(f"{STILL_THERE}; {deletion}")
+        raise NotYet(f"{STILL_THERE}; {deletion}", Cause.DELETION)
 
 
 def _owned(step: Step, uids: Mapping[str, str]) -> JsonObject:
@@ -267,8 +281,8 @@ def _owned(step: Step, uids: Mapping[str, str]) -> JsonObject:
     return {**step.body, "metadata": {**step.body["metadata"], "ownerReferences": named}} if named else step.body
 
 
-def _failure(answer: Answer) -> Exception:
+def _failure(answer: Answer) -> WriteFailure:
     is_temporary = answer.status in _TEMPORARY or (
         answer.status in (403, 409) and any(words in answer.message for words in _TEMPORARY_WORDS)
     )
-    return (NotYet if is_temporary else Refused)(answer.message)
+    return NotYet(answer.message, Cause.OUTAGE) if is_temporary else Refused(answer.message, Cause.REFUSAL)

@@ -16,14 +16,15 @@ from backstay.kube.objects.cluster import Objects
 from backstay.kube.objects.excerpt import is_excerpt
 from backstay.kube.restore.access_review import require_rights
 from backstay.kube.restore.additions import Additions, prune
+from backstay.kube.restore.conflicts import STILL_THERE
 from backstay.kube.restore.executor import carry_out
 from backstay.kube.restore.helm_releases import keep_releases_whole
 from backstay.kube.restore.live_objects import Living
-from backstay.kube.restore.object_writer import STILL_THERE, Writer
+from backstay.kube.restore.object_writer import Writer
 from backstay.kube.restore.planner import Planner
 from backstay.kube.restore.request_bodies import fixed_fields
 from backstay.kube.restore.selection import Wanted
-from backstay.kube.restore.steps import Action, Addition, Plan, Step
+from backstay.kube.restore.steps import Action, Addition, Cause, Plan, Step
 from backstay.kube.restore.terminating_namespaces import ending_namespaces, wait_until_gone, webhook_remedy
 from backstay.kube.restore.undo_file import save_replaced
 from backstay.kube.restore.verification import Verification
@@ -127,6 +128,7 @@ class Restore:
         for step in plan.steps:
             if step.is_expected and step.was_missing:
                 step.problem = f"{STILL_THERE}; {step.held}" if step.held else "it is missing, and nothing was written"
+                step.cause = Cause.DELETION if step.held else None
         return plan
 
     def run(self, plan: Plan) -> int:
@@ -208,9 +210,9 @@ class Restore:
 
     def _remedy(self, step: Step) -> str:
         """What to do about one object that the server refuses; empty if nothing is known beyond the server's message."""
-        if step.action is Action.OVERWRITE and _UNCHANGEABLE.search(step.problem):
+        if step.action is Action.OVERWRITE and step.cause is Cause.REFUSAL and _UNCHANGEABLE.search(step.problem):
             return _by_deleting(step)
-        if step.problem.startswith(STILL_THERE):
+        if step.cause is Cause.DELETION:
             return advice(errors.NAMESPACE_ENDING.next_step)
         if step.is_awaited:
             namespace = step.identity.namespace or "default"

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass, field
-from enum import Enum
+from enum import Enum, auto
 
 from backstay.kube.compare import FieldChange
 from backstay.kube.export import Left
@@ -49,6 +49,17 @@ class Outcome(Enum):
     """The object is missing, or does not work."""
 
 
+class Cause(Enum):
+    """The kind of a step's problem, which decides the advice."""
+
+    REFUSAL = auto()
+    """The API server has rejected the object. The problem is the server's message."""
+    OUTAGE = auto()
+    """A request has failed, and may succeed later. The problem is the server's message."""
+    DELETION = auto()
+    """The cluster's object of this name is still being deleted."""
+
+
 @dataclass(slots=True, eq=False)
 class Step:
     """One object of the source. A run changes `action`, `why`, `fields` and `problem` to what has happened."""
@@ -68,6 +79,7 @@ class Step:
     fields: tuple[FieldChange, ...] = ()
     problem: str = ""
     """Why the cluster does not get the object, often in the server's words."""
+    cause: Cause | None = None
     is_done: bool = False
     """Whether the restore has written the object."""
     creator: Creator = Creator.NOBODY
