@@ -100,6 +100,14 @@ class History:
             self._repo.epoch = state.epoch(repository, self._repo.now, self._repo.entropy)
         self._batches, self._seconds = BatchWriter(self._repo, self._repo.back_up(self.cluster)), []
 
+    def reinstall(self, *, empties_etcd: bool) -> None:
+        """The host loses its state, and keeps its signing key. An emptied etcd counts past the old revision."""
+        self._repo.memory, revision = None, self.cluster.revision
+        if empties_etcd:
+            self.cluster = Cluster()
+        while self.cluster.revision <= revision:
+            self.put("kube-system")
+
     def archive(self) -> None:
         self._batches.cut(self.cluster, seconds=sorted(dict(self._seconds).items()))
         self._seconds = []
@@ -302,3 +310,20 @@ def test_without_a_loss_in_the_readable_backups_the_search_does_not_say_that_not
     with pytest.raises(KeyNeeded) as asked:
         keyless.restore("-n", "shop", "cm/old")
     assert not asked.value.args, "the newest backup lacks this object"
+
+
+@pytest.mark.parametrize("compacts", [False, True])
+@pytest.mark.parametrize(("empties_etcd", "lost"), [(True, {"shop", "a", "b"}), (False, {"old"})])
+def test_a_backup_that_nobody_has_compared_is_not_taken_for_a_continuation(
+    history: History, empties_etcd: bool, lost: set[str], compacts: bool
+) -> None:
+    history.wait(days=1)
+    history.reinstall(empties_etcd=empties_etcd)
+    for _ in range(3):
+        history.back_up(compacts=compacts)
+        history.wait(hours=1)
+    history.start()
+    try:
+        assert history.lost("-n", "shop") == lost
+    except Unclear as asked:
+        assert history.lost("-n", "shop", "--at", asked.args[-1]) == lost

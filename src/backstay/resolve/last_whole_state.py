@@ -191,8 +191,15 @@ class StateSearch:
             yield from (_timed(loss, end.window) for loss in losses.after(first))
             if older is not None:
                 later, losses = losses.objects, self._open(older, scope)
-                if not self._timeline.continues(older.point, end.point) or first > losses.objects.revision:
+                if self._may_differ(older, end, first - losses.objects.revision):
                     yield from _at_end(losses.until(later.at(first)), older)
+
+    def _may_differ(self, older: State, end: State, gap: int) -> bool:
+        """Whether `older` may have objects that the history of `end` lacks, `gap` revisions later."""
+        if gap > 0 or not self._timeline.continues(older.point, end.point):
+            return True
+        is_other_backup = older.point.id != end.point.id
+        return gap == 0 and is_other_backup and not self._timeline.surely_continues(older.point, end.point)
 
     @cached_property
     def _behind_horizon(self) -> Sequence[Manifest]:
@@ -208,7 +215,7 @@ class StateSearch:
         window = next((window for window in windows if window.next == point), None)
         for loss in losses.after(first):
             yield _timed(loss, window if window is not None and loss.revision >= window.start else None)
-        if first == 1 and of_other_history(self._repository, (point,), behind, point) is None:
+        if first == 1 and of_other_history((point,), behind, point) is None:
             return  # etcd has never compacted, so the locked backups have nothing else
         if window is None:
             time = max(filter(None, (behind[-1].time, timeline.last_archived(behind[-1]))))
@@ -237,7 +244,7 @@ class StateSearch:
                 break
             is_quiet = (
                 bool(scope.namespace or scope.requests)
-                and timeline.continues(older, newer)
+                and timeline.surely_continues(older, newer)
                 and not any(newest.may_be_loss(*pair) for pair in versions.between(older, newer))
                 and (self._has_all_changes(older, newer) or not self._window_ends(older))
             )

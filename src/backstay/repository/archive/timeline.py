@@ -22,6 +22,7 @@ from typing import NamedTuple
 
 from backstay import errors
 from backstay.errors.suggest import fragment
+from backstay.formats.comparison import Outcome
 from backstay.repository.archive.reader import ArchiveReader, has_taken_over
 from backstay.repository.archive.windows import Window
 from backstay.repository.lineage.manifest import Manifest, PointFacts
@@ -273,7 +274,7 @@ class Timeline:
 
         A writer that has lost its memory continues the newest lineage, even if the cluster was restored meanwhile. So a lineage can
         contain several histories. A new history begins at a point that has a lower revision than the point before it, or the same
-        revision with a different state, or a different cluster id.
+        revision with a different state, or a different cluster id, or whose host was reverted.
         """
         found: dict[str, History] = {}
         before: dict[str, Manifest] = {}
@@ -289,10 +290,30 @@ class Timeline:
         """Whether a backup and the one after it have the same history. Reads no other backup. Raises `KEY_UNAVAILABLE`."""
         if older.lineage != newer.lineage:
             return False
+        if older is not newer and (comparison := newer.comparison) and comparison.outcome is Outcome.REVERTED:
+            return False
         earlier, later = self.facts(older), self.facts(newer)
         ids = {later.source.get("cluster"), earlier.source.get("cluster")} - {None}
         differs = later.revision == earlier.revision and later.state_digest != earlier.state_digest
         return later.revision >= earlier.revision and not differs and len(ids) <= 1
+
+    def surely_continues(self, older: Manifest, newer: Manifest) -> bool:
+        """As `continues`, but the host of `newer` must also have compared its backups since `older`, or since an earlier one.
+
+        Otherwise etcd may have been emptied in between, and have counted past the revision of `older`.
+        """
+        if not self.continues(older, newer):
+            return False
+        if (comparison := newer.comparison) is None:
+            return True
+        first = self._first_of_series.get((newer.lineage, newer.writer, comparison.series), newer.sequence)
+        return bool(comparison.series) and first <= older.sequence
+
+    @cached_property
+    def _first_of_series(self) -> Mapping[tuple[str, str, str], int]:
+        """The lowest sequence of each series, by lineage, writer and series."""
+        comparisons = ((point, point.comparison) for point in reversed(self.points))
+        return {(point.lineage, point.writer, own.series): point.sequence for point, own in comparisons if own}
 
     def agrees(self, window: Window, other: State, revision: int) -> bool:
         """Whether `other` has the same records of `revision` as the batches of `window`.

@@ -13,8 +13,8 @@ from collections.abc import Iterable, Sequence
 
 from backstay import errors
 from backstay.errors.suggest import fragment
-from backstay.repository.lineage.catalogue import readable_facts
-from backstay.repository.lineage.manifest import UNCOMPARED, Manifest
+from backstay.formats.comparison import Outcome
+from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.repository import Repository
 
 
@@ -33,24 +33,24 @@ def key_needed(repository: Repository, locked: Manifest, purpose: str, *, at: st
     )
 
 
-def of_other_history(
-    repository: Repository, points: Iterable[Manifest], locked: Sequence[Manifest], known: Manifest
-) -> Manifest | None:
+def of_other_history(points: Iterable[Manifest], locked: Sequence[Manifest], known: Manifest) -> Manifest | None:
     """The newest of `locked` that may use the revisions of the backup `known` for other changes. All are among `points`.
 
     A writer compares each backup with its own last one, and begins a new lineage if etcd was restored in between. If it has lost
-    its memory, it continues the lineage, and marks the backup as `UNCOMPARED`.
+    its memory, or was reverted with it, it continues the lineage.
     """
     if not locked:
         return None
     earlier = (point for point in points if point.lineage == known.lineage and point.sequence <= known.sequence)
-    uncompared = (
-        point for point in earlier if (facts := readable_facts(repository, point)) and UNCOMPARED in facts.source
-    )
-    first = max((point.sequence for point in uncompared), default=0)
+    first = max((point.sequence for point in earlier if _has_lost_memory(point)), default=0)
     others = [
         point
         for point in locked
         if (point.lineage, point.writer) != (known.lineage, known.writer) or point.sequence < first
     ]
     return others[-1] if others else None
+
+
+def _has_lost_memory(point: Manifest) -> bool:
+    comparison = point.comparison
+    return comparison is not None and comparison.outcome in (Outcome.NOT_COMPARED, Outcome.REVERTED)

@@ -29,6 +29,7 @@ from backstay.crypto.object_encryption import (
     decode_trailer,
 )
 from backstay.crypto.signatures import SigningKey, parse_object, read_document, sign_document
+from backstay.formats.comparison import Comparison, Outcome, decode_comparison
 from backstay.repository import object_names
 from backstay.repository.compression import pack, unpack
 from backstay.repository.document_fields import Fields, head_of, open_document, time_text
@@ -41,8 +42,8 @@ from backstay.repository.run.reader import Keys
 from backstay.runtime.quick_dataclass import dataclass
 
 BACKUP = "backup"
-UNCOMPARED = "history"
-"""A key in `PointFacts.source`: the writer has continued the lineage without a memory of the point before."""
+_SALT = slice(24, 56)
+"""The place of the salt in the header of a sealed object."""
 _CLUSTER = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,62}")
 _ANY_CLUSTER = r"[^\x00-\x1f\x7f]+"
 """The cluster names that are accepted when a manifest is read: releases up to commit 6084967 allowed any name."""
@@ -154,6 +155,20 @@ class Manifest:
     def where(self) -> str:
         """The name of the object that contains the manifest."""
         return object_names.manifest(self.lineage, self.sequence)
+
+    @property
+    def comparison(self) -> Comparison | None:
+        """What the writer has found when it compared this backup with its last one. None for backups of earlier releases."""
+        return decode_comparison(self.sealed[_SALT])
+
+    @property
+    def original(self) -> tuple[str, int]:
+        """The lineage and the sequence of this backup, or of the lost one that it replaces."""
+        comparison = self.comparison
+        if comparison is None or comparison.outcome is not Outcome.REPLACES or not comparison.other:
+            return self.lineage, self.sequence
+        lineage, _, sequence = comparison.other.partition("-")
+        return lineage, int(sequence)
 
     @property
     def stored_bytes(self) -> int:

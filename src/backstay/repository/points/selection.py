@@ -185,7 +185,7 @@ def _is_above_all(repository: Repository, points: Sequence[Manifest], number: in
     if any(number <= timeline.facts(point).revision for point in readable):
         return False
     later = [point for point in locked if not readable or point.time > readable[-1].time]
-    if (other := later[-1] if later else of_other_history(repository, readable, locked, readable[-1])) is not None:
+    if (other := later[-1] if later else of_other_history(readable, locked, readable[-1])) is not None:
         raise key_needed(repository, other, f"tell whether {number} is a revision or a day")
     return True
 
@@ -310,7 +310,7 @@ def _at_revision(repository: Repository, points: Sequence[Manifest], revision: i
             next_step=f"write the id of a backup and the revision, for example {found[-1].point.id}@{revision}",
         )
     if found:
-        if (other := of_other_history(repository, points, locked, found[0].point)) is not None:
+        if (other := of_other_history(points, locked, found[0].point)) is not None:
             purpose = f"check that revision {revision} does not occur twice, before and after a restore"
             raise key_needed(repository, other, purpose, at=f"{found[0].point.id}@{revision}")
         return found[0]

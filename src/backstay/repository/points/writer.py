@@ -12,13 +12,13 @@ from dataclasses import replace
 from backstay import errors
 from backstay.crypto.object_encryption import SALT_SIZE
 from backstay.errors.suggest import advice
+from backstay.formats.comparison import NOT_COMPARED, encode_comparison
 from backstay.repository.lineage.catalogue import head_number
 from backstay.repository.lineage.commit import OvertakenError, commit, read_following, require_runs
 from backstay.repository.lineage.lineage_ids import lineage_id
 from backstay.repository.lineage.maintenance_changes import Sweep
 from backstay.repository.lineage.manifest import (
     BACKUP,
-    UNCOMPARED,
     Manifest,
     Parent,
     PointFacts,
@@ -91,8 +91,8 @@ def _back_up(
         if not reason and writer.rule.is_readable:
             reason = earlier_key(repository, memory, writer.epoch)
     since = head_number(repository, lineage) if memory is None or swept else memory.sequence
-    if memory is None and since:
-        draft = replace(draft, source={**draft.source, UNCOMPARED: "not compared"})
+    if memory is None and since and draft.comparison is None:
+        draft = replace(draft, comparison=NOT_COMPARED)
     if memory is not None:
         try:
             return _make(repository, source, classification, draft, LineageTip(lineage, since), memory, writer, reason)
@@ -207,6 +207,9 @@ def _commit(
         draft.confirm()
 
     draft.confirm()
+    salt = writer.entropy(SALT_SIZE)
+    if draft.comparison is not None:
+        salt = encode_comparison(draft.comparison, salt)
     return commit(
         repository,
         Manifest(
@@ -220,7 +223,7 @@ def _commit(
             trust=repository.trust.number,
             runs=runs,
             slots=new.slots,
-            sealed=seal_facts(facts, repository.id, writer.epoch, writer.entropy(SALT_SIZE)),
+            sealed=seal_facts(facts, repository.id, writer.epoch, salt),
         ),
         writer.key,
         since=tip.since,
