@@ -155,6 +155,14 @@ def test_a_suggested_command_has_the_whole_address(server: S3Server, shell: Shel
     assert f"backstay snapshot verify '{cut}'" in shell("keys", cut, status=ExitStatus.VERIFICATION_FAILED)
 
 
+@pytest.mark.parametrize("name", ["bad/cut-2024-12-01.db", "bad/empty-2024-12-02.db", "etcd/README.txt"])
+def test_an_error_names_the_address_and_not_the_download(name: str, server: S3Server, shell: Shell) -> None:
+    for command in (("keys",), ("hashkv",), ("drill",), ("snapshot", "status"), ("snapshot", "verify")):
+        assert shell.cli.run(*command, server.location(name), **server.environment) != 0
+        said = shell.cli.out + shell.cli.err
+        assert f"s3://backups/{name}" in said and ".part-" not in said, command
+
+
 @pytest.mark.parametrize("command", [("keys",), ("drill",), ("snapshot", "status")], ids=" ".join)
 @pytest.mark.parametrize(
     ("name", "words"),

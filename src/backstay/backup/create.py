@@ -62,6 +62,7 @@ from backstay.runtime.quick_dataclass import dataclass
 from backstay.snapshot.inspect import Inspection, Trailer, inspect
 from backstay.snapshot.members import members_of
 from backstay.snapshot.opened import OpenedStore
+from backstay.snapshot.opened.downloads import shown
 from backstay.snapshot.verify import Level, judge
 from backstay.sources.key_text import key_text
 from backstay.telemetry import Progress
@@ -189,7 +190,7 @@ def run(
         if proven is None:
             raise errors.SOURCE_UNSOUND.error(
                 "cannot compute etcd's checksum of the keys and values (HashKV) for the snapshot, so no backup was made",
-                where=str(store.path),
+                where=shown(store.path),
             )
         progress.begin("computing the file", None)
         if native.absent is None:
@@ -390,7 +391,7 @@ def examine(
     if inspection.trailer is Trailer.WRONG or wrong or inspection.nested_buckets or inspection.root_strays:
         first = str(wrong[0]) if wrong else "the file contains data that etcd never writes"
         raise errors.SOURCE_UNSOUND.error(
-            "the snapshot is damaged, so no backup was made", where=str(store.path), why=first
+            "the snapshot is damaged, so no backup was made", where=shown(store.path), why=first
         )
     return inspection, found
 
@@ -419,7 +420,7 @@ def refuse_too_large(store: OpenedStore) -> None:
                 key_name = key_text(hashkv.user_key(page.buffer, value, end))
                 raise errors.RECORD_TOO_LARGE.error(
                     f"the value of `{key_name}` is too large for a repository",
-                    where=str(store.path),
+                    where=shown(store.path),
                     why=f"the key and its value take {size_text(end - key)}, and the limit is {size_text(limit)}",
                 )
 

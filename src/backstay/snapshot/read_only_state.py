@@ -19,6 +19,7 @@ from backstay.errors import FormatError
 from backstay.formats import bbolt, mvcc, schema
 from backstay.formats.bbolt import layout
 from backstay.snapshot.opened import OpenedStore
+from backstay.snapshot.opened.downloads import shown
 from backstay.store.base import Base
 from backstay.store.key_index import KeyIndex
 from backstay.store.leases import LeaseTable
@@ -40,7 +41,7 @@ def view_state(store: OpenedStore, at: Revision | None = None) -> StoreState:
     try:
         state = load_state(store.database)
     except FormatError as problem:
-        where = f"{store.path}, offset {problem.offset}"
+        where = f"{shown(store.path)}, offset {problem.offset}"
         raise FormatError(problem.what, offset=problem.offset, where=where, why=problem.why) from problem
     tail = store.tail
     if tail is not None:
@@ -62,7 +63,7 @@ def check_revision(store: OpenedStore, at: Revision | None) -> None:
     """Raise `REVISION_FUTURE` or `REVISION_COMPACTED` unless `store` still has everything that existed at `at`."""
     if at is None:
         return
-    what, where = f"revision {at} is not in `{store.path}`", str(store.path)
+    what, where = f"revision {at} is not in `{shown(store.path)}`", shown(store.path)
     if at > store.revision:
         raise errors.REVISION_FUTURE.error(what, where=where, why=f"the newest revision is {store.revision}")
     if at < store.compact_revision:

@@ -56,17 +56,12 @@ class BucketFile:
 
     @contextmanager
     def downloaded(self, scratch: Path, progress: Progress) -> Iterator[Path]:
-        """A temporary copy below `scratch`. It is removed even if this process is killed, and errors name the address instead."""
+        """A temporary copy below `scratch`. It is removed even if this process is killed. Messages name it with `shown`."""
         with scratch_directory(scratch, in_clear=True) as directory:
             path = self.download(directory, progress)
             progress.finish()
-            try:
-                with known(file=self.typed, download=(str(path), self.typed)):
-                    yield path
-            except errors.BackstayError as problem:
-                for field in ("what", "where", "why"):
-                    setattr(problem, field, getattr(problem, field).replace(str(path), self.address))
-                raise
+            with known(file=self.typed, download=(str(path), self.typed)):
+                yield path
 
 
 _ELSEWHERE = "set TMPDIR to a directory with enough room for the file"

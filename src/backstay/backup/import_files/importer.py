@@ -37,6 +37,7 @@ from backstay.repository.points.writer_state import WriterMemory
 from backstay.repository.repository import Entropy, Repository, new_epoch
 from backstay.runtime.clock import Clock
 from backstay.snapshot.opened import Unpacking, open_store
+from backstay.snapshot.opened.downloads import shown
 from backstay.sources.bucket import BucketFile
 from backstay.telemetry import Progress
 
@@ -251,7 +252,7 @@ def _import(
             raise errors.SOURCE_UNSOUND.error(
                 "cannot compute etcd's checksum of the keys and values (HashKV) for the snapshot, so the file was not "
                 "imported",
-                where=str(file.path),
+                where=shown(file.path),
                 next_step=advice("run `backstay snapshot verify FILE` to see the damage, and import another snapshot"),
             )
         progress.begin("computing the file", None)

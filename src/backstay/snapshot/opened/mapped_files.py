@@ -21,6 +21,7 @@ from backstay.durable.hints import step_for
 from backstay.formats.bbolt import Buffer
 from backstay.runtime import native
 from backstay.snapshot.opened.change_detection import settled, unchanged
+from backstay.snapshot.opened.downloads import shown
 
 TRAILER_SIZE = 32
 """Bytes of the SHA-256 that `snapshot save` appends."""
@@ -119,11 +120,13 @@ class MappedFile:
         elif not _is_locked(self._descriptor):
             raise self._changed()
         if now is not None and self._pages is not None and self._pages.lacks_pages:
-            raise errors.INPUT_OUTPUT.error(f"cannot read all of `{self.path}`", where=str(self.path))
+            raise errors.INPUT_OUTPUT.error(f"cannot read all of `{shown(self.path)}`", where=shown(self.path))
         self._is_checked = True
 
     def _changed(self) -> errors.BackstayError:
-        return errors.SOURCE_CHANGED.error(f"`{self.path}` was changed while it was read", where=str(self.path))
+        return errors.SOURCE_CHANGED.error(
+            f"`{shown(self.path)}` was changed while it was read", where=shown(self.path)
+        )
 
     def close(self) -> None:
         """Unmap the file and release its lock. First calls `require_unchanged`, unless the caller has already called it."""
@@ -199,11 +202,11 @@ def _copy(source: int, target: int, size: int) -> None:
 def source_error(problem: OSError, path: Path) -> errors.BackstayError:
     """The declared error for an `OSError` that occurred while `path` was opened or read."""
     why = problem.strerror or str(problem)
-    where, step = str(problem.filename or path), step_for(problem.errno)
+    where, step = str(problem.filename or shown(path)), step_for(problem.errno)
     if problem.errno in (errno.ENOENT, errno.ENOTDIR):
         if _ADDRESS.match(str(path)):
             step = "download the file first, and specify the downloaded file"
         return errors.SOURCE_NOT_FOUND.error(f"`{path}` does not exist", where=where, next_step=step)
     if problem.errno in (errno.EACCES, errno.EPERM):
-        return errors.SOURCE_UNREADABLE.error(f"cannot read `{path}`", where=where, why=why, next_step=step)
-    return errors.INPUT_OUTPUT.error(f"cannot read `{path}`", where=where, why=why, next_step=step)
+        return errors.SOURCE_UNREADABLE.error(f"cannot read `{shown(path)}`", where=where, why=why, next_step=step)
+    return errors.INPUT_OUTPUT.error(f"cannot read `{shown(path)}`", where=where, why=why, next_step=step)

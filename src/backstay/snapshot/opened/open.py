@@ -17,6 +17,7 @@ from backstay import errors
 from backstay.errors import FormatError
 from backstay.formats import schema
 from backstay.formats.bbolt import open_database
+from backstay.snapshot.opened.downloads import shown
 from backstay.snapshot.opened.file_type import HEAD_BYTES, described, is_increment, packing
 from backstay.snapshot.opened.folder import snapshot_of
 from backstay.snapshot.opened.mapped_files import MappedFile, source_error
@@ -85,8 +86,8 @@ def open_file(path: Path, *, refuse_in_use: bool = False, unpacking: Unpacking |
             head = bytes(file.buffer[:HEAD_BYTES])
         if not file.size:
             raise errors.FORMAT_INVALID.error(
-                f"`{path}` is empty",
-                where=str(path),
+                f"`{shown(path)}` is empty",
+                where=shown(path),
                 next_step="the backup failed, or the disk was full: use the previous backup, or another copy",
             )
         try:
@@ -94,7 +95,7 @@ def open_file(path: Path, *, refuse_in_use: bool = False, unpacking: Unpacking |
         except FormatError as problem:
             if described(head, path)[0]:
                 raise _no_snapshot(path, head) from problem
-            raise FormatError(problem.what, offset=problem.offset, where=str(path), why=problem.why) from problem
+            raise FormatError(problem.what, offset=problem.offset, where=shown(path), why=problem.why) from problem
         opened.pop_all()
         return store
 
@@ -119,6 +120,6 @@ def _no_snapshot(path: Path, head: bytes) -> errors.NoSnapshot:
     what, next_step = described(head, path)
     return errors.NoSnapshot(
         f"`{path.name}` is not a snapshot: it is {what}",
-        where=str(path),
+        where=shown(path),
         next_step=next_step,
     )

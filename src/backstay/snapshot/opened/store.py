@@ -272,5 +272,5 @@ class OpenedStore(Closing):
         bucket = self.database.bucket(schema.KEY)
         if bucket is None:
             names = [bucket_name.decode("utf-8", "backslashreplace") for bucket_name in self.database.buckets()]
-            raise OtherDatabase(names[:_MOST_NAMED], where=str(self.path))
+            raise OtherDatabase(names[:_MOST_NAMED], where=shown(self.path))
         return bucket

@@ -17,6 +17,7 @@ from typing import IO, Any, BinaryIO, cast
 from backstay import errors
 from backstay.durable import scratch_place, translated
 from backstay.runtime.quick_dataclass import dataclass
+from backstay.snapshot.opened.downloads import shown
 from backstay.snapshot.opened.file_type import AGE, ARCHIVES, GPG, HEAD_BYTES, packing
 from backstay.telemetry import Progress, SilentProgress
 from backstay.text.values import size_text
@@ -89,7 +90,7 @@ def unpacked(source: BinaryIO, path: Path, unpacking: Unpacking) -> Iterator[Bin
         if packing(_peek(current), name):
             raise errors.BACKUP_UNPACKABLE.error(
                 f"the file is compressed or encrypted more than {MOST_LAYERS} times",
-                where=str(path),
+                where=shown(path),
                 next_step="unpack the file with the tools that packed it, and specify the unpacked file",
             )
         yield current
@@ -107,22 +108,22 @@ def _unwrap(kind: str, source: BinaryIO, target: _Bounded, unpacking: Unpacking,
     if kind == AGE:
         from backstay.crypto.age_gpg_decryption import open_age
 
-        open_age(source, sink, unpacking.identities(), str(path))
+        open_age(source, sink, unpacking.identities(), shown(path))
         return
     if kind == GPG:
         from backstay.crypto.age_gpg_decryption import open_gpg
 
-        open_gpg(source, sink, unpacking.environment, str(path))
+        open_gpg(source, sink, unpacking.environment, shown(path))
         return
     from backstay.snapshot.opened import compression, zip_tar
 
     pieces = zip_tar.snapshot_pieces if kind in ARCHIVES else compression.pieces
     try:
-        for piece in pieces(kind, source, str(path)):
+        for piece in pieces(kind, source, shown(path)):
             target.write(piece)
     except compression.DAMAGE as problem:
         raise errors.BACKUP_UNPACKABLE.error(
-            f"the file cannot be unpacked as {kind}", where=str(path), why=str(problem)
+            f"the file cannot be unpacked as {kind}", where=shown(path), why=str(problem)
         ) from problem
 
 
@@ -144,7 +145,7 @@ class _Room:
         if self._left < 0:
             raise errors.BACKUP_UNPACKABLE.error(
                 f"the unpacked file would be larger than {size_text(self._unpacking.largest_bytes)}",
-                where=str(self._path),
+                where=shown(self._path),
                 next_step="if the snapshot is really so large, unpack it yourself, and specify the unpacked file",
             )
         self._unchecked += size
@@ -156,7 +157,7 @@ class _Room:
             kept = min(KEPT_FREE_BYTES, found.total // 10)
             if found.total and found.free < kept:
                 raise errors.TARGET_FULL.error(
-                    f"unpacking `{self._path}` would fill the disk",
+                    f"unpacking `{shown(self._path)}` would fill the disk",
                     where=str(self.scratch),
                     why=f"{size_text(found.free)} are free, and {size_text(kept)} must stay free",
                     next_step=_ELSEWHERE,

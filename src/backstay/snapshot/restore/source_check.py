@@ -25,6 +25,7 @@ from backstay.snapshot.contents import Contents
 from backstay.snapshot.hash import BackgroundDigest
 from backstay.snapshot.inspect import Trailer, inspect
 from backstay.snapshot.opened import OpenedStore, Unpacking, open_store
+from backstay.snapshot.opened.downloads import shown
 from backstay.snapshot.opened.file_type import is_unfinished, last_resort, other_copy
 from backstay.snapshot.verify import Level, judge
 from backstay.telemetry import Progress
@@ -91,16 +92,16 @@ def _missing_trailer(path: Path, missing_bytes: int) -> errors.BackstayError:
     if missing_bytes:
         return errors.TRAILER_MISSING.error(
             what,
-            where=str(path),
+            where=shown(path),
             why=f"{missing_bytes} bytes are missing at the end: the file is incomplete",
             next_step="copy the file again, or use another backup",
         )
     directory = data_directory_of(path)
     if directory is None:
-        return errors.TRAILER_MISSING.error(what, where=str(path))
+        return errors.TRAILER_MISSING.error(what, where=shown(path))
     return errors.TRAILER_MISSING.error(
         what,
-        where=str(path),
+        where=shown(path),
         why=f"this is the database inside the data directory `{directory}`; the newest writes may be only in the log there",
         next_step=f"restore the whole directory: specify `{directory}` instead; or add --skip-hash-check to restore the database "
         "without its log",
@@ -225,7 +226,7 @@ def _wrong_trailer(store: OpenedStore, digest: bytes) -> errors.BackstayError:
     expected, found = list(store.trailer or b""), list(digest)
     # Decimal numbers in brackets, as in the message of etcd's tools.
     what = f"expected sha256 {expected}, got {found}".replace(", ", " ").replace("] got", "], got")
-    return errors.TRAILER_MISMATCH.error(what, where=str(store.path))
+    return errors.TRAILER_MISMATCH.error(what, where=shown(store.path))
 
 
 def _refuse_damaged(path: Path, found: Iterable[Finding]) -> None:
@@ -236,7 +237,7 @@ def _refuse_damaged(path: Path, found: Iterable[Finding]) -> None:
     more = f"\nand {len(damage) - _MAX_LISTED} more" if len(damage) > _MAX_LISTED else ""
     raise errors.SNAPSHOT_INVALID.error(
         "the source is damaged, so it was not restored",
-        where=str(path),
+        where=shown(path),
         why=listed + more,
         next_step=f"`{suggest(OWN, 'backstay snapshot verify {}', path)}` lists all damage; "
         + (other_copy(path.name) if is_unfinished(path.name) else damage[0].remedy)

@@ -67,7 +67,7 @@ def open_damaged(path: Path, unpacking: Unpacking) -> Iterator[DamagedStore]:
             what, next_step = described(head, path)
             raise errors.NoSnapshot(
                 f"`{path.name}` contains no part of a database" + (f": it is {what}" if what else ""),
-                where=str(path),
+                where=shown(path),
                 why=problem.why or problem.what,
                 next_step=next_step,
             ) from problem

@@ -15,6 +15,7 @@ from backstay.cli.output.reporter import Reporting
 from backstay.errors.suggest import OWN, suggest
 from backstay.snapshot.inspect import inspect
 from backstay.snapshot.opened import Unpacking, open_store, refuse_living
+from backstay.snapshot.opened.downloads import shown
 from backstay.snapshot.opened.file_type import last_resort, other_copy
 from backstay.snapshot.status import DIALECTS, NEWEST, Dialect, Status, damage_of, doubts_about, status_of
 
@@ -66,7 +67,7 @@ def status(*, file: Path, release: str, unpacking: Unpacking, output: EtcdFormat
             lines.append(f"... and {len(damage) - _SHOWN} more")
         raise errors.SNAPSHOT_INVALID.error(
             f"snapshot file integrity check failed. {len(damage)} errors found.",
-            where=str(file),
+            where=shown(file),
             why="\n".join(lines),
             next_step=f"run `{suggest(OWN, 'backstay snapshot verify {}', file)}` for all findings, and {other_copy(file.name)}; "
             + last_resort(file),
