@@ -14,13 +14,14 @@ from backstay import errors
 from backstay.agent.alert_delivery import send
 from backstay.agent.alert_formats import Message
 from backstay.agent.alert_receivers import read_receiver
-from backstay.agent.alerts import BACKUPS, CHECKS, REMIND_AFTER, Alarm, Trouble
+from backstay.agent.alerts import BACKUPS, CHECKS, REMIND_AFTER, Alarm
+from backstay.agent.problems import Problem, Trouble
 from backstay.durable import LocalDisk
 from backstay.runtime.clock import SystemClock
 from tests.support import peers
 from tests.support.alert_servers import SENDER, Alertmanager, Postfix
 
-FAILS = Trouble(("far storage-unreachable",), ("far: it is down",))
+FAILS = Trouble.of([Problem(copy="far", code="storage-unreachable", evidence="it is down")])
 
 
 def test_postfix_takes_a_complete_mail_from_the_sender_that_it_knows_and_a_refusal_is_reported() -> None:

@@ -3,6 +3,7 @@
     scheduler    makes backups when they are due
     own_maintenance  lets the same host drill and delete, without an identity
     alerts       tells people when that fails: `troubles` finds what to tell, `alert_delivery` sends it
+    problems     what a run has met, as values
     maintainer   verifies them, merges runs, and deletes old points
     status       compares the result with the promise
     destination  the interface of one place for copies; `repository_destination` and `plain_destination` implement it

@@ -14,15 +14,17 @@ import hashlib
 import json
 import logging
 import socket
-from collections.abc import Collection, Iterable, Mapping
-from dataclasses import field, replace
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from dataclasses import asdict, field, replace
 from datetime import datetime, timedelta
 from pathlib import Path
+from typing import Any
 
 from backstay import errors
 from backstay.agent.alert_delivery import send
 from backstay.agent.alert_formats import Message
 from backstay.agent.alert_receivers import Receiver, Service
+from backstay.agent.problems import Problem, Trouble
 from backstay.durable import Disk, rewrite
 from backstay.errors.suggest import OWN, suggest
 from backstay.runtime.quick_dataclass import dataclass
@@ -32,33 +34,6 @@ REMIND_AFTER = timedelta(days=1)
 _REPEAT_TO_ALERTMANAGER = timedelta(minutes=1)
 """Alertmanager forgets its alerts when it restarts. It expects repetitions, and does not pass them on."""
 FILE_PREFIX = "alert-"
-
-
-@dataclass(frozen=True, slots=True)
-class Trouble:
-    """What has failed: `codes` show whether it is the same as before, and `lines` has a text for each. Both may be empty.
-
-    The code of a problem of one copy begins with the name of the copy. Nothing is known about the copies in `unchecked`.
-    """
-
-    codes: tuple[str, ...] = ()
-    lines: tuple[str, ...] = ()
-    unchecked: tuple[str, ...] = ()
-
-    @classmethod
-    def of(cls, problems: Iterable[tuple[str, str]], unchecked: Iterable[str] = ()) -> Trouble:
-        """The trouble with these codes and texts. Texts with the same code are joined."""
-        texts: dict[str, list[str]] = {}
-        for code, line in problems:
-            texts.setdefault(code, []).append(line)
-        codes = tuple(sorted(texts))
-        return cls(codes, tuple("\n".join(texts[code]) for code in codes), tuple(unchecked))
-
-    def after(self, before: Trouble) -> Trouble:
-        """This trouble, and the earlier problems of the copies that nobody has checked since."""
-        earlier = zip(before.codes, before.lines, strict=False)
-        lasting = [(code, line) for code, line in earlier if " " in code and code.split()[0] in self.unchecked]
-        return Trouble.of((*zip(self.codes, self.lines, strict=True), *lasting))
 
 
 @dataclass(frozen=True, slots=True)
@@ -143,15 +118,6 @@ TOPICS = tuple(_FILES)
 
 
 @dataclass(frozen=True, slots=True)
-class OpenTrouble:
-    """One problem: the `code` of an error or a finding. `copy` is empty if it concerns all copies."""
-
-    copy: str
-    code: str
-    text: str
-
-
-@dataclass(frozen=True, slots=True)
 class LastAlert:
     """The codes in the last message, and its time. The `present` trouble began at `since`, and was last `checked` then."""
 
@@ -185,7 +151,7 @@ def due_message(
         return None
     look = suggest(OWN, "backstay status --cluster {}", cluster)
     where = f"Still on {socket.gethostname()}:" if is_known else f"On {socket.gethostname()}:"
-    text = "\n".join([where, *trouble.lines, "", f"The state of all repositories: {look}", ""])
+    text = "\n".join([where, *map(str, trouble.problems), "", f"The state of all repositories: {look}", ""])
     return Message(cluster=cluster, state="failing", subject=topic.failing.format(cluster), text=text, name=topic.name)
 
 
@@ -201,15 +167,9 @@ def further_alert_file(state: Path, cluster: str, topic: Topic, receiver: Receiv
     return usual.parent / "receivers" / digest[:16] / usual.name
 
 
-def open_troubles(state: Path, cluster: str, topics: Iterable[Topic]) -> list[OpenTrouble]:
-    """The troubles of a cluster that have begun on this host, and not ended."""
-    troubles = []
-    for topic in topics:
-        present = read_alert(alert_file(state, cluster, topic)).present
-        for key, text in zip(present.codes, present.lines, strict=True):
-            copy, _, code = key.rpartition(" ")
-            troubles.append(OpenTrouble(copy=copy, code=code, text=text))
-    return troubles
+def open_problems(state: Path, cluster: str, topics: Iterable[Topic]) -> list[Problem]:
+    """The problems of a cluster that have begun on this host, and not ended."""
+    return [problem for topic in topics for problem in read_alert(alert_file(state, cluster, topic)).present.problems]
 
 
 def sent_alerts(state: Path, cluster: str) -> list[str]:
@@ -298,7 +258,7 @@ class Alarm:
         value = {
             "codes": state.codes,
             "sent_elsewhere": state.is_sent_elsewhere,
-            "present": dict(zip(state.present.codes, state.present.lines, strict=True)),
+            "problems": [asdict(problem) for problem in state.present.problems],
             **{name: time.isoformat() for name, time in times.items() if time is not None},
         }
         rewrite(self._disk, self._file, json.dumps(value).encode(), mode=0o600)
@@ -309,17 +269,24 @@ def read_alert(file: Path) -> LastAlert:
     try:
         stored = json.loads(file.read_bytes())
         codes = tuple(map(str, stored["codes"]))
-        present = stored.get("present", dict.fromkeys(codes, "The failure that the last message reported continues."))
+        problems = [Problem(**fields) for fields in stored["problems"]] if "problems" in stored else _released(stored)
         time, since, checked = (
             datetime.fromisoformat(stored[name]) if name in stored else None for name in ("time", "since", "checked")
         )
         return LastAlert(
             codes=codes,
             time=time,
-            present=Trouble.of((code, str(line)) for code, line in present.items()),
+            present=Trouble.of(problems),
             since=since,
             checked=checked,
             is_sent_elsewhere=bool(stored.get("sent_elsewhere")),
         )
     except (OSError, ValueError, TypeError, KeyError, AttributeError):
         return LastAlert()
+
+
+def _released(stored: Mapping[str, Any]) -> Iterator[Problem]:
+    """The problems in a file of backstay 0.4.0 or older, which has only their keys and finished texts."""
+    for key in stored.get("present", stored["codes"]):
+        copy, _, code = key.rpartition(" ")
+        yield Problem(copy=copy, code=code, evidence=f"an earlier run has reported `{code}`")

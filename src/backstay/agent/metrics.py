@@ -10,9 +10,9 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass
 from datetime import datetime
 
-from backstay.agent.alerts import OpenTrouble
 from backstay.agent.journal import RunMemory
 from backstay.agent.objectives import Promised
+from backstay.agent.problems import Problem
 from backstay.agent.scheduler import plans_of
 from backstay.agent.status import is_current
 from backstay.backup.archive.status_files import ArchiveReport
@@ -192,7 +192,7 @@ def samples(
         yield Sample(MAINTAINED, cluster, memory.maintained.timestamp())
 
 
-def trouble_samples(cluster: str, troubles: Iterable[OpenTrouble]) -> list[Sample]:
+def trouble_samples(cluster: str, troubles: Iterable[Problem]) -> list[Sample]:
     """One sample for each trouble, even if several topics have it."""
     return list(dict.fromkeys(Sample(TROUBLE, (cluster, trouble.copy, trouble.code), 1.0) for trouble in troubles))
 

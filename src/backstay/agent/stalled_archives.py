@@ -8,7 +8,7 @@ from functools import partial
 from pathlib import Path
 
 from backstay import errors
-from backstay.agent.alerts import Trouble
+from backstay.agent.problems import Problem, Trouble
 from backstay.agent.repository_destination import RepositoryCopy
 from backstay.agent.status import ARCHIVE_BEHIND, ARCHIVE_PAUSE
 from backstay.backup.archive.status_files import present_problems, read_reports
@@ -22,7 +22,7 @@ def stalled_archives(state: Path, cluster: str, copies: Sequence[RepositoryCopy]
     """
     reports = read_reports(state, cluster)
     failing = present_problems(state, cluster, now)
-    found = list[tuple[str, str]]()
+    found = list[Problem]()
     unchecked = list(failing)  # an archive that is running sends its own alerts
     for copy in copies:
         until = reports[copy.name].until if copy.name in reports else None
@@ -35,8 +35,7 @@ def stalled_archives(state: Path, cluster: str, copies: Sequence[RepositoryCopy]
             since = (
                 "no change was ever archived" if end is None else f"the last change is from {end:%Y-%m-%d %H:%M} UTC"
             )
-            finding = ARCHIVE_BEHIND.at(copy.name, since)
-            found.append((f"{copy.name} {finding.code}", f"{copy.name}: {since}\nNext: {finding.remedy}"))
+            found.append(Problem.of_finding(ARCHIVE_BEHIND.at(copy.name, since), copy.name))
     return Trouble.of(found, unchecked)
 
 

@@ -6,6 +6,7 @@ The functions `of_...` find the troubles of one topic of `alerts` in the report 
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator
+from dataclasses import replace
 from pathlib import Path
 
 from backstay import errors
@@ -17,12 +18,12 @@ from backstay.agent.alerts import (
     MAINTENANCE,
     PROMISES,
     RETENTION,
-    Trouble,
-    open_troubles,
+    open_problems,
 )
 from backstay.agent.destination import POINTS_DISPUTED, POINTS_VANISHED
 from backstay.agent.maintainer import MaintenanceReport
 from backstay.agent.objectives import Promised
+from backstay.agent.problems import Problem, Trouble
 from backstay.agent.scheduled_retention import RETENTION_WAITS
 from backstay.agent.scheduler import AgentReport, CopyOutcome
 from backstay.agent.status import HOST_SILENT, REVOKE_SILENT, RTO_BREACHED, RUN_KILLED, TROUBLE_OPEN, UNIT_FAILED
@@ -36,7 +37,7 @@ from backstay.repository.retention.break_holds import HISTORY_BREAK
 from backstay.retention.object_lock import NOT_LOCKED
 from backstay.text.values import span_text
 
-Problems = Iterator[tuple[str, str]]
+Problems = Iterator[Problem]
 _OF_RETENTION = frozenset(kind.code for kind in (RETENTION_WAITS, POINTS_DISPUTED, POINTS_VANISHED))
 _OF_PROMISES = frozenset((SLOT_MISSING.code, NOT_LOCKED.code, STORE_EXPIRES_OBJECTS.code, *LACKS))
 """Warnings about a backup that exists, but lacks something."""
@@ -49,7 +50,8 @@ def of_backups(report: AgentReport) -> Trouble | None:
 
     def problems() -> Problems:
         if report.source_failure is not None:
-            yield report.source_failure.kind.code, f"etcd could not be read: {report.source_failure}"
+            problem = Problem.of_error(report.source_failure)
+            yield replace(problem, evidence=f"etcd could not be read: {problem.evidence}")
         for outcome in report.outcomes:
             yield from _error_problems(outcome.name, outcome.failure)
             yield from _finding_problems(outcome.name, _errors(outcome.stored.findings if outcome.stored else ()))
@@ -133,33 +135,39 @@ def of_maintenance(report: MaintenanceReport) -> Trouble:
 
 def of_error(problem: errors.BackstayError) -> Trouble:
     """The trouble of a run that `problem` has ended."""
-    return Trouble((problem.kind.code,), (f"{problem}\nNext: {problem.next_step}",))
+    return Trouble.of([Problem.of_error(problem)])
 
 
 def of_failed_run(finding: Finding, copies: Iterable[str]) -> Trouble:
     """The trouble of a run that could not report anything about the `copies`."""
-    return Trouble.of([(finding.code, f"{finding.evidence}\nNext: {finding.remedy}")], copies)
+    return Trouble.of([Problem(code=finding.code, evidence=finding.evidence, remedy=finding.remedy)], copies)
+
+
+def of_interruption(copies: Iterable[str]) -> Trouble:
+    """The trouble of a run that has ended during its maintenance."""
+    evidence = "the run ended during its drill or while it deleted old backups"
+    return Trouble.of([Problem(code=INTERRUPTED, evidence=evidence, remedy=RUN_KILLED.remedy)], copies)
 
 
 def of_silent_hosts(heartbeats: Iterable[Heartbeat]) -> Trouble:
     """The trouble with the hosts that have sent no heartbeat after these."""
 
-    def problem(last: Heartbeat) -> tuple[str, str]:
-        remedy = advice(REVOKE_SILENT, last.host)
-        return HOST_SILENT.code, f"{last.host} has not run since {last.time:%Y-%m-%d %H:%M} UTC\nNext: {remedy}"
+    def problem(last: Heartbeat) -> Problem:
+        evidence = f"{last.host} has not run since {last.time:%Y-%m-%d %H:%M} UTC"
+        return Problem(code=HOST_SILENT.code, evidence=evidence, remedy=advice(REVOKE_SILENT, last.host))
 
     return Trouble.of(map(problem, heartbeats))
 
 
 def troubled_copies(state: Path, cluster: str, copies: Collection[str]) -> Collection[str]:
     """The copies with a trouble whose end this host learns only from a backup of its own."""
-    names = {own.copy for own in open_troubles(state, cluster, (BACKUPS, BREAKS, CHECKS, PROMISES, RETENTION))}
+    names = {own.copy for own in open_problems(state, cluster, (BACKUPS, BREAKS, CHECKS, PROMISES, RETENTION))}
     return copies if "" in names else names
 
 
 def copies_to_recheck(state: Path, cluster: str) -> frozenset[str]:
     """The copies that are checked after each backup, so that the end of their trouble is noticed soon."""
-    return frozenset(trouble.copy for trouble in open_troubles(state, cluster, (CHECKS, PROMISES, RETENTION)))
+    return frozenset(trouble.copy for trouble in open_problems(state, cluster, (CHECKS, PROMISES, RETENTION)))
 
 
 def status_findings(state: Path, cluster: str) -> list[Finding]:
@@ -169,14 +177,14 @@ def status_findings(state: Path, cluster: str) -> list[Finding]:
     troubles = [
         *(
             own
-            for own in open_troubles(state, cluster, (PROMISES, RETENTION, HOSTS))
+            for own in open_problems(state, cluster, (PROMISES, RETENTION, HOSTS))
             if own.code not in found_by_status
         ),
-        *(own for own in open_troubles(state, cluster, (CHECKS, MAINTENANCE)) if own.code in errors.catalogue()),
-        *(own for own in open_troubles(state, cluster, (BACKUPS, MAINTENANCE)) if own.code in of_runs),
+        *(own for own in open_problems(state, cluster, (CHECKS, MAINTENANCE)) if own.code in errors.catalogue()),
+        *(own for own in open_problems(state, cluster, (BACKUPS, MAINTENANCE)) if own.code in of_runs),
     ]
     return [
-        TROUBLE_OPEN.at(own.copy or cluster, own.text.partition("\n")[0].removeprefix(f"{own.copy}: "))
+        TROUBLE_OPEN.at(own.copy or cluster, own.evidence, remedy=own.remedy)
         for own in troubles
         if not _is_damage(own.code)
     ]
@@ -197,13 +205,11 @@ def _of_copies(
 
 def _error_problems(copy: str, problem: errors.BackstayError | None) -> Problems:
     if problem is not None:
-        # A storage that is down refuses one connection and lets the next one wait. That is one trouble.
-        kind = errors.STORAGE_UNREACHABLE if problem.kind is errors.COPY_LATE else problem.kind
-        yield f"{copy} {kind.code}", f"{copy}: {problem}\nNext: {problem.next_step}"
+        yield Problem.of_error(problem, copy)
 
 
 def _finding_problems(copy: str, findings: Iterable[Finding]) -> Problems:
-    return ((f"{copy} {finding.code}", f"{copy}: {finding}\nNext: {finding.remedy}") for finding in findings)
+    return (Problem.of_finding(finding, copy) for finding in findings)
 
 
 def _errors(findings: Iterable[Finding]) -> Iterator[Finding]:

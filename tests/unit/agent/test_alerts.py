@@ -20,12 +20,13 @@ from backstay.agent import alert_delivery
 from backstay.agent.alert_delivery import send
 from backstay.agent.alert_formats import Message, chat_body, hook_request
 from backstay.agent.alert_receivers import Receiver, Service, meant_receiver, read_receiver
-from backstay.agent.alerts import CHECKS, REMIND_AFTER, STALLED_ARCHIVE, Alarm, LastAlert, Topic, Trouble, due_message
+from backstay.agent.alerts import CHECKS, REMIND_AFTER, STALLED_ARCHIVE, Alarm, LastAlert, Topic, due_message
+from backstay.agent.problems import Problem, Trouble
 from backstay.durable import LocalDisk
 from backstay.errors import BackstayError
 
 NOW = datetime(2026, 12, 24, 18, 30, tzinfo=UTC)
-FAILS = Trouble(("far storage-unreachable",), ("far: it is down",))
+FAILS = Trouble.of([Problem(copy="far", code="storage-unreachable", evidence="it is down")])
 MESSAGE = Message("shop", "failing", "Backups of shop fail", "far: it is down\n")
 
 

@@ -30,13 +30,13 @@ from backstay.agent.alerts import (
     STALLED_ARCHIVE,
     Alarm,
     Topic,
-    Trouble,
     alert_file,
     further_alert_file,
     has_trouble,
 )
 from backstay.agent.maintainer import MaintenanceReport
 from backstay.agent.objectives import Promised
+from backstay.agent.problems import Trouble
 from backstay.agent.scheduler import AgentReport
 from backstay.agent.status import RUN_KILLED, UNIT_FAILED
 from backstay.backup.archive.status_files import present_problems
@@ -51,7 +51,6 @@ from backstay.runtime.workers import unexpected
 from backstay.text.encoding import decode_text
 from backstay.text.values import span_text
 
-_INTERRUPTED = f"the run ended during its drill or while it deleted old backups\nNext: {RUN_KILLED.remedy}"
 _STRING_OR_COMMENT = r""""(?:[^"\\\n]|\\.)*"|'[^'\n]*'|#.*"""
 _HOST_SETTING = re.compile(
     rf"^\s*(alert|state_dir)\s*=[ \t]*(\[(?:{_STRING_OR_COMMENT}|[\s,])*|[^\r\n]*)", re.MULTILINE
@@ -203,10 +202,7 @@ class Alerts:
         """Note a trouble that the next run tells, unless this one lives to call `tell_results`."""
         for alarm in self._alarms(CHECKS).values():
             self._is_expecting = True
-            alarm.note(
-                Trouble(codes=(troubles.INTERRUPTED,), lines=(_INTERRUPTED,), unchecked=report.copies),
-                SystemClock().now(),
-            )
+            alarm.note(troubles.of_interruption(report.copies), SystemClock().now())
 
     def tell_results(self, report: AgentReport | MaintenanceReport, promised: Promised) -> None:
         """Tell how verification and maintenance have ended. Healthchecks also gets a message after each good backup."""

@@ -11,8 +11,9 @@ from functools import partial
 from pathlib import Path
 
 from backstay import errors
-from backstay.agent.alerts import Trouble
+from backstay.agent.problems import Problem, Trouble
 from backstay.agent.repository_destination import RepositoryCopy
+from backstay.agent.status import ARCHIVE_FAILING
 from backstay.backup.archive.follower import FollowerStatus, Pace
 from backstay.backup.archive.service import ArchiveJob, keep_archive
 from backstay.backup.archive.status_files import ArchiveReport, put_report, read_reports, resent_text
@@ -143,9 +144,11 @@ def _trouble_of(archives: Sequence[_Reports], before: float) -> Trouble | None:
     """The problems that began `before` that time. None if there are none, but not every archive is known to work."""
     failing = [reports for reports in archives if reports.failing_since <= before]
     found = [
-        (
-            f"{reports.copy} archive-failing",
-            f"the archive in {reports.copy} fails: {problem}\nNext: {problem.next_step}",
+        Problem(
+            copy=reports.copy,
+            code=ARCHIVE_FAILING.code,
+            evidence=f"the archive fails: {problem}",
+            remedy=problem.next_step,
         )
         for reports in failing
         if (problem := reports.problem) is not None

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from backstay import errors
-from backstay.agent.alerts import MAINTENANCE, TOPICS, open_troubles, sent_alerts
+from backstay.agent.alerts import MAINTENANCE, TOPICS, open_problems, sent_alerts
 from backstay.agent.journal import RunJournal, RunMemory
 from backstay.agent.maintainer import MaintenanceReport, maintain, wants_rebuild
 from backstay.agent.metrics import AGENT, LAST_SUCCESS, MAINTAINER, exposition, samples, trouble_samples
@@ -320,7 +320,7 @@ class SingleRun:
         archives = read_reports(state, name) if role == AGENT else {}
         measured = list(samples(self._promise, storages, memory, self._call.now(), role, archives))
         topics = [topic for topic in TOPICS if (topic is MAINTENANCE) == (role == MAINTAINER)]
-        measured += trouble_samples(name, open_troubles(state, name, topics))
+        measured += trouble_samples(name, open_problems(state, name, topics))
         if (file := self._options.metrics_file) is not None:
             # A maintainer leaves out the metrics that the agent writes too: the agent runs more often, so its numbers are newer.
             left_out = series_beside(file) if role == MAINTAINER else frozenset()

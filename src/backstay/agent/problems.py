@@ -1,0 +1,63 @@
+"""The problems that a run has met, as values. Alerts write them as text, and `status` shows those that only this host knows."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from backstay import errors
+from backstay.errors.findings import Finding
+from backstay.runtime.quick_dataclass import dataclass
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Problem:
+    """`code` is that of an error or a finding. `copy` is empty if the problem concerns all copies."""
+
+    code: str
+    evidence: str
+    remedy: str = ""
+    copy: str = ""
+
+    @classmethod
+    def of_error(cls, error: errors.BackstayError, copy: str = "") -> Problem:
+        """The problem that `error` describes."""
+        # A storage that is down refuses one connection and lets the next one wait. That is one problem.
+        kind = errors.STORAGE_UNREACHABLE if error.kind is errors.COPY_LATE else error.kind
+        return cls(copy=copy, code=kind.code, evidence=str(error), remedy=error.next_step)
+
+    @classmethod
+    def of_finding(cls, finding: Finding, copy: str = "") -> Problem:
+        """The problem that `finding` describes."""
+        evidence = finding.evidence if finding.subject == copy else finding.sentence
+        return cls(copy=copy, code=finding.code, evidence=evidence, remedy=finding.remedy)
+
+    @property
+    def key(self) -> str:
+        """Identifies the problem from one run to the next, and between hosts."""
+        return f"{self.copy} {self.code}" if self.copy else self.code
+
+    def __str__(self) -> str:
+        text = f"{self.copy}: {self.evidence}" if self.copy else self.evidence
+        return f"{text} [{self.code}]" + (f"\nNext: {self.remedy}" if self.remedy else "")
+
+
+@dataclass(frozen=True, slots=True)
+class Trouble:
+    """The problems of one topic; none if all is well. Nothing is known about the copies in `unchecked`."""
+
+    problems: tuple[Problem, ...] = ()
+    unchecked: tuple[str, ...] = ()
+
+    @classmethod
+    def of(cls, problems: Iterable[Problem], unchecked: Iterable[str] = ()) -> Trouble:
+        """The trouble with these problems, sorted by their keys."""
+        return cls(tuple(sorted(dict.fromkeys(problems), key=lambda problem: problem.key)), tuple(unchecked))
+
+    @property
+    def codes(self) -> tuple[str, ...]:
+        """The keys of the problems, which show whether the trouble is the same as before."""
+        return tuple(dict.fromkeys(problem.key for problem in self.problems))
+
+    def after(self, before: Trouble) -> Trouble:
+        """This trouble, and the earlier problems of the copies that nobody has checked since."""
+        return Trouble.of((*self.problems, *(problem for problem in before.problems if problem.copy in self.unchecked)))
