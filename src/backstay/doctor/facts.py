@@ -14,7 +14,6 @@ from typing import NamedTuple
 
 from backstay import errors
 from backstay.cluster.certificates.inspect import CertificateFile
-from backstay.doctor.logs import Log
 from backstay.errors import BackstayError
 from backstay.errors.findings import Finding, Severity, worst
 from backstay.errors.unknown import Maybe, Unknown, known
@@ -27,6 +26,7 @@ from backstay.history.last_backups import LastBackup
 from backstay.host import ClockState, Connection, DiskSpace, Listener, LockHolder, Process, UnitState
 from backstay.host.discovery import EtcdHost, Installation, InstallationKind, KubernetesServer
 from backstay.host.images import ImageState
+from backstay.host.logs import Log
 from backstay.host.member.kubelet import ClientCertificate
 from backstay.host.service_commands import ServiceManager
 from backstay.host.silent_mounts import Mount

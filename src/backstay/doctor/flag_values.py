@@ -8,7 +8,8 @@ from itertools import combinations
 from typing import NamedTuple
 
 from backstay.doctor.flag_table import CIPHER_SUITES, NUMBERS
-from backstay.doctor.urls import (
+from backstay.host.discovery import Installation, etcd_flags
+from backstay.host.discovery.urls import (
     ADVERTISED,
     DEFAULT_PEER_URL,
     EVERYWHERE,
@@ -21,7 +22,6 @@ from backstay.doctor.urls import (
     urls_of,
     with_host,
 )
-from backstay.host.discovery import Installation, etcd_flags
 from backstay.https.loopback import is_loopback
 
 OF_SYSTEMD = re.compile(r"[A-Z]\w+=")

@@ -13,10 +13,10 @@ from backstay.doctor.facts import Answer, Facts, Part, Peer, RestoreSource, Stor
 from backstay.doctor.repairs.steps import Move, Repair
 from backstay.doctor.rule import Advice, Decision
 from backstay.doctor.service import doctor_on, etcd_log, restart_steps
-from backstay.doctor.urls import ADVERTISED, DEFAULT_PEER_URL, host_of, initial_cluster, urls_of
 from backstay.errors.suggest import OWN, Command, advice, fragment, on_host, options, suggest
 from backstay.errors.unknown import Unknown
 from backstay.host.discovery import InstallationKind
+from backstay.host.discovery.urls import ADVERTISED, DEFAULT_PEER_URL, host_of, initial_cluster, urls_of
 from backstay.recover.bootstrap.old_cluster import FIRST_REVISION
 from backstay.recover.bootstrap.survivors import IN_USE, Survivor, best
 from backstay.recover.distributions import distribution_of, stop_command

@@ -7,7 +7,6 @@ from collections.abc import Callable
 from pathlib import Path
 
 from backstay.doctor.facts import Facts
-from backstay.doctor.logs import Log
 from backstay.doctor.repairs.settings import Changes, Draft
 from backstay.doctor.repairs.steps import Repair, RestartContainer, RestartPod, RestartUnit, Step, WriteFile
 from backstay.doctor.rule import Advice, Decision
@@ -29,6 +28,7 @@ from backstay.host import UnitState
 from backstay.host.bootstrap_guard_manifest import EXISTING, STATE
 from backstay.host.control_plane import ETCD, KUBELET
 from backstay.host.discovery import Installation, InstallationKind
+from backstay.host.logs import Log
 from backstay.host.member.find import data_directories_of
 from backstay.host.service_commands import ServiceManager, control, restart_changed, show_log
 

@@ -13,13 +13,13 @@ from dataclasses import dataclass
 from functools import cache
 
 from backstay.doctor.facts import Facts, StoredFacts
-from backstay.doctor.logs import BEGINS, Log, message_of
 from backstay.doctor.subjects import data, disk, kubelet, members, network, process, releases, settings, tls
 from backstay.errors.findings import Finding, FindingKind, Severity, declare
 from backstay.errors.suggest import advice
 from backstay.formats.data_directory import DIRECTORY_PROXY
 from backstay.formats.startup_check import DATABASE_BEHIND_SNAPSHOT
 from backstay.formats.wal.reader import LOG_DAMAGED
+from backstay.host.logs import BEGINS, Log, message_of
 from backstay.host.silent_mounts import WITH_SERVER
 
 SERVER_REFUSES = declare(

@@ -10,14 +10,14 @@ from typing import Any
 
 from backstay.cluster.certificates.inspect import CertificateFile
 from backstay.doctor.facts import Answer, ApiServerFacts, Facts, LiveFacts, Peer, PrivatePath
-from backstay.doctor.logs import Log, parse_log
-from backstay.doctor.urls import host_of
 from backstay.errors.unknown import Unknown
 from backstay.etcd.connection_options import Credentials, Endpoint
 from backstay.etcd.health import EndpointHealth
 from backstay.etcd.messages.results import HashKV, Header, Member, MemberStatus
 from backstay.host import ClockState, Connection, DiskSpace, Listener, Process
 from backstay.host.discovery import Discovery, Installation, InstallationKind
+from backstay.host.discovery.urls import host_of
+from backstay.host.logs import Log, parse_log
 from backstay.restore.backup_files import BackupFacts, BackupFile
 from backstay.text.values import ClusterId, MemberId, Revision
 

@@ -13,10 +13,10 @@ from backstay import errors
 from backstay.doctor import checks, signatures
 from backstay.doctor.diagnosis import Diagnosis, diagnose, run_checks
 from backstay.doctor.facts import Facts, StoredFacts
-from backstay.doctor.logs import parse_log
 from backstay.etcd.connection_options import Endpoint
 from backstay.etcd.health import EndpointHealth
 from backstay.host.discovery import InstallationKind
+from backstay.host.logs import parse_log
 from backstay.text.values import MemberId
 from tests.support.doctor_k3s import server
 from tests.support.doctor_triggers import DAMAGE, down, own_files

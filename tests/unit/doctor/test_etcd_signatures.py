@@ -12,10 +12,10 @@ from backstay import errors
 from backstay.cli.commands.explain.etcd_messages import find_message
 from backstay.doctor import signatures
 from backstay.doctor.facts import Facts, StoredFacts
-from backstay.doctor.logs import parse_log
 from backstay.doctor.subjects.last_words import etcd_log
 from backstay.host import Listener, LockHolder, Process
 from backstay.host.journald import without_origin
+from backstay.host.logs import parse_log
 from tests.unit.doctor.healthy import FACTS, facts, log_of
 
 WRITTEN = Path(__file__).parents[2] / "data" / "etcd_refusals.tsv"

@@ -11,10 +11,10 @@ import trustme
 
 from backstay.cluster.certificates.inspect import CertificatePaths, read
 from backstay.doctor.facts import Facts
-from backstay.doctor.logs import parse_log
 from backstay.doctor.probes import disks, machine
 from backstay.host import LocalHost
 from backstay.host.discovery import InstallationKind, discover
+from backstay.host.logs import parse_log
 from backstay.runtime.clock import SystemClock
 from tests.support.doctor_triggers import own_files
 from tests.support.doctor_units import host, repaired, said

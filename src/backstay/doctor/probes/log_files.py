@@ -8,10 +8,10 @@ all                         the file that --log-outputs or StandardOutput= names
 from __future__ import annotations
 
 from backstay.doctor.facts import Facts
-from backstay.doctor.logs import Log, parse_log
 from backstay.doctor.probes.deadline import Probe, Probes
 from backstay.host import Host
 from backstay.host.discovery import Installation
+from backstay.host.logs import Log, parse_log
 from backstay.host.member.find import Members
 from backstay.host.member.static_pod import ETCD_LOGS, POD_LOGS
 from backstay.host.service_commands import show_log

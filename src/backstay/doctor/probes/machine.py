@@ -15,7 +15,6 @@ from backstay.cluster.etcd_binary import find_etcd
 from backstay.doctor.facts import ApiServerFacts, Facts
 from backstay.doctor.probes import log_files
 from backstay.doctor.repairs import journal as repair_journal
-from backstay.doctor.urls import ADVERTISED, host_of, listening, port_of, urls_of
 from backstay.durable import LocalDisk
 from backstay.errors import BackstayError
 from backstay.errors.unknown import Maybe, Unknown
@@ -28,6 +27,7 @@ from backstay.host.control_plane import API_SERVER, CONTROLLERS, KUBELET, STOP_O
 from backstay.host.discovery import EtcdHost, HostFiles, Installation, discover, static_pod, systemd, systemd_unit
 from backstay.host.discovery.manual_start import read_process
 from backstay.host.discovery.pod_manifest import mapping_of, read_pod
+from backstay.host.discovery.urls import ADVERTISED, host_of, listening, port_of, urls_of
 from backstay.host.member.find import Members
 from backstay.host.member.kubelet import expired_certificate
 from backstay.host.member.processes import runs_program

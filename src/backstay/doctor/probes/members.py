@@ -18,7 +18,6 @@ from backstay.cluster.start_timeouts import lasts
 from backstay.doctor.facts import Answer, Facts, LiveFacts, Peer
 from backstay.doctor.probes import machine
 from backstay.doctor.probes.deadline import Probes
-from backstay.doctor.urls import ADVERTISED, DEFAULT_PEER_URL, host_of, urls_of
 from backstay.errors import BackstayError
 from backstay.errors.unknown import Maybe, Unknown, known
 from backstay.etcd.client import Client
@@ -29,6 +28,7 @@ from backstay.etcd.messages.results import HashKV
 from backstay.formats.membership import Member
 from backstay.host import Host
 from backstay.host.discovery import Installation
+from backstay.host.discovery.urls import ADVERTISED, DEFAULT_PEER_URL, host_of, urls_of
 from backstay.https.loopback import is_loopback
 from backstay.recover import JoinPlan, RecoverPlan
 from backstay.recover.bootstrap.old_cluster import (

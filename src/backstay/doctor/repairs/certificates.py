@@ -19,7 +19,7 @@ from backstay.cluster.certificates import generate
 from backstay.cluster.certificates.generate import Algorithm, Issuer, PrivateKey
 from backstay.cluster.certificates.inspect import CertificatePaths
 from backstay.doctor.repairs.steps import WriteFile
-from backstay.doctor.urls import is_address
+from backstay.host.discovery.urls import is_address
 
 YEAR = timedelta(days=365)
 AUTHORITY_YEARS = 10

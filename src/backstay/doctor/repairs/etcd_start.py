@@ -10,9 +10,9 @@ from datetime import datetime
 
 from backstay.doctor.diagnosis import NONE, Diagnosis
 from backstay.doctor.facts import Facts
-from backstay.doctor.logs import Log, is_error
 from backstay.errors.unknown import Unknown
 from backstay.host import UnitState
+from backstay.host.logs import Log, is_error
 
 _OF_A_START = (
     *(NONE, "etcd-not-running", "server-not-running", "kubelet-fails", "ended-from-outside", "database-locked"),

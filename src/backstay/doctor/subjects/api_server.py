@@ -12,12 +12,12 @@ from backstay.doctor.repairs.settings import Draft
 from backstay.doctor.repairs.steps import Repair, RestartPod, RestartUnit
 from backstay.doctor.rule import Advice, Decision, check, rule
 from backstay.doctor.subjects.installation import CHECK_NOT_RUN
-from backstay.doctor.urls import host_of, port_of
 from backstay.errors.findings import Finding, Severity, declare
 from backstay.errors.suggest import READ_ONLY, advice, suggest
 from backstay.errors.unknown import Unknown
 from backstay.host.control_plane import API_SERVER
 from backstay.host.discovery import HostFiles, Installation, static_pod, systemd
+from backstay.host.discovery.urls import host_of, port_of
 from backstay.host.service_commands import show_log
 from backstay.https.loopback import is_loopback
 

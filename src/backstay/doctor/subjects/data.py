@@ -16,7 +16,6 @@ from backstay.doctor.repairs.steps import CopyFromContainer, Move, Repair, Resta
 from backstay.doctor.rule import Advice, Decision, check, rule
 from backstay.doctor.subjects import disk
 from backstay.doctor.subjects.installation import CHECK_NOT_RUN
-from backstay.doctor.urls import ADVERTISED, DEFAULT_PEER_URL, urls_of
 from backstay.errors.findings import Finding, Severity, declare
 from backstay.errors.suggest import OWN, advice, suggest
 from backstay.errors.unknown import known
@@ -25,6 +24,7 @@ from backstay.formats.data_directory import DIRECTORY_NO_MEMBER, DIRECTORY_PROXY
 from backstay.formats.wal import reader
 from backstay.host.bootstrap_guard_manifest import is_guarded
 from backstay.host.discovery import HostFiles, Installation, InstallationKind
+from backstay.host.discovery.urls import ADVERTISED, DEFAULT_PEER_URL, urls_of
 from backstay.recover.bootstrap.old_cluster import FIRST_REVISION
 from backstay.recover.bootstrap.survivors import NO_LOG
 from backstay.snapshot.consistency import ALARM_INSIDE, VALUES_SEALED

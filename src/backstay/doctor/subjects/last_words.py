@@ -11,13 +11,13 @@ from datetime import timedelta
 
 from backstay.doctor import recovery, service, signatures
 from backstay.doctor.facts import Facts
-from backstay.doctor.logs import BEGINS, LONGEST, Log, fatal_text, is_error, message_of
 from backstay.doctor.rule import Advice, Decision, check, manual, rule
 from backstay.doctor.signatures import SERVER_REFUSES, Signature
 from backstay.doctor.subjects import disk, kubelet, members, process, quorum, tls
 from backstay.errors.findings import Finding, Severity, declare
 from backstay.host.images import ImageState
 from backstay.host.journald import KLOG
+from backstay.host.logs import BEGINS, LONGEST, Log, fatal_text, is_error, message_of
 
 RECENT = timedelta(minutes=10)
 """The kubelet repeats an error at least every five minutes while it lasts."""

@@ -10,7 +10,6 @@ from backstay.doctor import recovery, service
 from backstay.doctor.facts import Answer, EarlierHistory, Facts, StoredFacts
 from backstay.doctor.repairs.steps import Promote, RemoveLearner, Repair, SetPeerUrls
 from backstay.doctor.rule import Advice, Decision, check, rule
-from backstay.doctor.urls import ADVERTISED, DEFAULT_PEER_URL, host_of, initial_cluster, urls_of
 from backstay.errors.findings import Finding, Severity, declare
 from backstay.errors.suggest import OWN, Command, advice, fragment, suggest
 from backstay.errors.unknown import Unknown, known
@@ -18,6 +17,7 @@ from backstay.etcd.messages.results import Member
 from backstay.formats.data_directory import DIRECTORY_NO_MEMBER
 from backstay.host.bootstrap_guard_manifest import EXISTING, MEMBERS, STATE, is_guarded
 from backstay.host.discovery import InstallationKind
+from backstay.host.discovery.urls import ADVERTISED, DEFAULT_PEER_URL, host_of, initial_cluster, urls_of
 from backstay.https.loopback import is_loopback
 from backstay.recover.bootstrap.old_cluster import FIRST_REVISION
 from backstay.repository.retention.break_holds import HISTORY_BREAK

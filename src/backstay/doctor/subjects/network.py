@@ -8,10 +8,12 @@ from ipaddress import ip_address
 
 from backstay.doctor import flag_values, recovery, service
 from backstay.doctor.facts import Facts, StoredFacts
-from backstay.doctor.logs import message_of
 from backstay.doctor.repairs.steps import Move, Step, StopUnit
 from backstay.doctor.rule import Advice, Decision, check, manual, rule
-from backstay.doctor.urls import (
+from backstay.errors.findings import Finding, Severity, declare
+from backstay.errors.suggest import READ_ONLY, Command, suggest
+from backstay.host.discovery import HostFiles, InstallationKind, etcd_flags, systemd_unit
+from backstay.host.discovery.urls import (
     ADVERTISED,
     DEFAULT_PEER_URL,
     EVERYWHERE,
@@ -25,9 +27,7 @@ from backstay.doctor.urls import (
     urls_of,
     with_host,
 )
-from backstay.errors.findings import Finding, Severity, declare
-from backstay.errors.suggest import READ_ONLY, Command, suggest
-from backstay.host.discovery import HostFiles, InstallationKind, etcd_flags, systemd_unit
+from backstay.host.logs import message_of
 from backstay.host.member.processes import data_directory_of
 from backstay.https.loopback import is_loopback
 from backstay.https.proxies import UnsupportedProxy, proxy_for

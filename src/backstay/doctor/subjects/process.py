@@ -10,15 +10,15 @@ from backstay import errors
 from backstay.cluster.hash_check import REFUSED_AND_ALIVE
 from backstay.doctor import service
 from backstay.doctor.facts import Facts
-from backstay.doctor.logs import BEGINS, Log
 from backstay.doctor.repairs.steps import Repair, Resume, SetAccess
 from backstay.doctor.rule import Advice, Decision, Rule, check, manual, rule
 from backstay.doctor.subjects import data
-from backstay.doctor.urls import port_of
 from backstay.errors.findings import Finding, FindingKind, Severity, declare
 from backstay.errors.suggest import OWN, READ_ONLY, Command, advice, suggest
 from backstay.errors.unknown import Unknown
 from backstay.host.discovery import InstallationKind
+from backstay.host.discovery.urls import port_of
+from backstay.host.logs import BEGINS, Log
 
 FEWEST_FILES = 150
 """etcd reserves this number of files for itself."""

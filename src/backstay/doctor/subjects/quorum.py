@@ -8,15 +8,15 @@ from dataclasses import replace
 
 from backstay.doctor import recovery, service
 from backstay.doctor.facts import Facts, Peer, StoredFacts
-from backstay.doctor.logs import Log
 from backstay.doctor.recovery import listed
 from backstay.doctor.rule import Advice, Decision, check, manual, rule
 from backstay.doctor.subjects.process import REFUSALS
-from backstay.doctor.urls import ADVERTISED, DEFAULT_PEER_URL, host_of, initial_cluster, urls_of
 from backstay.errors.findings import Finding, Severity, declare
 from backstay.errors.suggest import OWN, READ_ONLY, advice, suggest
 from backstay.errors.unknown import Unknown
 from backstay.etcd.connection_options import Endpoint
+from backstay.host.discovery.urls import ADVERTISED, DEFAULT_PEER_URL, host_of, initial_cluster, urls_of
+from backstay.host.logs import Log
 from backstay.https.loopback import is_loopback
 from backstay.text.plural import plural
 from backstay.text.values import hex_id

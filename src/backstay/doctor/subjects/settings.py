@@ -14,10 +14,10 @@ from backstay.doctor.flag_values import OF_SYSTEMD, REDIRECTION, Mistake
 from backstay.doctor.repairs.settings import Draft, in_unit, variable_of
 from backstay.doctor.repairs.steps import Repair
 from backstay.doctor.rule import Advice, Decision, check, rule
-from backstay.doctor.urls import ADVERTISED, DEFAULT_PEER_URL
 from backstay.errors.findings import Finding, Severity, declare
 from backstay.errors.suggest import READ_ONLY, suggest
 from backstay.host.discovery import InstallationKind, etcd_flags
+from backstay.host.discovery.urls import ADVERTISED, DEFAULT_PEER_URL
 
 FLAG_UNKNOWN = declare(
     "flag-unknown",

@@ -12,11 +12,11 @@ from backstay.doctor.repairs.certificates import sign_again, sign_authority_agai
 from backstay.doctor.repairs.steps import RenewKubeletCertificate, Repair, RestartPod, Step
 from backstay.doctor.rule import Advice, Decision, check, manual, rule
 from backstay.doctor.subjects.installation import CHECK_NOT_RUN
-from backstay.doctor.urls import ADVERTISED, host_of, urls_of
 from backstay.errors.findings import Finding, Severity, declare
 from backstay.errors.suggest import READ_ONLY, ROUTINE, advice, fragment, options, suggest
 from backstay.host.control_plane import ETCD
 from backstay.host.discovery import HostFiles, InstallationKind
+from backstay.host.discovery.urls import ADVERTISED, host_of, urls_of
 from backstay.host.member.kubelet import ClientCertificate
 from backstay.host.service_commands import control
 from backstay.recover.host.kubelet_certificate import can_renew
