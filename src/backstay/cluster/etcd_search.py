@@ -12,14 +12,16 @@ repository of `PUBLISHERS`. `host.executables` has the rule for files.
 
 from __future__ import annotations
 
+import contextlib
 import os
 import posixpath
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
 from backstay.cluster.etcd_binary import EtcdProgram, find_etcd, probe, version_numbers
+from backstay.errors import BackstayError
 from backstay.host import Host
-from backstay.host.discovery import HostFiles, InstallationKind, discover
+from backstay.host.discovery import HostFiles, Installation, InstallationKind, discover
 from backstay.host.discovery.installation import CONTROL_PLANE
 from backstay.host.discovery.pod_manifest import version_of
 from backstay.host.executables import is_stale, program_of, trusted_file
@@ -68,6 +70,20 @@ def find_etcd_on(host: Host, named: Path | None, search_path: str) -> EtcdProgra
         or find_etcd(None, search_path)
         or _first(_programs(image for image in images if image.name not in used))
     )
+
+
+def release_of(etcd: Installation) -> str:
+    """The release from the name of the image, else from the program; "" if unknown. A script is not run: it may start etcd."""
+    if etcd.version or etcd.program is None:
+        return etcd.version
+    with contextlib.suppress(BackstayError, OSError), etcd.program.open("rb") as file:
+        if (
+            file.read(4) == b"\x7fELF"
+            and (program := find_etcd(etcd.program, "")) is not None
+            and not program.is_backstay
+        ):
+            return program.version
+    return ""
 
 
 def etcd_images(host: Host) -> dict[str, Path | None]:

@@ -3,6 +3,7 @@
     interface                 the interface of a host; `local` implements it for this machine
     discovery/                finds the etcd of a host, from its files
     procfs                    processes and sockets; `systemd`, `journald`, `containers` and `accounts` read the other parts
+    logs                      parses the end of a log
     ownership                 gives restored data to the user that etcd runs as
     silent_mounts             file systems whose server does not answer
     cri                       asks the kubelet's container runtime; `images` says which images the static pods lack

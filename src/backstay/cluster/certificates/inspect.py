@@ -10,6 +10,7 @@ import contextlib
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
+from ipaddress import ip_address
 from pathlib import Path
 
 from cryptography import x509
@@ -50,8 +51,8 @@ class CertificateFile:
 
     @property
     def missing_names(self) -> frozenset[str]:
-        """The wanted names for which this certificate is not valid. `*.example.com` is valid for `cp1.example.com`."""
-        return frozenset(name for name in self.wanted_names if not {name, f"*.{name.partition('.')[2]}"} & self.names)
+        """The wanted names for which this certificate is not valid."""
+        return frozenset(name for name in self.wanted_names if not is_valid_for(self.names, name))
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,8 +84,8 @@ def read(paths: CertificatePaths) -> CertificateFile:
         subject=certificate.subject.rfc4514_string(),
         not_before=certificate.not_valid_before_utc,
         not_after=certificate.not_valid_after_utc,
-        names=_names(certificate),
-        usages=_usages(certificate),
+        names=names_of(certificate),
+        usages=usages_of(certificate),
         key_fits=_key_fits(certificate, paths.key),
         authority=paths.authority,
         is_issued_by_authority=_is_issued_by([certificate, *chain], paths.authority),
@@ -132,7 +133,16 @@ def _bytes(path: Path) -> bytes:
         return file.read(SIZE_LIMIT_BYTES)
 
 
-def _names(certificate: x509.Certificate) -> frozenset[str]:
+def is_valid_for(names: frozenset[str], host: str) -> bool:
+    """Whether a certificate with these `names` is valid for `host`. `*.example.com` is valid for `cp1.example.com`."""
+    with contextlib.suppress(ValueError):
+        return str(ip_address(host)) in names
+    host = host.lower().removesuffix(".")
+    return not {host, f"*.{host.partition('.')[2]}"}.isdisjoint(map(str.lower, names))
+
+
+def names_of(certificate: x509.Certificate) -> frozenset[str]:
+    """The DNS names and IP addresses for which the certificate is valid."""
     try:
         alternatives = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
     except x509.ExtensionNotFound:
@@ -141,7 +151,7 @@ def _names(certificate: x509.Certificate) -> frozenset[str]:
     return frozenset([*alternatives.get_values_for_type(x509.DNSName), *addresses])
 
 
-def _usages(certificate: x509.Certificate) -> tuple[str, ...]:
+def usages_of(certificate: x509.Certificate) -> tuple[str, ...]:
     """What the certificate may be used for: `signs` (an authority), `server`, `client`."""
     found = []
     with contextlib.suppress(x509.ExtensionNotFound):
@@ -181,15 +191,16 @@ def _key_problem(key: Path) -> str:
 
 
 def _is_issued_by(chain: Sequence[x509.Certificate], authority: Path | None) -> bool | None:
-    """Whether `authority` has signed the first certificate, directly or through the intermediate CAs that follow it in its file."""
-    if authority is None:
-        return None
     try:
-        candidates = x509.load_pem_x509_certificates(_bytes(authority))
+        return is_trusted(chain, x509.load_pem_x509_certificates(_bytes(authority))) if authority is not None else None
     except (OSError, ValueError):
         return None
+
+
+def is_trusted(chain: Sequence[x509.Certificate], authorities: Sequence[x509.Certificate]) -> bool:
+    """Whether an authority has signed the first certificate, directly or through the intermediate CAs that follow it."""
     for number, certificate in enumerate(chain):
-        if any(is_issued_by(certificate, candidate) for candidate in candidates):
+        if certificate in authorities or any(is_issued_by(certificate, candidate) for candidate in authorities):
             return True
         if not any(is_issued_by(certificate, issuer) for issuer in chain[number + 1 : number + 2]):
             break

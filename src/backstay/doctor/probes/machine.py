@@ -11,7 +11,7 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 from backstay.cluster.certificates.inspect import CertificateFile, CertificatePaths, paths_from_flags, read
-from backstay.cluster.etcd_binary import find_etcd
+from backstay.cluster.etcd_search import release_of
 from backstay.doctor.facts import ApiServerFacts, Facts
 from backstay.doctor.probes import log_files
 from backstay.doctor.repairs import journal as repair_journal
@@ -133,7 +133,7 @@ def with_files(facts: Facts, host: Host, clock: Clock) -> Facts:
         return facts
     return replace(
         facts,
-        release=_release(etcd),
+        release=release_of(etcd),
         changed=_last_change(etcd, etcd.data_dir),
         program_problem="" if facts.serves else _why_not_started(host, etcd),
         has_no_container=not facts.serves and log_files.lacks_container(host, etcd),
@@ -229,16 +229,6 @@ def _why_not_started(host: Host, installation: Installation) -> str:
         missing = f"Group={installation.group}" if is_group else f"User={installation.user}"
         return f"{missing} does not exist on this host"
     return why_not_run(installation.program) if installation.program is not None else ""
-
-
-def _release(etcd: Installation) -> str:
-    """The release from the name of the image, else from the program. A script is not run, because it may start etcd."""
-    if etcd.version or etcd.program is None:
-        return etcd.version
-    with contextlib.suppress(BackstayError, OSError), etcd.program.open("rb") as file:
-        if file.read(4) == _ELF and (program := find_etcd(etcd.program, "")) is not None and not program.is_backstay:
-            return program.version
-    return ""
 
 
 def _last_change(etcd: Installation, data_dir: Path) -> datetime | None:

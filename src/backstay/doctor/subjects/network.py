@@ -18,6 +18,7 @@ from backstay.host.discovery.urls import (
     DEFAULT_PEER_URL,
     EVERYWHERE,
     LISTEN_FLAGS,
+    absent_addresses,
     host_of,
     initial_cluster,
     is_address,
@@ -118,7 +119,7 @@ def addresses(facts: Facts) -> Iterator[Finding]:
     etcd = facts.installation
     if etcd is None or etcd.data_dir is None or facts.serves or etcd.has_own_network:
         return
-    for name, host in _absent_addresses(facts):
+    for name, host in absent_addresses(facts.flags, facts.addresses):
         here = ", ".join(sorted(address for address in facts.addresses if not is_loopback(address))) or "none"
         yield ADDRESS_NOT_HERE.at(
             str(etcd.found_in), f"--{name} has {host}, but the addresses of this host are: {here}"
@@ -196,7 +197,7 @@ def is_address_absent(facts: Facts) -> bool:
         return True
     refused = next((found[1] or found[2] for line in reversed(facts.lines) if (found := _REFUSED.search(line))), "")
     is_told = any(refused in value for value in facts.flags.values()) or not refused
-    return bool(_absent_addresses(facts)) or (
+    return bool(absent_addresses(facts.flags, facts.addresses)) or (
         refused not in facts.addresses and (is_loopback(refused) or (not is_told and _uses_names(facts)))
     )
 
@@ -207,16 +208,6 @@ def _uses_names(facts: Facts) -> bool:
         for name in LISTEN_FLAGS[:2]
         for url in urls_of(facts.flags, name) or [DEFAULT_PEER_URL]
     )
-
-
-def _absent_addresses(facts: Facts) -> list[tuple[str, str]]:
-    """The listen flags with an address that this host does not have."""
-    hosts = ((name, host) for name, host, _ in listening(facts.flags) if is_address(host) and facts.addresses)
-    return [
-        (name, host)
-        for name, host in hosts
-        if not is_loopback(host) and host.partition("%")[0] not in {*facts.addresses, *EVERYWHERE}
-    ]
 
 
 def _listed_with_other_scheme(facts: Facts) -> str:
@@ -258,7 +249,7 @@ def port_taken(facts: Facts, proof: Finding) -> Advice:
 @rule("settings-wrong", ADDRESS_NOT_HERE)
 def address_not_here(facts: Facts, proof: Finding) -> Advice:
     """Listen where etcd is advertised. If the host has moved, certificates and other members have the old address too."""
-    absent = _absent_addresses(facts)
+    absent = absent_addresses(facts.flags, facts.addresses)
     if facts.server is not None and facts.serving_peers:
         return recovery.join(facts, facts.serving_peers[0])
     changes = _of_copied_settings(facts, absent[0][1]) if absent else {}

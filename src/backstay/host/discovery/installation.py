@@ -120,8 +120,14 @@ class Installation:
         return self.paths.get("wal-dir")
 
     @property
+    def uses_host_network(self) -> bool:
+        """Whether etcd is known to have the addresses and the DNS of this process."""
+        is_in_container = self.image and self.manifest is None and not self.container
+        return not (self.has_own_network or is_in_container or self.kind is InstallationKind.STATEFULSET)
+
+    @property
     def member_count(self) -> int:
-        """The number of members in --initial-cluster; 1 if the flag is not set."""
+        """The number of members with which etcd would start if it had no data. The cluster may have grown since."""
         return max(1, self.flags.get("initial-cluster", "").count("="))
 
     def __str__(self) -> str:

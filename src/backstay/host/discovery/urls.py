@@ -71,3 +71,14 @@ def own_address(flags: Mapping[str, str], addresses: frozenset[str]) -> str:
     candidates = [address for address in addresses if ":" not in address and not is_loopback(address)]
     named = [address for address in candidates if any(f"//{address}:" in value for value in flags.values())]
     return next((found[0] for found in (named, candidates) if len(found) == 1), "")
+
+
+def absent_addresses(flags: Mapping[str, str], addresses: frozenset[str]) -> list[tuple[str, str]]:
+    """The listen flags with an address that is not among the host's `addresses`. Empty if those are unknown."""
+    hosts = ((name, host) for name, host, _ in listening(flags) if is_address(host) and addresses)
+    present = {*addresses, *EVERYWHERE}
+    return [
+        (name, host)
+        for name, host in hosts
+        if not is_loopback(host) and str(ip_address(host.partition("%")[0])) not in present
+    ]

@@ -29,6 +29,7 @@ from backstay.recover.bootstrap.old_cluster import (
     RunningMember,
     accepts,
     find_old_cluster,
+    name_of,
     stored,
     who_runs,
     with_remembered,
@@ -40,6 +41,7 @@ from backstay.recover.first_member import Vote, Voter
 from backstay.recover.host.facts import HostFacts, gather_host
 from backstay.recover.host.new_host import FilesOfNewHost
 from backstay.recover.host.plan import HostPlan
+from backstay.recover.host.reachability import PeerSettings, find_obstacles, read_peer_settings, refuse_unreachable
 from backstay.recover.sources.candidate import LocalSource, MemberFiles
 from backstay.recover.sources.choice import Choice, choice_of, why_not_all
 from backstay.recover.sources.reader import reopened
@@ -193,6 +195,10 @@ def gather_facts(
         )
     initial_cluster = f"{old.own.name}=" + f",{old.own.name}=".join(old.own.peer_urls)
     cluster = snapshot_restore.new_cluster(initial_cluster, secrets.token_hex(TOKEN_BYTES))
+    joining = [PeerSettings(name=other.name) for other in old.joining if name_of(other) not in options.gone]
+    founder = replace(read_peer_settings(found.etcd, host, options.new_files), urls=old.own.peer_urls)
+    obstacles = find_obstacles([founder], joining, clock.now())
+    found = replace(found, warnings=(*found.warnings, *refuse_unreachable(obstacles, skip=options.skip_preflight)))
     stopping = {other.name for other in options.seen} if options.is_stopped_first else set()
     staying = tuple(member for member in old.others if member.name not in stopping)
     return RecoverFacts(

@@ -7,11 +7,10 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from backstay import errors
-from backstay.cluster.etcd_binary import version_numbers
 from backstay.cluster.hash_check import agreed
 from backstay.cluster.start_timeouts import WITHOUT_LEADER, after_election
 from backstay.errors import BackstayError
@@ -23,6 +22,7 @@ from backstay.etcd.member_addresses import locate_members
 from backstay.etcd.messages.results import Member
 from backstay.etcd.services.cluster import MemberList
 from backstay.host import Host
+from backstay.host.discovery import HostFiles
 from backstay.recover.bootstrap.old_cluster import (
     OldCluster,
     accepts,
@@ -33,6 +33,13 @@ from backstay.recover.bootstrap.old_cluster import (
 from backstay.recover.host.facts import HostFacts, gather_host
 from backstay.recover.host.new_host import FilesOfNewHost
 from backstay.recover.host.plan import HostPlan
+from backstay.recover.host.reachability import (
+    PeerSettings,
+    find_obstacles,
+    handshake_obstacles,
+    read_peer_settings,
+    refuse_unreachable,
+)
 from backstay.recover.standby import StandByPlan
 from backstay.recover.votes import voter_of
 from backstay.runtime.clock import Clock
@@ -93,7 +100,7 @@ def gather_join(
     credentials = host_facts.etcd.credentials
     if options.new_files is not None:
         credentials = options.new_files.credentials(credentials)
-    answer, release = _ask_cluster(options, credentials, clock)
+    answer = _ask_cluster(options, credentials, clock)
     waits = isinstance(stopped, StandByPlan) and not stopped.leaving
     _refuse_stranger(options, answer.members, waits=waits)
     _refuse_old_cluster(options, answer.members, host, host_facts)
@@ -122,8 +129,16 @@ def gather_join(
         )
     _refuse_halving(replaced, others)
     healths = _refuse_at_risk(others, options.url, credentials, clock)
-    releases = [health.status.version for health in healths if health.status is not None]
-    _refuse_release(host_facts, min([release, *releases], key=version_numbers))
+    cluster = [
+        PeerSettings(name=other.name, urls=other.peer_urls, version=health.status.version if health.status else "")
+        for other, health in zip(others, healths, strict=True)
+    ]
+    own = replace(read_peer_settings(host_facts.etcd, host, options.new_files), urls=old.own.peer_urls)
+    obstacles = find_obstacles(cluster, [own], clock.now()) or list(
+        handshake_obstacles(cluster, host_facts.etcd, options.new_files or HostFiles(host.root))
+    )
+    warnings = refuse_unreachable(obstacles, skip=options.skip_preflight, kind=errors.JOIN_REFUSED)
+    host_facts = replace(host_facts, warnings=(*host_facts.warnings, *warnings))
     return JoinFacts(
         **{name: getattr(host_facts, name) for name in HostFacts.__dataclass_fields__},
         url=options.url,
@@ -149,11 +164,11 @@ def refuse_healthy_member(facts: JoinFacts, cluster_name: str) -> None:
         )
 
 
-def _ask_cluster(options: JoinOptions, credentials: Credentials, clock: Clock) -> tuple[MemberList, str]:
-    """Ask the cluster for its members (with a linearizable read) and for its release of etcd."""
+def _ask_cluster(options: JoinOptions, credentials: Credentials, clock: Clock) -> MemberList:
+    """Ask the cluster for its members, with a linearizable read."""
     try:
         with Client(with_short_deadline([options.url], credentials), clock=clock) as client:
-            return after_election(lambda: (client.cluster.members(), client.maintenance.status().version), clock)
+            return after_election(client.cluster.members, clock)
     except BackstayError as problem:
         raise _no_answer_error(options, problem) from problem
 
@@ -253,21 +268,6 @@ def _refuse_halving(replaced: Member | None, others: Sequence[Member]) -> None:
             why="the cluster has only two voting members. The join would stop the old member. The other member would then have no "
             "majority, and could not change the list of members",
             next_step=f"remove the old member while both members run: `{_leave_command(replaced)}`; then let this host join again",
-        )
-
-
-def _refuse_release(facts: HostFacts, release: str) -> None:
-    """Raise `JOIN_REFUSED` unless this etcd has the same minor release as the cluster, or the next minor release.
-
-    During an upgrade, the `release` of the cluster is the oldest among its members.
-    """
-    own = version_numbers(facts.etcd.version)[:2]
-    others = version_numbers(release)[:2]
-    if own and others and not others <= own <= (others[0], others[1] + 1):
-        raise errors.JOIN_REFUSED.error(
-            f"etcd {facts.etcd.version} cannot join a cluster of etcd {release}",
-            where=str(facts.etcd.found_in),
-            next_step=f"install etcd {release} on this host, then run the same command again",
         )
 
 

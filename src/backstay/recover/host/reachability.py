@@ -1,0 +1,203 @@
+"""Nothing is stopped unless the planned members can start and reach each other: addresses, certificates and releases of etcd.
+
+Each host reads its own `PeerSettings`. `find_obstacles` compares them, and is pure. An unknown setting is no obstacle.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from itertools import permutations
+
+from cryptography import x509
+
+from backstay import errors
+from backstay.cluster.certificates.generate import certificate_pem
+from backstay.cluster.certificates.inspect import is_trusted, is_valid_for, names_of, usages_of
+from backstay.cluster.etcd_binary import version_numbers
+from backstay.cluster.etcd_search import release_of
+from backstay.cluster.peer_handshake import Fault, try_peer
+from backstay.errors import ErrorKind
+from backstay.errors.suggest import advice
+from backstay.host import Host
+from backstay.host.discovery import HostFiles, Installation
+from backstay.host.discovery.urls import ADVERTISED, DEFAULT_PEER_URL, absent_addresses, host_of, port_of, urls_of
+from backstay.host.member.interface import Obstacle
+from backstay.https.loopback import is_loopback
+
+_SAME_AUTHORITY = "give all members the same --peer-trusted-ca-file, and peer certificates from that CA"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PeerSettings:
+    """How one member talks to the others. It has no secret, and can be sent as JSON. An empty field is unknown."""
+
+    name: str
+    urls: tuple[str, ...] = ()
+    """Where the other members look for it."""
+    listen_urls: tuple[str, ...] = ()
+    absent_addresses: tuple[str, ...] = ()
+    """The addresses on which it would listen, but which its host does not have."""
+    certificate: str = ""
+    """Its peer certificate with the intermediate CAs, as PEM."""
+    has_client_certificate: bool = False
+    """Whether it shows another certificate when it connects to a member."""
+    authorities: str = ""
+    version: str = ""
+
+
+def read_peer_settings(etcd: Installation, host: Host, new_files: HostFiles | None = None) -> PeerSettings:
+    """The settings of this host's `etcd`. `new_files` are the files that a new host is about to get."""
+    files = new_files or HostFiles(host.root)
+
+    def certificates(flag: str) -> str:
+        with contextlib.suppress(KeyError, OSError, ValueError):  # the file may also contain a private key
+            found = _parse(files.read(files.host_path(etcd.paths[flag])))
+            return b"".join(map(certificate_pem, found)).decode()
+        return ""
+
+    absent = absent_addresses(etcd.flags, host.addresses()) if etcd.uses_host_network else ()
+    return PeerSettings(
+        name=etcd.name,
+        urls=tuple(urls_of(etcd.flags, ADVERTISED)),
+        listen_urls=tuple(urls_of(etcd.flags, "listen-peer-urls")) or (() if etcd.image else (DEFAULT_PEER_URL,)),
+        absent_addresses=tuple(dict.fromkeys(address for _, address in absent)),
+        certificate=certificates("peer-cert-file"),
+        has_client_certificate="peer-client-cert-file" in etcd.flags,
+        authorities=certificates("peer-trusted-ca-file"),
+        version=release_of(etcd),
+    )
+
+
+def find_obstacles(cluster: Sequence[PeerSettings], joining: Sequence[PeerSettings], now: datetime) -> list[Obstacle]:
+    """Why the members could not form one cluster. `cluster` are those that keep serving, or the one that is bootstrapped."""
+    members = (*cluster, *joining)
+    found = [obstacle for member in members for obstacle in _of_start(member)]
+    for member in members if joining else ():
+        found += [*_of_listener(member), *_of_certificate(member, now)]
+    for member, other in permutations(members, 2):
+        if member in joining or other in joining:
+            found += _of_connection(member, other)
+    found += [obstacle for member in joining for obstacle in _of_release(member, cluster)]
+    return list(dict.fromkeys(found))
+
+
+def handshake_obstacles(cluster: Sequence[PeerSettings], etcd: Installation, files: HostFiles) -> Iterator[Obstacle]:
+    """For a host that cannot read the files of the others: why its `etcd` could not connect to the members that serve."""
+    for member in cluster:
+        if (failed := try_peer(member.urls, etcd, files)) is not None:
+            remedies = {
+                Fault.SILENT: f"let this host reach {failed.url}: check the firewall, and --listen-peer-urls of {member.name}",
+                Fault.THEIR_CERTIFICATE: _new_certificate_for(member.name),
+            }
+            why = f"{etcd.name} cannot connect to {member.name} at {failed.url}: {failed.why}"
+            yield Obstacle(why, remedies.get(failed.fault, _SAME_AUTHORITY))
+
+
+def refuse_unreachable(
+    obstacles: Sequence[Obstacle], *, skip: bool, kind: ErrorKind = errors.START_PREVENTED
+) -> tuple[str, ...]:
+    """Raise `kind` if there are `obstacles`. With `skip`, return them as warnings for the plan instead."""
+    if obstacles and not skip:
+        remedies = "; ".join(dict.fromkeys(remedy for _, remedy in obstacles))
+        raise kind.error(
+            "the members would be unable to start or to reach each other, so backstay has not stopped them",
+            why="; ".join(why for why, _ in obstacles),
+            next_step=f"{remedies}; then run the same command again. To recover in spite of this, add --skip-preflight",
+        )
+    return tuple(
+        f"the members may not reach each other (--skip-preflight): {why}; {remedy}" for why, remedy in obstacles
+    )
+
+
+def _new_certificate_for(name: str) -> str:
+    return advice("give {} a new peer certificate: `sudo backstay doctor` on its host shows how", name)
+
+
+def _of_start(member: PeerSettings) -> Iterator[Obstacle]:
+    if absent := ", ".join(member.absent_addresses):
+        yield Obstacle(
+            f"{member.name} would listen on {absent}, which is not an address of its host",
+            advice("correct the addresses of {}: `sudo backstay doctor` on its host shows how", member.name),
+        )
+
+
+def _of_listener(member: PeerSettings) -> Iterator[Obstacle]:
+    """Another address or port proves nothing, because the network may forward to it."""
+
+    def misses(url: str, listener: str) -> bool:
+        is_local = is_loopback(host_of(listener)) and not is_loopback(host_of(url))
+        return is_local or (port_of(url) == port_of(listener) and _has_tls(url) != _has_tls(listener))
+
+    if (
+        member.urls
+        and member.listen_urls
+        and all(misses(url, own) for url in member.urls for own in member.listen_urls)
+    ):
+        yield Obstacle(
+            f"the other members look for {member.name} at {member.urls[0]}, but it listens on {', '.join(member.listen_urls)}",
+            f"correct --listen-peer-urls of {member.name}",
+        )
+
+
+def _of_certificate(member: PeerSettings, now: datetime) -> Iterator[Obstacle]:
+    for leaf in _presented(member)[:1]:
+        hosts, usages, faults = [host_of(url) for url in member.urls], usages_of(leaf), []
+        if not any(is_valid_for(names_of(leaf), host) for host in hosts):
+            faults.append(f"is not valid for {hosts[0]}, only for {', '.join(sorted(names_of(leaf))) or 'no name'}")
+        if now >= leaf.not_valid_after_utc:
+            faults.append(f"expired on {leaf.not_valid_after_utc:%Y-%m-%d}")
+        if now < leaf.not_valid_before_utc:
+            faults.append(f"is not valid before {leaf.not_valid_before_utc:%Y-%m-%d %H:%M} UTC")
+        if usages == ("client",) or (
+            usages == ("server",) and member.authorities and not member.has_client_certificate
+        ):
+            faults.append(f"is valid only for a {usages[0]}")
+        if faults:
+            why = f"the peer certificate of {member.name} {', and '.join(faults)}"
+            yield Obstacle(why, _new_certificate_for(member.name))
+
+
+def _of_connection(member: PeerSettings, other: PeerSettings) -> Iterator[Obstacle]:
+    """Why `other` could not connect to `member`."""
+    if shared := sorted({*member.urls} & {*other.urls}):
+        names = " and ".join(sorted((member.name, other.name)))
+        yield Obstacle(f"{names} have the same peer URL, {shared[0]}", f"give {names} peer URLs of their own hosts")
+    elif _is_local(member) and other.urls and not _is_local(other):
+        yield Obstacle(
+            f"no other host can reach {member.name} at its peer URL {member.urls[0]}",
+            advice(
+                "give {} a peer URL with an address of its host: `sudo backstay doctor` there shows how", member.name
+            ),
+        )
+    if (chain := _presented(member)) and other.authorities and not is_trusted(chain, _parse(other.authorities)):
+        yield Obstacle(f"{other.name} does not trust the CA of the peer certificate of {member.name}", _SAME_AUTHORITY)
+
+
+def _of_release(member: PeerSettings, cluster: Sequence[PeerSettings]) -> Iterator[Obstacle]:
+    """A cluster has the oldest release among its members. It accepts that minor release and the next one."""
+    release = min((other.version for other in cluster if other.version), key=version_numbers, default="")
+    own, wanted = version_numbers(member.version)[:2], version_numbers(release)[:2]
+    if len(own) == len(wanted) == 2 and not wanted <= own <= (wanted[0], wanted[1] + 1):
+        yield Obstacle(
+            f"etcd {member.version} on {member.name} cannot join a cluster of etcd {release}",
+            f"install etcd {release} for {member.name}",
+        )
+
+
+def _is_local(member: PeerSettings) -> bool:
+    return bool(member.urls) and all(is_loopback(host_of(url)) for url in member.urls)
+
+
+def _has_tls(url: str) -> bool:
+    return url.startswith("https:")
+
+
+def _presented(member: PeerSettings) -> list[x509.Certificate]:
+    return _parse(member.certificate) if member.urls and all(map(_has_tls, member.urls)) else []
+
+
+def _parse(pem: str) -> list[x509.Certificate]:
+    return x509.load_pem_x509_certificates(pem.encode()) if pem else []
