@@ -295,13 +295,14 @@ class RollbackRefused(BackstayError):
         code="rollback-refused",
         exit_status=ExitStatus.REFUSED,
         side=Side.YOU,
-        meaning="backstay refused to undo a recovery. There are three possible reasons. (1) The recovered cluster runs on "
+        meaning="backstay refused to undo a recovery. There are four possible reasons. (1) The recovered cluster runs on "
         "another host, so this host cannot return to its old data alone. (2) This host was recovered, and later "
         "stopped with `backstay recover --stand-by`. So it is unclear whether you want to undo only the stop or the "
-        "recovery too. (3) The etcd member of this host was removed from its cluster for good.",
+        "recovery too. (3) The etcd member of this host was removed from its cluster for good. (4) The writes since "
+        "the recovery span more than a day, and you have not typed the name of the member.",
         next_step="in case (1), roll back all hosts. First run `sudo backstay recover --stand-by` on every host. On each host, "
         "the printed plan shows a command with `--rollback --before ID`. When all hosts have stopped, run each of "
-        "these commands on its host. In cases (2) and (3), the error shows the command to run",
+        "these commands on its host. In the other cases, the error shows the command to run",
     )
 
 

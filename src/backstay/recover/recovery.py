@@ -38,9 +38,12 @@ from backstay.recover.rollback import (
     AS_IT_IS,
     JOIN_IT,
     TO_ITS_END,
+    RollbackLoss,
     ambiguous_rollback,
     is_of_several,
+    loss_of,
     refuse_going_back_alone,
+    refuse_unnamed,
     what_remains,
 )
 from backstay.recover.standby import StandByPlan, StandByReport, line_with_vote
@@ -251,11 +254,11 @@ class Recovery:
                 self.require_restartable(journal.plan)
             return self._run_steps(work)
 
-    def rollback(self, before: str = "", answers: Answers = NO_ANSWERS) -> RollbackReport:
-        """Put the old data and the manifests back, from any state. `before` means the same as in `taken_back`.
+    def rollback(self, before: str = "", answers: Answers = NO_ANSWERS, cluster_name: str = "") -> RollbackReport:
+        """Put the old data and the manifests back, from any state. `before` means the same as in `rollback_loss`.
 
         Raises `RECOVERY_ABSENT`, `HOST_BOUND` unless `answers` release the host, `ROLLBACK_REFUSED` while another host serves the
-        new cluster, `START_PREVENTED`, and the errors of stopping, moving and starting.
+        new cluster or if the loss needs the `cluster_name`, `START_PREVENTED`, and the errors of stopping, moving and starting.
         """
         with journals.exclusive(self._tools.host, self._tools.disk) as directory:
             journal, standby = self._rollback_target(before)
@@ -270,6 +273,7 @@ class Recovery:
                 _refuse_without_old_data(journal)
                 instead = advice(AS_IT_IS) if standby is not None else _instead_of_rollback(journal)
                 refuse_going_back_alone(plan, work.credentials, work.clock, instead)
+                refuse_unnamed([loss_of(journal, work.clock)], cluster_name)
                 if journal.state is State.FINISHED:
                     self.require_restartable(journal.plan)
                 journal.advance(Event.BEGIN_ROLLBACK)
@@ -323,16 +327,16 @@ class Recovery:
                         PROCEDURES[journal.task].undo(self._work(journal))
                     journal.advance(Event.END_ROLLBACK)
 
-    def taken_back(self, before: str = "") -> str:
-        """The id of the recovery that a rollback would take back; "" if there is none.
+    def rollback_loss(self, before: str = "") -> RollbackLoss:
+        """The recovery that a rollback would take back, and the writes since. Raises `RECOVERY_ABSENT` if there is none.
 
         If a host stands by and was recovered earlier, it has two states to go back to. Then `before` must be the id of the earlier
         recovery: an empty `before` raises `ROLLBACK_REFUSED`, and any other id raises `RECOVERY_ABSENT`.
         """
         journal, _ = self._rollback_target(before)
         if journal is None or journal.state is State.ROLLED_BACK:
-            return ""
-        return journal.plan.id
+            raise errors.RECOVERY_ABSENT.error("this host has no recovery that could be undone")
+        return loss_of(journal, self._tools.clock)
 
     def recovered(self) -> str:
         """The id of the recovery that made this host a member of its cluster; "" if there is none.

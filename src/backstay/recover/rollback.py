@@ -1,27 +1,35 @@
 """Decides whether a host may go back to its old data. Either all hosts of a cluster go back, or none.
 
 If one host went back alone, its etcd would serve old data beside the new cluster, or would not serve at all.
+A rollback gives up the writes since its recovery. If these span more than a day, a person has to type the name of a member.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+from datetime import timedelta
 
 from backstay import errors
 from backstay.cluster.hash_check import REFUSED_AND_ALIVE
+from backstay.cluster.start_timeouts import newest_write
 from backstay.errors import BackstayError
-from backstay.errors.suggest import OWN, Command, advice, suggest
+from backstay.errors.suggest import OWN, Command, advice, fragment, suggest
 from backstay.etcd.client import Client
 from backstay.etcd.connection_options import Credentials
 from backstay.etcd.member_addresses import own_urls_first
+from backstay.host.control_plane import is_locked
 from backstay.recover.bootstrap.old_cluster import accepts, stored, with_short_deadline
 from backstay.recover.bootstrap.plan import RecoverPlan
 from backstay.recover.host.bootstrap_guard import has_log
 from backstay.recover.host.plan import HostPlan
 from backstay.recover.join.plan import JoinPlan
+from backstay.recover.journal import RecoveryJournal
 from backstay.recover.standby import StandByPlan
+from backstay.recover.states import IN_ROLLBACK
 from backstay.runtime.clock import Clock
-from backstay.text.values import hex_id
+from backstay.text.plural import counted
+from backstay.text.values import hex_id, span_text
 
 AS_IT_IS = (
     "to start this host again with its present data, run `backstay recover --resume`. To return to the old data on all hosts, "
@@ -35,6 +43,68 @@ JOIN_IT = (
     "run `backstay recover --stand-by` here. Then join that cluster, with the command that its recovery has printed"
 )
 """The next step for a host that was about to create the cluster, when another host has done so."""
+SPAN_WITHOUT_NAME = timedelta(days=1)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RollbackLoss:
+    """What one member gives up if the recovery `id` is undone, which `began` at that time (ISO 8601).
+
+    `writes` is the number of revisions since the recovery; None if that is unknown. `seconds` is the time that they span.
+    """
+
+    id: str
+    member: str
+    began: str
+    writes: int | None = 0
+    seconds: int = 0
+
+    @property
+    def needs_name(self) -> bool:
+        """Whether --yes alone is not enough."""
+        return self.writes != 0 and self.seconds > SPAN_WITHOUT_NAME.total_seconds()
+
+    def __str__(self) -> str:
+        if self.writes == 0:
+            return "no write"
+        writes = "an unknown number of writes" if self.writes is None else counted(self.writes, "write")
+        return f"{writes} in the {span_text(timedelta(seconds=max(1, self.seconds)))} since that recovery"
+
+
+def loss_of(journal: RecoveryJournal, clock: Clock) -> RollbackLoss:
+    """What the rollback of `journal` loses. An etcd that runs may still get writes, so its writes span the time until now."""
+    plan, directory = journal.plan, journal.plan.data_directory
+    writes: int | None = 0
+    end = journal.began.timestamp()
+    if journal.state not in IN_ROLLBACK and journal.has_begun("exchange") and (changed := newest_write(directory)):
+        first = (
+            plan.revision_after if isinstance(plan, RecoverPlan) else (journal.result("compare") or {}).get("revision")
+        )
+        present = stored(directory).revision
+        if not all(swap.is_untouched for swap in plan.exchanges):
+            writes = present - first if first and present >= first else None
+        end = clock.now().timestamp() if is_locked(directory / "member" / "snap" / "db") else changed / 1e9
+    seconds = round(abs(end - journal.began.timestamp()))
+    return RollbackLoss(
+        id=plan.id, member=plan.cluster_name, began=journal.began.isoformat(), writes=writes, seconds=seconds
+    )
+
+
+def greatest_loss(losses: Iterable[RollbackLoss]) -> RollbackLoss:
+    """The loss of a cluster, from those of its members. The count of the first member includes those of the later ones."""
+    return max(losses, key=lambda loss: (loss.needs_name, loss.writes or 0, loss.writes is None))
+
+
+def refuse_unnamed(losses: Sequence[RollbackLoss], typed: str) -> None:
+    """Raise `ROLLBACK_REFUSED` if the rollback needs the name of a member, and the user has `typed` none of them."""
+    if any(loss.needs_name for loss in losses) and all(not typed or loss.member != typed for loss in losses):
+        loss = greatest_loss(losses)
+        raise errors.ROLLBACK_REFUSED.error(
+            f"nothing was changed, because the recovery of {loss.began[:10]} has been in use for more than a day",
+            where=loss.id,
+            why=f"a rollback would give up {loss}",
+            next_step=f"to return to the older data anyway, add {fragment('--cluster-name {}', loss.member)}",
+        )
 
 
 def refuse_going_back_alone(plan: HostPlan, credentials: Credentials, clock: Clock, next_step: str = "") -> None:

@@ -157,13 +157,13 @@ def test_a_recovered_host_on_standby_rolls_back_only_to_the_specified_state(plan
         waits = StandByPlan(**{**fields, "id": "20260401T000000Z"})
         journal.create(directory, waits, DISK, CLOCK, Task.STAND_BY).add("finished", report={})
     with pytest.raises(BackstayError) as refused:
-        recovery_on(host).taken_back()
+        recovery_on(host).rollback_loss()
     assert refused.value.kind is errors.ROLLBACK_REFUSED
     assert "--resume" in refused.value.next_step
     assert f"--before {recovered.id}" in refused.value.next_step
-    assert recovery_on(host).taken_back(recovered.id) == recovered.id
+    assert recovery_on(host).rollback_loss(recovered.id).id == recovered.id
     with pytest.raises(BackstayError) as unknown:
-        recovery_on(host).taken_back("20250101T000000Z")
+        recovery_on(host).rollback_loss("20250101T000000Z")
     assert unknown.value.kind is errors.RECOVERY_ABSENT
 
 
@@ -180,7 +180,7 @@ def test_resume_is_refused_during_a_rollback_also_after_standing_by(plan: Recove
         recovery_on(host).resume()
     assert refused.value.kind is errors.RECOVERY_UNFINISHED
     assert "--rollback" in refused.value.next_step
-    assert recovery_on(host).taken_back() == below.plan.id
+    assert recovery_on(host).rollback_loss().id == below.plan.id
 
 
 def test_a_recovery_that_has_not_ended_is_not_forgotten_when_the_host_has_stood_by(plan: RecoverPlan) -> None:
@@ -193,10 +193,10 @@ def test_a_recovery_that_has_not_ended_is_not_forgotten_when_the_host_has_stood_
         waits = StandByPlan(**{**fields, "id": "20260401T000000Z"})
         journal.create(directory, waits, DISK, CLOCK, Task.STAND_BY).add("finished", report={})
     with pytest.raises(BackstayError) as refused:
-        recovery_on(host).taken_back()
+        recovery_on(host).rollback_loss()
     assert refused.value.kind is errors.ROLLBACK_REFUSED
     assert "`backstay recover --resume`" in refused.value.next_step
-    assert recovery_on(host).taken_back(below.plan.id) == below.plan.id
+    assert recovery_on(host).rollback_loss(below.plan.id).id == below.plan.id
 
 
 def test_an_interrupted_rollback_of_a_finished_recovery_must_end_first(

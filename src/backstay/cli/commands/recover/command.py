@@ -153,8 +153,8 @@ _PATH = click.Path(path_type=Path, readable=False)
     "--cluster-name",
     default="",
     metavar="NAME",
-    help="Allow the recovery to replace a healthy cluster. NAME is the --name of the etcd on this host (kubeadm: the name of "
-    "the node), not the cluster in backstay.toml.",
+    help="Allow the recovery to replace a healthy cluster, or --rollback to give up the writes of more than a day. NAME is the "
+    "--name of the etcd on this host (kubeadm: the name of the node), not the cluster in backstay.toml.",
 )
 @switch_option("--skip-hash-check", help="Do not compare the SHA-256; needed for a bare `member/snap/db`.")
 @switch_option(
@@ -279,16 +279,10 @@ def command(
             return prepare_join(call, distribution, join, host, LocalDisk())
         if distribution is not None and founds:
             return _prepare(conversation, distribution, options, request)
-        if call.dry_run and (rollback or resume):
-            conversation.show_open_recovery(before, is_rollback=rollback)
-        elif rollback:
-            if taken_back := recovery.taken_back(before):
-                call.confirm(
-                    f"Source: the old data from before {taken_back}\n"
-                    "Loses:  every write since that recovery; the directory with them is kept\n\n"
-                    "Put the old data back, and take the restored data out of service?"
-                )
-            conversation.carry_out(lambda: recovery.rollback(before, answers))
+        if rollback:
+            conversation.roll_back(before, answers)
+        elif resume and call.dry_run:
+            conversation.show_open_recovery()
         elif resume:
             conversation.carry_out(lambda: recovery.resume(answers))
         elif looks:

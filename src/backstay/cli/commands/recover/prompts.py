@@ -14,10 +14,11 @@ import click
 
 from backstay import errors
 from backstay.cli.commands.recover import reports as texts
+from backstay.cli.commands.recover.rollback import confirm_rollback, loss_rows
 from backstay.cli.context import Call
 from backstay.cli.hangup import outliving_the_terminal
 from backstay.cli.output.result import show_text
-from backstay.cli.output.tables import printable
+from backstay.cli.output.tables import pairs, printable
 from backstay.durable import LocalDisk
 from backstay.errors.suggest import advice
 from backstay.etcd.connection_options import NO_CREDENTIALS, Credentials
@@ -140,14 +141,19 @@ class Conversation:
                 self.call.confirm("Do this now?")
                 self.carry_out(lambda: self.recovery.join(plan, new_files))
 
-    def show_open_recovery(self, before: str, *, is_rollback: bool) -> None:
-        """The dry run of --rollback and of --resume."""
-        stopped = self.recovery.stopped()
-        recovery = self.recovery.taken_back(before) if is_rollback else stopped and stopped.id
-        verb = "undo" if is_rollback else "resume"
-        if not recovery:
-            raise errors.RECOVERY_ABSENT.error(f"this host has no recovery to {verb}")
-        show_plan(self.call, self.progress, {"id": recovery}, lambda: f"{verb} the recovery {recovery}")
+    def roll_back(self, before: str, answers: Answers) -> None:
+        """Undo the last recovery, or the one with the id `before`."""
+        loss = self.recovery.rollback_loss(before)
+        rows = [("Undoes", f"the recovery {loss.id} of {loss.member}"), *loss_rows([loss])]
+        if show_plan(self.call, self.progress, loss, lambda: pairs(rows)):
+            typed = confirm_rollback(self.call, [loss], self.cluster_name)
+            self.carry_out(lambda: self.recovery.rollback(before, answers, typed))
+
+    def show_open_recovery(self) -> None:
+        """The dry run of --resume."""
+        if (stopped := self.recovery.stopped()) is None:
+            raise errors.RECOVERY_ABSENT.error("this host has no recovery to resume")
+        show_plan(self.call, self.progress, {"id": stopped.id}, lambda: f"resume the recovery {stopped.id}")
 
     def watch(self) -> bool:
         """Show the progress of a recovery that is running, and its report. Returns whether there was one that has succeeded."""

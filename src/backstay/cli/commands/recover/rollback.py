@@ -1,0 +1,34 @@
+"""The plan and the question of `backstay recover --rollback`, for one host and for several."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Sequence
+from datetime import datetime
+
+import click
+
+from backstay.cli.context import Call
+from backstay.recover.rollback import RollbackLoss, greatest_loss, refuse_unnamed
+
+
+def loss_rows(losses: Sequence[RollbackLoss]) -> list[tuple[str, object]]:
+    """The date of the recovery and the writes since, as rows of a plan."""
+    if not losses:
+        return [("Loses", "no write")]
+    loss = greatest_loss(losses)
+    began = min(datetime.fromisoformat(one.began) for one in losses)
+    kept = "" if loss.writes == 0 else "; the directory with them is kept"
+    return [("Recovered", f"{began:%Y-%m-%d %H:%M} UTC"), ("Loses", f"{loss}{kept}")]
+
+
+def confirm_rollback(call: Call, losses: Sequence[RollbackLoss], cluster_name: str) -> str:
+    """Ask once, and return the name of the member that the user has given. Raises `ROLLBACK_REFUSED` and `INTERRUPTED`."""
+    if any(loss.needs_name for loss in losses) and not cluster_name and sys.stdin.isatty():
+        question = f"To give up these writes, type the name of the member {greatest_loss(losses).member}"
+        typed: str = click.prompt(question, default="", show_default=False, err=True)
+        refuse_unnamed(losses, typed)
+        return typed
+    refuse_unnamed(losses, cluster_name)
+    call.confirm("Put the old data back?")
+    return cluster_name
