@@ -23,22 +23,18 @@ the newest one.
 
 from __future__ import annotations
 
-import contextlib
-import fcntl
-import os
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from datetime import datetime
 from pathlib import Path
 from typing import Any
 
-from backstay import errors
-from backstay.durable import Disk, make_directories, translated
+from backstay.durable import Disk
 from backstay.host import Host
 from backstay.recover import journal_lines, standby
 from backstay.recover.bootstrap import plan as bootstrap_plan
 from backstay.recover.host.plan import HostPlan
 from backstay.recover.join import plan as join_plan
-from backstay.recover.journal_lines import MODE, Journal
+from backstay.recover.journal_lines import Journal
 from backstay.recover.states import (
     IN_ROLLBACK,
     ON_STANDBY,
@@ -108,27 +104,6 @@ class RecoveryJournal(Journal):
     def seconds(self) -> dict[str, float]:
         """The duration of each finished step."""
         return {line["step"]: line["seconds"] for line in self._lines if line["kind"] == "done"}
-
-
-@contextlib.contextmanager
-def exclusive(host: Host, disk: Disk) -> Iterator[Path]:
-    """Lock the directory of this host's recoveries, and yield it. Raises `RECOVERY_UNFINISHED` if another process has the lock."""
-    directory = host.path(DIRECTORY)
-    with translated(directory):
-        make_directories(disk, directory, MODE)
-        descriptor = os.open(directory / "lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
-    try:
-        try:
-            fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError:
-            raise errors.RECOVERY_UNFINISHED.error(
-                "another recovery or repair is running on this host",
-                where=str(directory),
-                next_step="wait until that command has ended, then run the same command again",
-            ) from None
-        yield directory
-    finally:
-        os.close(descriptor)
 
 
 def create(directory: Path, plan: HostPlan, disk: Disk, clock: Clock, task: Task = Task.BOOTSTRAP) -> RecoveryJournal:

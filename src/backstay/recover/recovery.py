@@ -34,6 +34,7 @@ from backstay.recover.host.plan import ID_FORMAT, HostPlan
 from backstay.recover.join.plan import JoinPlan
 from backstay.recover.join.report import JoinReport
 from backstay.recover.journal import RecoveryJournal
+from backstay.recover.lock import exclusive
 from backstay.recover.rollback import (
     AS_IT_IS,
     JOIN_IT,
@@ -238,7 +239,7 @@ class Recovery:
 
         Raises `RECOVERY_ABSENT`, `RECOVERY_UNFINISHED`, `HOST_BOUND` unless `answers` release the host, and the errors of `begin`.
         """
-        with journals.exclusive(self._tools.host, self._tools.disk) as directory:
+        with self._locked() as directory:
             journal = self._newest()
             if journal is None or journal.state in (State.FINISHED, State.ROLLED_BACK):
                 raise errors.RECOVERY_ABSENT.error(
@@ -260,7 +261,7 @@ class Recovery:
         Raises `RECOVERY_ABSENT`, `HOST_BOUND` unless `answers` release the host, `ROLLBACK_REFUSED` while another host serves the
         new cluster or if the loss needs the `cluster_name`, `START_PREVENTED`, and the errors of stopping, moving and starting.
         """
-        with journals.exclusive(self._tools.host, self._tools.disk) as directory:
+        with self._locked() as directory:
             journal, standby = self._rollback_target(before)
             if journal is None or journal.state is State.ROLLED_BACK:
                 raise errors.RECOVERY_ABSENT.error(
@@ -295,7 +296,7 @@ class Recovery:
 
     def stop_new_member(self, journal: RecoveryJournal) -> None:
         """Stop the etcd that this recovery may have started. All hosts do that before any of them calls `rollback_all`."""
-        with journals.exclusive(self._tools.host, self._tools.disk):
+        with self._locked():
             if journal.state in (State.RUNNING, State.FINISHED, State.ROLLING_BACK) and journal.has_begun("exchange"):
                 control_plane.stop_and_hold(self._work(journal))
 
@@ -315,7 +316,7 @@ class Recovery:
 
     def rollback_all(self, plans: Sequence[RecoveryJournal]) -> None:
         """Undo these plans, the newest first. The caller has made sure that no member of the new cluster runs."""
-        with journals.exclusive(self._tools.host, self._tools.disk):
+        with self._locked():
             for journal in reversed(plans):
                 if journal.state in ON_STANDBY:
                     leave_standby(self._work(journal))
@@ -350,7 +351,7 @@ class Recovery:
 
     def _begin(self, plan: HostPlan, task: Task, source: SourceFacts | None = None, fetched: Path | None = None) -> Any:
         tools = self._tools
-        with journals.exclusive(tools.host, tools.disk) as directory:
+        with self._locked() as directory:
             if task is not Task.STAND_BY:
                 self.refuse_unfinished()
             _refuse_overtaken(plan, self._newest())
@@ -438,6 +439,9 @@ class Recovery:
                 why=f"only the recovery {target.plan.id} can be undone",
                 next_step=f"to undo that recovery, run `{command}`",
             )
+
+    def _locked(self) -> contextlib.AbstractContextManager[Path]:
+        return exclusive(self._tools.host, self._tools.disk, has_driver=self._tools.has_driver)
 
     def _refuse_bound(self, plan: HostPlan, answers: Answers) -> None:
         refuse_waiting(self._tools.host, plan.cluster_name, plan.data_directory, answers, self._tools.clock)

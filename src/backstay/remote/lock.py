@@ -14,15 +14,14 @@ import os
 from contextlib import ExitStack
 from pathlib import Path
 
-from backstay import errors
 from backstay.durable import make_directories, translated
-from backstay.host import Host
 from backstay.host.control_plane import is_locked
+from backstay.recover.lock import ADMINISTRATOR, HOSTS_DIRECTORY, other_administrator
 from backstay.remote.session import Session
 from backstay.runtime.wait import retry
 
-DIRECTORY = "/var/lib/backstay/hosts"
-_ADMINISTRATOR, _SESSION = "administrator", "session"
+DIRECTORY = HOSTS_DIRECTORY
+_SESSION = "session"
 _RELEASE_SECONDS = 3.0
 """The host may notice a closed connection later than the next one begins."""
 
@@ -32,7 +31,7 @@ def lock_host(session: Session, administrator: str) -> None:
     directory = session.host.path(DIRECTORY)
     with translated(directory):
         make_directories(session.disk, directory, 0o700)
-    first = _open(directory / _ADMINISTRATOR, session.while_connected)
+    first = _open(session.host.path(ADMINISTRATOR), session.while_connected)
     try:
         retry(
             lambda: fcntl.flock(first, fcntl.LOCK_EX | fcntl.LOCK_NB),
@@ -41,7 +40,7 @@ def lock_host(session: Session, administrator: str) -> None:
             timeout=_RELEASE_SECONDS,
         )
     except BlockingIOError:
-        raise _busy(directory) from None
+        raise other_administrator(session.host) from None
     announce(session, administrator)
     if is_locked(directory / _SESSION):
         session.watch().begin("waiting until the step of the interrupted command has ended", None)
@@ -51,13 +50,7 @@ def lock_host(session: Session, administrator: str) -> None:
 def announce(session: Session, text: str) -> None:
     """Runs on the host: leave `text` for anybody whom the lock refuses."""
     with contextlib.suppress(OSError):
-        (session.host.path(DIRECTORY) / _ADMINISTRATOR).write_text(text, encoding="utf-8", errors="replace")
-
-
-def refuse_other_administrator(host: Host) -> None:
-    """Raise `RECOVERY_UNFINISHED` while a command with --hosts works on this host."""
-    if is_locked(host.path(DIRECTORY) / _ADMINISTRATOR):
-        raise _busy(host.path(DIRECTORY))
+        session.host.path(ADMINISTRATOR).write_text(text, encoding="utf-8", errors="replace")
 
 
 def _open(path: Path, lifetime: ExitStack) -> int:
@@ -65,11 +58,3 @@ def _open(path: Path, lifetime: ExitStack) -> int:
         descriptor = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
     lifetime.callback(os.close, descriptor)
     return descriptor
-
-
-def _busy(directory: Path) -> errors.BackstayError:
-    return errors.RECOVERY_UNFINISHED.error(
-        "another command with --hosts or --statefulset is working on this host",
-        why=(directory / _ADMINISTRATOR).read_text(encoding="utf-8", errors="replace"),
-        next_step="wait until that command has ended. If its machine is lost, this host is free again within a minute",
-    )

@@ -16,6 +16,7 @@ from backstay.recover import RecoverOptions, RecoverPlan, StandByPlan, gather_ho
 from backstay.recover.bootstrap.plan import OtherHost
 from backstay.recover.host.plan import ID_FORMAT, HostPlan
 from backstay.recover.journal import RecoveryJournal
+from backstay.recover.lock import exclusive
 from backstay.recover.states import Event, Task
 from backstay.runtime.clock import SystemClock
 from backstay.text.typed_json import from_json, to_json
@@ -37,7 +38,7 @@ def plan(newest_peer: Peer, tmp_path: Path) -> RecoverPlan:
 
 @pytest.fixture
 def written(plan: RecoverPlan) -> RecoveryJournal:
-    with journal.exclusive(LocalHost(plan.host_root), DISK) as directory:
+    with exclusive(LocalHost(plan.host_root), DISK) as directory:
         return journal.create(directory, plan, DISK, CLOCK)
 
 
@@ -96,10 +97,10 @@ def test_an_invalid_journal_is_named(plan: RecoverPlan, written: RecoveryJournal
 
 def test_two_recoveries_are_never_at_work_together(plan: RecoverPlan) -> None:
     host = LocalHost(plan.host_root)
-    with journal.exclusive(host, DISK), pytest.raises(BackstayError) as refused, journal.exclusive(host, DISK):
+    with exclusive(host, DISK), pytest.raises(BackstayError) as refused, journal.exclusive(host, DISK):
         pass
     assert refused.value.kind is errors.RECOVERY_UNFINISHED
-    with journal.exclusive(host, DISK):
+    with exclusive(host, DISK):
         pass
 
 
@@ -115,7 +116,7 @@ def test_two_plans_of_one_host_never_share_a_second(plan: RecoverPlan) -> None:
     """A plan is named after the second in which it is made."""
     host = LocalHost(plan.host_root)
     earlier = replace(plan, id=CLOCK.now().strftime(ID_FORMAT))
-    with journal.exclusive(host, DISK) as directory:
+    with exclusive(host, DISK) as directory:
         journal.create(directory, earlier, DISK, CLOCK)
     assert recovery_on(host).moment().strftime(ID_FORMAT) > earlier.id
 
@@ -124,7 +125,7 @@ def test_a_recovery_from_when_the_clock_was_wrong_keeps_no_later_one_away(plan: 
     """It was newer than all others for as long as the clock had been ahead."""
     host = LocalHost(plan.host_root)
     began = "2099-01-01T00:00:00+00:00"
-    with journal.exclusive(host, DISK) as directory:
+    with exclusive(host, DISK) as directory:
         ahead = journal.create(directory, replace(plan, id="20990101T000000Z", began=began), DISK, CLOCK)
         ahead.add("finished", report={})
     ahead.path.write_text(re.sub(r'"at":"[^"]*"', f'"at":"{began}"', ahead.path.read_text()))
@@ -137,7 +138,7 @@ def test_a_recovery_from_when_the_clock_was_wrong_keeps_no_later_one_away(plan: 
 def test_a_host_that_stood_by_twice_and_started_again_stands_by_no_more(plan: RecoverPlan) -> None:
     host = LocalHost(plan.host_root)
     fields = {name: getattr(plan, name) for name in HostPlan.__dataclass_fields__}
-    with journal.exclusive(host, DISK) as directory:
+    with exclusive(host, DISK) as directory:
         for name in ("20260101T000000Z", "20260101T000001Z"):
             last = journal.create(directory, StandByPlan(**{**fields, "id": name}), DISK, CLOCK, Task.STAND_BY)
             last.add("finished", report={})
@@ -152,7 +153,7 @@ def test_a_recovered_host_on_standby_rolls_back_only_to_the_specified_state(plan
     host = LocalHost(plan.host_root)
     fields = {name: getattr(plan, name) for name in HostPlan.__dataclass_fields__}
     recovered = replace(plan, id="20260101T000000Z", others=(OtherHost("cp2", ""),))
-    with journal.exclusive(host, DISK) as directory:
+    with exclusive(host, DISK) as directory:
         journal.create(directory, recovered, DISK, CLOCK).add("finished", report={})
         waits = StandByPlan(**{**fields, "id": "20260401T000000Z"})
         journal.create(directory, waits, DISK, CLOCK, Task.STAND_BY).add("finished", report={})
@@ -171,7 +172,7 @@ def test_resume_is_refused_during_a_rollback_also_after_standing_by(plan: Recove
     """The old data is back already, and etcd would start on it as if it were the new one."""
     host = LocalHost(plan.host_root)
     fields = {name: getattr(plan, name) for name in HostPlan.__dataclass_fields__}
-    with journal.exclusive(host, DISK) as directory:
+    with exclusive(host, DISK) as directory:
         below = journal.create(directory, replace(plan, id="20260101T000000Z"), DISK, CLOCK)
         below.add("rolling-back")
         waits = StandByPlan(**{**fields, "id": "20260401T000000Z"})
@@ -187,7 +188,7 @@ def test_a_recovery_that_has_not_ended_is_not_forgotten_when_the_host_has_stood_
     """Taking back the standing by alone would start etcd on whatever is in place, an empty directory between two moves."""
     host = LocalHost(plan.host_root)
     fields = {name: getattr(plan, name) for name in HostPlan.__dataclass_fields__}
-    with journal.exclusive(host, DISK) as directory:
+    with exclusive(host, DISK) as directory:
         below = journal.create(directory, replace(plan, id="20260101T000000Z"), DISK, CLOCK)
         below.add("began", step="exchange")
         waits = StandByPlan(**{**fields, "id": "20260401T000000Z"})

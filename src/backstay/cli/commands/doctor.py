@@ -36,6 +36,7 @@ from backstay.errors import ExitStatus
 from backstay.errors.suggest import fragment
 from backstay.host import LocalHost
 from backstay.recover.bootstrap.survivors import parse as parse_survivor
+from backstay.recover.lock import refuse_other_administrator
 from backstay.resolve.clusters import host_root
 from backstay.resolve.connection_options import ConnectionSettings
 from backstay.resolve.doctor_search import search_for
@@ -141,6 +142,7 @@ def command(
     environment, survivors = call.environment, tuple(map(parse_survivor, seen))
     host = LocalHost(host_root(environment))
     if (fix or undo) and not call.dry_run:
+        refuse_other_administrator(host)
         invocation.current().log.keep(host.path(SYSTEM_STATE), "repair")
     if data_dir is None and snapshot is None and sys.stdin.isatty():
         connection = ask_password(connection)

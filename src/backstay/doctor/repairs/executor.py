@@ -34,7 +34,7 @@ from backstay.errors import BackstayError
 from backstay.errors.suggest import advice
 from backstay.etcd.client import Client
 from backstay.host.api_server_readiness import Refusals
-from backstay.recover.journal import exclusive
+from backstay.recover.lock import exclusive
 from backstay.recover.states import IN_ROLLBACK, Event
 from backstay.runtime.wait import poll
 from backstay.snapshot.opened import open_store
@@ -84,11 +84,12 @@ class Outcome(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Executor:
-    """Repairs one host. `examine` runs doctor again."""
+    """Repairs one host. `examine` runs doctor again. With `has_driver`, a command for all hosts has locked this host."""
 
     machine: Machine
     examine: Callable[[], tuple[Facts, Diagnosis]]
     progress: Progress
+    has_driver: bool = False
 
     def fix(self, repair: Repair, facts: Facts) -> Outcome:
         """Carry out a repair. Raises `REPAIR_REFUSED`, `START_PREVENTED` and the errors of the snapshot, before any change."""
@@ -105,7 +106,7 @@ class Executor:
 
     def resume(self) -> Outcome:
         """Finish an interrupted repair, or its interrupted undo."""
-        with exclusive(self.machine.host, self.machine.disk):
+        with exclusive(self.machine.host, self.machine.disk, has_driver=self.has_driver):
             journal = self.last()
             if journal.state in IN_ROLLBACK:
                 return self._undo(journal, "the interrupted undo is finished")
@@ -113,7 +114,7 @@ class Executor:
 
     def undo(self) -> Outcome:
         """Take the last repair back. Raises `START_PREVENTED`, and `REPAIR_REFUSED` if somebody has changed one of its files."""
-        with exclusive(self.machine.host, self.machine.disk):
+        with exclusive(self.machine.host, self.machine.disk, has_driver=self.has_driver):
             journal = self.last()
             if not journal.is_open:
                 self._require_restartable(journal.repair.steps)
@@ -160,7 +161,7 @@ class Executor:
             with tempfile.TemporaryDirectory(prefix="backstay-repair-") as temporary:
                 yield Path(temporary)
         else:
-            with exclusive(self.machine.host, self.machine.disk):
+            with exclusive(self.machine.host, self.machine.disk, has_driver=self.has_driver):
                 yield directory
 
     def _require_restartable(self, steps: Sequence[Step]) -> None:

@@ -34,8 +34,8 @@ from backstay.recover.bootstrap.survivors import RUNNING
 from backstay.recover.distributions import Distribution, distribution_of
 from backstay.recover.host.facts import files_of
 from backstay.recover.host.new_host import is_new
+from backstay.recover.lock import refuse_other_administrator
 from backstay.recover.votes import Answers
-from backstay.remote.lock import refuse_other_administrator
 from backstay.resolve.clusters import given_credentials, host_root
 from backstay.resolve.connection_options import ConnectionSettings
 from backstay.resolve.login import with_configured_login
