@@ -30,6 +30,7 @@ import trustme
 
 from backstay.cli.app import run
 from backstay.cluster.hash_check import HashPromise, agreed
+from backstay.cluster.membership import Membership
 from backstay.errors import BackstayError
 from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions
@@ -67,9 +68,20 @@ class Hosts:
     """cp1, cp2, ... on this machine's loopback, each with its own ports."""
 
     def __init__(
-        self, place: Path, peer: Peer, count: int = 3, *, api_server: Path | None = None, are_apart: bool = False
+        self,
+        place: Path,
+        peer: Peer,
+        count: int = 3,
+        *,
+        api_server: Path | None = None,
+        are_apart: bool = False,
+        grows: bool = False,
     ) -> None:
-        """With `are_apart`, each host has an address of its own, and all have the same ports, as in a real cluster."""
+        """With `are_apart`, each host has an address of its own, and all have the same ports, as in a real cluster.
+
+        A cluster that `grows` begins as under kubeadm: the hosts join one by one, and each manifest names only the members so far.
+        Each host then has its own address, for which no other host's certificates are valid.
+        """
         authority, shared = trustme.CA(), Ports(*lasting_ports(4)) if are_apart else None
         self.planes = {
             f"cp{number}": ControlPlane(
@@ -79,19 +91,38 @@ class Hosts:
                 authority=authority,
                 api_server=api_server,
                 ports=shared or Ports(*lasting_ports(4)),
-                address=f"127.0.0.{number}" if are_apart else "127.0.0.1",
+                address=f"127.0.0.{number}" if are_apart else f"127.0.1.{number}" if grows else "127.0.0.1",
+                starts=not grows,
             )
             for number in range(1, count + 1)
         }
-        everybody = ",".join(f"{name}={plane.peer_url}" for name, plane in self.planes.items())
-        for plane in self.planes.values():
-            plane.write_manifest("etcd", plane.etcd_command(initial_cluster=everybody))
+        everybody = [f"{name}={plane.peer_url}" for name, plane in self.planes.items()]
+        for number, plane in enumerate(self.planes.values(), start=1):
+            joins = ["--initial-cluster-state=existing"] if grows and number > 1 else []
+            listed = everybody[:number] if grows else everybody
+            plane.write_manifest("etcd", plane.etcd_command(*joins, initial_cluster=",".join(listed)))
+        self._grows = grows
         self._opened = ExitStack()
 
     def __enter__(self) -> Self:
-        for plane in self.planes.values():
-            self._opened.enter_context(plane)
+        with ExitStack() as opened:
+            for plane in self.planes.values():
+                opened.enter_context(plane)
+            if self._grows:
+                self._grow()
+            self._opened = opened.pop_all()
         return self
+
+    def _grow(self) -> None:
+        first, *others = self
+        first.kubelet.go_on()
+        first.wait_ready()
+        with first.client() as client:
+            membership = Membership(client=client, clock=SystemClock(), where=first.name)
+            for plane in others:
+                membership.add_learner((plane.peer_url,), plane.name)
+                plane.kubelet.go_on()
+                membership.promote((plane.peer_url,), plane.name)
 
     def __exit__(
         self, kind: type[BaseException] | None, problem: BaseException | None, trace: TracebackType | None

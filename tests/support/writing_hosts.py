@@ -58,7 +58,7 @@ def missing(plane: ControlPlane, ledger: list[Write]) -> set[bytes]:
 
 @pytest.fixture
 def hosts(tmp_path: Path) -> Iterator[Hosts]:
-    with Hosts(tmp_path, peers.newest()) as hosts:
+    with Hosts(tmp_path, peers.newest(), grows=True) as hosts:
         hosts.wait_ready()
         fill(hosts["cp1"], 20)
         yield hosts

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from contextlib import AbstractContextManager
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass, replace
 
 from backstay.doctor import recovery
@@ -13,7 +13,7 @@ from backstay.doctor.repairs.steps import Repair
 from backstay.doctor.rule import Advice, Check, Decision, Rule
 from backstay.doctor.subjects import disk, installation, quota
 from backstay.errors.findings import Finding, Severity
-from backstay.errors.known_values import known
+from backstay.errors.known_values import known, selecting
 from backstay.errors.suggest import NO_COMMAND, OWN, Command, advice, options, suggest
 from backstay.errors.unknown import Unknown
 
@@ -62,8 +62,10 @@ def diagnose(findings: Iterable[Finding], facts: Facts) -> Diagnosis:
     return replace(diagnosis, unknowns=tuple(dict.fromkeys((*diagnosis.unknowns, *facts.unknowns))))
 
 
-def _known_files(facts: Facts) -> AbstractContextManager[None]:
-    return known(directory=str(facts.data_dir or ""))
+@contextmanager
+def _known_files(facts: Facts) -> Iterator[None]:
+    with known(directory=str(facts.data_dir or "")), selecting(facts.discovery.selector if facts.discovery else ""):
+        yield
 
 
 def _diagnose(findings: tuple[Finding, ...], facts: Facts) -> Diagnosis:

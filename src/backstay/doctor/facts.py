@@ -366,6 +366,11 @@ class Facts:
         return self.discovery.server if self.discovery is not None else None
 
     @property
+    def selected_dir(self) -> Path | None:
+        """On a host with several etcds, the data directory of the examined one. The journals of the others do not count."""
+        return self.data_dir if self.discovery is not None and self.discovery.selector else None
+
+    @property
     def is_data_unmounted(self) -> bool:
         """Whether etcd's data exists only inside its container."""
         return self.installation is not None and "data-dir" in self.installation.unmounted

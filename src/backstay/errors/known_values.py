@@ -11,7 +11,7 @@ A new thread knows nothing, unless its function is wrapped in `with_known_values
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from contextvars import ContextVar
 from typing import NamedTuple, ParamSpec, TypedDict, TypeVar, Unpack
 
@@ -47,6 +47,8 @@ class Shell(NamedTuple):
     state_directory: str = ""
     statefulset: str = ""
     """For advice from a pod: the options with which `doctor` and `recover` reach it, already quoted."""
+    data_dir: str = ""
+    """On a host with several etcds: the --data-dir with which `doctor` and `recover` select the same one."""
 
 
 _subjects: ContextVar[tuple[Subjects, ...]] = ContextVar("subjects", default=())
@@ -84,6 +86,11 @@ def typed_in(shell: Shell) -> Iterator[None]:
         yield
     finally:
         _shell.reset(token)
+
+
+def selecting(data_dir: str) -> AbstractContextManager[None]:
+    """`doctor` and `recover` get this --data-dir, if it is not empty, when they are suggested in this block."""
+    return typed_in(current_shell()._replace(data_dir=data_dir))
 
 
 def with_known_values(function: Callable[Arguments, Result]) -> Callable[Arguments, Result]:

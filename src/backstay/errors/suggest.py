@@ -67,6 +67,7 @@ WITH_CONFIG = frozenset(("config add", "config check", "config explain"))
 _COMPLETE_ALONE = frozenset(("config check", "list", "recover", "run", "status"))
 """A sentence that has another command without arguments speaks of it, and does not suggest it."""
 _NOT_OF_THIS_HOST = frozenset(("--help", "--hosts", "--statefulset"))
+_SELECT_ETCD = frozenset(("--help", "--statefulset", "--data-dir", "--snapshot", "--endpoints"))
 
 _TOKEN = re.compile(
     r"""(?P<value>\{\})
@@ -120,6 +121,8 @@ class _Call(NamedTuple):
     def written(self, shell: Shell) -> str:
         rest = _written(self.rest, shell)
         line = f"{quoted(shell.program)} {self.name}"
+        if shell.data_dir and self.name in ("doctor", "recover") and not self.options & _SELECT_ETCD:
+            rest += " --data-dir " + _word(shell.data_dir)
         if self.options & _NOT_OF_THIS_HOST:
             return line + rest
         if shell.statefulset and self.name in ("doctor", "recover"):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import subprocess
 from pathlib import Path
 
@@ -47,7 +48,10 @@ class Crictl:
         )
         if done.returncode != 0:
             raise errors.HOST_REFUSED.error(
-                f"cannot stop the container {container.name}", where=container.id, why=done.stderr.strip()
+                f"cannot stop the container {container.name}",
+                where=container.id,
+                why=done.stderr.strip(),
+                next_step="" if os.geteuid() else "correct the problem that the container runtime names",
             )
 
     def _run(self, *arguments: str, seconds: float = COMMAND_SECONDS) -> subprocess.CompletedProcess[str]:

@@ -56,6 +56,18 @@ class Log:
         before = [number for number in numbers if number < failed and not _OF_SYSTEMD.search(self.lines[number])]
         return self.quote((errors or before)[0]) if errors or before else ""
 
+    def error_since(self, moment: datetime) -> str:
+        """Like `last_error`, without older lines. Without an error, a warning counts: a failed connection is only that."""
+        moment = moment.replace(microsecond=0)
+        first = max(
+            (number + 1 for number, time in enumerate(self.times) if time is not None and time < moment), default=0
+        )
+        recent = Log(self.place, self.lines[first:], self.times[first:])
+        warnings = [
+            number for number, line in enumerate(recent.lines) if '"error":' in line and not _NO_ERROR.search(line)
+        ]
+        return recent.last_error or (recent.quote(warnings[-1]) if warnings else "")
+
     def quote(self, number: int) -> str:
         """The message of a line, after its time."""
         written = self.times[number]

@@ -104,6 +104,7 @@ class Systemd:
                 f"`{arguments(['systemctl', *words])}` failed",
                 where=words[-1],
                 why=done.stderr.strip(),
+                next_step="" if os.geteuid() else f"correct what `{suggest(READ_ONLY, 'journalctl -n 50')}` shows",
             )
 
     def _run(self, *arguments: str) -> subprocess.CompletedProcess[str]:

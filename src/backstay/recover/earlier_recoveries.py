@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from pathlib import Path
 
 from backstay.formats.recovery_record import RecoveryRecord, record_from_json
 from backstay.history.fingerprint import Fingerprint
 from backstay.host import Host
+from backstay.host.discovery import Installation, discover
 from backstay.recover import journal_lines
 
 
@@ -27,13 +29,15 @@ class EarlierRecovery:
         return bool(state.recoveries) and state.recoveries[-1].member == self.record.member
 
 
-def earlier_recoveries(host: Host) -> list[EarlierRecovery]:
-    """The recoveries that have begun a cluster on this host. Raises `FORMAT_INVALID` for a journal that cannot be read."""
+def earlier_recoveries(host: Host, etcd: Installation | None) -> list[EarlierRecovery]:
+    """The recoveries that have begun a cluster with `etcd`, or for None with any etcd here. Raises `FORMAT_INVALID`."""
     recoveries = []
     for path in journal_lines.paths(host.path(journal_lines.DIRECTORY)):
         lines = journal_lines.read(path)
         done = {line.get("step"): line.get("result") or {} for line in lines if line["kind"] == "done"}
         if "exchange" not in done or "revision_after" not in (plan := lines[0]["plan"]):
+            continue
+        if etcd is not None and not _is_of(etcd, Path(plan["data_directory"]), plan["client_url"], host):
             continue
         record = RecoveryRecord(member="", source_revision=plan["revision_before"], raised_to=plan["revision_after"])
         if recorded := done.get("restore", {}).get("record"):
@@ -46,14 +50,23 @@ def earlier_recoveries(host: Host) -> list[EarlierRecovery]:
     return recoveries
 
 
-def told_to_join(host: Host) -> frozenset[str]:
+def told_to_join(host: Host, etcd: Installation) -> frozenset[str]:
     """The other hosts of the last recovery. Its own backup was made before they could join, so it does not show that they left."""
-    kept = [earlier for earlier in earlier_recoveries(host) if not earlier.is_rolled_back]
+    kept = [earlier for earlier in earlier_recoveries(host, etcd) if not earlier.is_rolled_back]
     return kept[-1].joining if kept else frozenset()
 
 
-def highest_revision(host: Host) -> int:
+def highest_revision(host: Host, etcd: Installation) -> int:
     """The highest revision with which a recovery has started a cluster, unless it was rolled back; 0 if there is none."""
     return max(
-        (earlier.record.raised_to for earlier in earlier_recoveries(host) if not earlier.is_rolled_back), default=0
+        (earlier.record.raised_to for earlier in earlier_recoveries(host, etcd) if not earlier.is_rolled_back),
+        default=0,
     )
+
+
+def _is_of(etcd: Installation, directory: Path, endpoint: str, host: Host) -> bool:
+    """The data of an etcd may have moved since its recovery, and a container may have got the address of another one."""
+    if etcd.data_dir is not None and etcd.data_dir.resolve() == directory:
+        return True
+    others = (other.data_dir for other in discover(host.root).others_than(etcd))
+    return endpoint in etcd.client_urls and not any(other and other.resolve() == directory for other in others)

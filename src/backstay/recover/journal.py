@@ -8,6 +8,7 @@
     {"kind": "began", "at": "...", "step": "stop"}
     {"kind": "done", "at": "...", "step": "stop", "seconds": 3.2, "result": {...}}
     {"kind": "failed", "at": "...", "step": "etcd", "why": "..."}
+    {"kind": "failed", "at": "...", "step": "etcd", "why": "...", "is_final": true}     the plan cannot be resumed
     {"kind": "finished", "at": "...", "report": {...}}
     {"kind": "rolling-back", "at": "..."}
     {"kind": "old-data-back", "at": "..."}
@@ -97,6 +98,20 @@ class RecoveryJournal(Journal):
         return None
 
     @property
+    def final_failure(self) -> str:
+        """Why this plan cannot be resumed, as the cluster no longer has its member or its founder; "" if it can."""
+        return next((line["why"] for line in self._lines if line.get("is_final")), "")
+
+    @property
+    def can_roll_back(self) -> bool:
+        """A host that joins can go back only while the cluster still has its old member."""
+        if not isinstance(self.plan, join_plan.JoinPlan):
+            return True
+        return (
+            bool(self.plan.old_member) and self.plan.replaced == self.plan.old_member and not self.has_begun("remove")
+        )
+
+    @property
     def report(self) -> Mapping[str, Any] | None:
         """The report as JSON; None if the recovery has not ended."""
         return next((line["report"] for line in self._lines if "report" in line), None)
@@ -112,12 +127,14 @@ def create(directory: Path, plan: HostPlan, disk: Disk, clock: Clock, task: Task
     return RecoveryJournal.create(directory / plan.id, disk, clock, **named, plan=to_json(plan))
 
 
-def newest(directory: Path, disk: Disk, clock: Clock) -> RecoveryJournal | None:
-    """The journal of the newest plan that still counts, or None. Raises `FORMAT_INVALID` for a journal that cannot be read."""
+def newest(directory: Path, disk: Disk, clock: Clock, data_dir: Path | None = None) -> RecoveryJournal | None:
+    """The newest plan that still counts, or None; with `data_dir`, among those of that etcd. Raises `FORMAT_INVALID`."""
     has_started_again = False
     undone = None
     for path in journal_lines.paths(directory, newest_first=True):
         journal = RecoveryJournal.open(path, disk, clock)
+        if data_dir is not None and journal.plan.data_directory != data_dir.resolve():
+            continue
         has_started_again |= journal.state is State.STARTED_AGAIN
         # If a host stood by twice, its new start has ended both plans.
         if has_started_again and journal.task is Task.STAND_BY:
@@ -138,22 +155,24 @@ def since(directory: Path, earlier: str, disk: Disk, clock: Clock) -> list[Recov
 
 
 def before(journal: RecoveryJournal, disk: Disk, clock: Clock) -> RecoveryJournal | None:
-    """The newest recovery that began before the stand-by plan `journal`. None if there is none, or if it was rolled back."""
+    """The newest recovery of the same etcd before the stand-by plan `journal`. None if there is none, or if it was undone."""
     for path in journal_lines.paths(journal.path.parent.parent, newest_first=True):
         if path < journal.path:
             earlier = RecoveryJournal.open(path, disk, clock)
-            if earlier.task is not Task.STAND_BY:
+            if earlier.task is not Task.STAND_BY and earlier.plan.data_directory == journal.plan.data_directory:
                 return None if earlier.state is State.ROLLED_BACK else earlier
     return None
 
 
-def option_to_finish(host: Host, disk: Disk, clock: Clock) -> str:
+def option_to_finish(host: Host, disk: Disk, clock: Clock, data_dir: Path | None = None) -> str:
     """The option of `recover` that finishes the open recovery of this host; "" if there is none. Raises as `newest` does."""
-    journal = newest(host.path(DIRECTORY), disk, clock)
+    journal = newest(host.path(DIRECTORY), disk, clock, data_dir)
     if journal is None:
         return ""
     if journal.state in IN_ROLLBACK:
         return "--rollback"
     if journal.state in ON_STANDBY:
         return STANDING_BY
-    return "--resume" if journal.state is State.RUNNING else ""
+    if journal.state is not State.RUNNING:
+        return ""
+    return "--stand-by" if journal.final_failure else "--resume"

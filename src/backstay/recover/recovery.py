@@ -57,7 +57,7 @@ from backstay.recover.states import (
     Task,
 )
 from backstay.recover.step_context import Deadlines, Work
-from backstay.recover.step_errors import FINISH_ROLLBACK, record_failure
+from backstay.recover.step_errors import record_failure, ways_on
 from backstay.recover.tasks import PROCEDURES, leave_standby
 from backstay.recover.votes import NO_ANSWERS, Answers, line_with_answer, refuse_waiting, voter_of
 from backstay.recover.watch import describe_progress, running_recovery
@@ -92,6 +92,8 @@ class RecoveryTools:
     """Whether a resume or a rollback may stop a component that might not start again."""
     has_driver: bool = False
     """Whether a command for all hosts drives this recovery."""
+    data_dir: Path | None = None
+    """The etcd whose recoveries count, if the user has selected one."""
 
 
 class Recovery:
@@ -109,7 +111,7 @@ class Recovery:
         journal = self._newest()
         if journal is None or journal.state not in UNFINISHED:
             return
-        _refuse_rolling_back(journal)
+        _refuse_unresumable(journal)
         if running_recovery(self._tools.host, self._tools.disk, self._tools.clock) is not None:
             raise errors.RECOVERY_UNFINISHED.error(
                 f"the recovery {journal.plan.id} is still running",
@@ -119,7 +121,9 @@ class Recovery:
             )
         source = f" from {journal.plan.source}" if isinstance(journal.plan, RecoverPlan) else ""
         raise errors.RECOVERY_UNFINISHED.error(
-            f"the recovery {journal.plan.id}{source} is not finished", where=str(journal.path)
+            f"the recovery {journal.plan.id}{source} is not finished",
+            where=str(journal.path),
+            next_step=ways_on(journal),
         )
 
     @contextlib.contextmanager
@@ -144,7 +148,7 @@ class Recovery:
         for _ in poll(clock, timeout=2 * _ONE_SECOND.total_seconds()):
             # Read the clock before the journals: a recovery that begins after this moment overtakes the plan.
             now = clock.now()
-            newest = self._newest()
+            newest = journals.newest(self._tools.host.path(journals.DIRECTORY), self._tools.disk, clock)
             if newest is None:
                 break
             newest_began = max(newest.began, datetime.fromisoformat(newest.plan.began))
@@ -161,9 +165,15 @@ class Recovery:
             return journal.plan
         return None
 
+    def data_directory(self) -> Path | None:
+        """The data directory that the user has selected, else that of the newest plan."""
+        if self._tools.data_dir is not None:
+            return self._tools.data_dir.resolve()
+        return journal.plan.data_directory if (journal := self._newest()) is not None else None
+
     def voter(self, name: str) -> Voter:
         """This host as a voter for the founder. `name` is the name of its member."""
-        return voter_of(self._tools.host, name)
+        return voter_of(self._tools.host, name, self.data_directory())
 
     def with_vote(self, survivor: Survivor) -> Survivor:
         """Add the vote of this host to its line. If it has not voted, add its answer to the hosts that have voted for it."""
@@ -226,7 +236,7 @@ class Recovery:
 
         If this host is bound to another host, it stays bound, unless `answers` release it and the plan names a founder.
         """
-        founder = self.voter(plan.cluster_name).founder
+        founder = voter_of(self._tools.host, plan.cluster_name, plan.data_directory).founder
         if founder and not plan.founder:
             plan = replace(plan, founder=founder)
         elif plan.founder != founder:
@@ -247,7 +257,7 @@ class Recovery:
                     where=str(directory),
                     why=f"the recovery {journal.plan.id} is finished" if journal is not None else "",
                 )
-            _refuse_rolling_back(journal)
+            _refuse_unresumable(journal)
             if journal.state is State.STANDING_BY:
                 return self._start_again(journal, answers)
             work = self._work(journal)
@@ -278,7 +288,7 @@ class Recovery:
                 if journal.state is State.FINISHED:
                     self.require_restartable(journal.plan)
                 journal.advance(Event.BEGIN_ROLLBACK)
-            with record_failure(journal, "rollback", has_driver=self._tools.has_driver):
+            with self._recording(journal, "rollback"):
                 started = PROCEDURES[journal.task].undo(work)
                 if standby is not None and standby is not journal:
                     if not started:
@@ -324,7 +334,7 @@ class Recovery:
                 elif journal.task is not Task.STAND_BY and journal.state is not State.ROLLED_BACK:
                     if journal.state not in IN_ROLLBACK:
                         journal.advance(Event.BEGIN_ROLLBACK)
-                    with record_failure(journal, "rollback", has_driver=self._tools.has_driver):
+                    with self._recording(journal, "rollback"):
                         PROCEDURES[journal.task].undo(self._work(journal))
                     journal.advance(Event.END_ROLLBACK)
 
@@ -354,6 +364,7 @@ class Recovery:
         with self._locked() as directory:
             if task is not Task.STAND_BY:
                 self.refuse_unfinished()
+                Recovery(replace(tools, data_dir=plan.data_directory)).refuse_unfinished()
             _refuse_overtaken(plan, self._newest())
             if fetched is not None and isinstance(plan, InstallingPlan) and plan.staging is not None:
                 move(fetched, plan.staging, tools.disk)
@@ -371,7 +382,7 @@ class Recovery:
                 continue
             journal.add("began", step=step.name)
             start = work.clock.monotonic()
-            with record_failure(journal, step.name, has_driver=self._tools.has_driver):
+            with self._recording(journal, step.name):
                 result = procedure.acts[step.name](work)
             journal.add("done", step=step.name, seconds=round(work.clock.monotonic() - start, 3), result=result)
         control_plane.remove_empty(journal.plan.aside)
@@ -397,9 +408,9 @@ class Recovery:
                     "instead, run `sudo backstay recover --rollback`"
                 ),
             )
-        _refuse_rolling_back(earlier)
+        _refuse_unresumable(earlier)
         if earlier.state is State.FINISHED:
-            with record_failure(standby, "start", has_driver=self._tools.has_driver):
+            with self._recording(standby, "start"):
                 started = leave_standby(work)
             standby.advance(Event.START_AGAIN)
             return RollbackReport(id=standby.plan.id, restored=(), kept=(), started=started, journal=str(standby.path))
@@ -443,12 +454,16 @@ class Recovery:
     def _locked(self) -> contextlib.AbstractContextManager[Path]:
         return exclusive(self._tools.host, self._tools.disk, has_driver=self._tools.has_driver)
 
+    def _recording(self, journal: RecoveryJournal, step: str) -> contextlib.AbstractContextManager[None]:
+        tools = self._tools
+        return record_failure(journal, step, tools.host, tools.clock, has_driver=tools.has_driver)
+
     def _refuse_bound(self, plan: HostPlan, answers: Answers) -> None:
         refuse_waiting(self._tools.host, plan.cluster_name, plan.data_directory, answers, self._tools.clock)
 
     def _newest(self) -> RecoveryJournal | None:
         tools = self._tools
-        journal = journals.newest(tools.host.path(journals.DIRECTORY), tools.disk, tools.clock)
+        journal = journals.newest(tools.host.path(journals.DIRECTORY), tools.disk, tools.clock, tools.data_dir)
         if journal is not None:
             journal.after_line = tools.after_line
         return journal
@@ -489,16 +504,23 @@ def _instead_of_rollback(journal: RecoveryJournal) -> str:
         return ""
     if journal.task is Task.BOOTSTRAP and journal.result("exchange") is None:
         return advice(JOIN_IT)
-    return advice(TO_ITS_END)
+    return ways_on(journal) if journal.final_failure else advice(TO_ITS_END)
 
 
-def _refuse_rolling_back(journal: RecoveryJournal) -> None:
-    """Raise `RECOVERY_UNFINISHED` if a rollback has begun: some of the old data is back in its place."""
+def _refuse_unresumable(journal: RecoveryJournal) -> None:
+    """Raise `RECOVERY_UNFINISHED` if a join has failed for good, or if a rollback has begun to put the old data back."""
+    if journal.final_failure and journal.state is State.RUNNING:
+        raise errors.RECOVERY_UNFINISHED.error(
+            f"the join {journal.plan.id} has failed, and cannot be resumed",
+            where=str(journal.path),
+            why=journal.final_failure,
+            next_step=ways_on(journal),
+        )
     if journal.state in IN_ROLLBACK:
         raise errors.RECOVERY_UNFINISHED.error(
             f"the rollback of the recovery {journal.plan.id} has begun, but is not finished",
             where=str(journal.path),
-            next_step=advice(FINISH_ROLLBACK),
+            next_step=ways_on(journal),
         )
 
 

@@ -8,49 +8,72 @@ from collections.abc import Iterator
 from backstay import errors
 from backstay.durable import target_error
 from backstay.errors.suggest import advice
+from backstay.host import Host
+from backstay.host.control_plane import ETCD
 from backstay.host.member.data_dir_swap import RestoredDataLost
+from backstay.host.member.find import last_error
 from backstay.recover.join.steps import IncompleteCopy, LearnerRemoved
 from backstay.recover.journal import RecoveryJournal
 from backstay.recover.states import IN_ROLLBACK
-
-FINISH_ROLLBACK = "finish the rollback with `backstay recover --rollback`"
-_RESUME_OR_ROLL_BACK = (
-    "continue with `backstay recover --resume`, or restore the old state with `backstay recover --rollback`"
-)
+from backstay.runtime.clock import Clock
 
 _NEED_ROLLBACK = (errors.RecoveryUnproven, RestoredDataLost)
 """The remedy of these errors is a rollback."""
-_NEED_DECISION = (errors.FounderUnknown, errors.MembersRunning, LearnerRemoved)
-"""After these errors, resuming may be wrong. Their remedies say how to go on."""
+_FINAL = (errors.FounderUnknown, IncompleteCopy, LearnerRemoved)
+"""After these errors, a join cannot be resumed. Their remedies say how to go on."""
+_OF_A_START = (errors.HostRefused, errors.ComponentStuck, errors.MembershipStuck)
+
+
+def ways_on(journal: RecoveryJournal) -> str:
+    """The ways to end an unfinished plan, as far as it allows them."""
+    if journal.state in IN_ROLLBACK:
+        return advice("finish the rollback with `backstay recover --rollback`")
+    if journal.final_failure:
+        return advice("end this join with `backstay recover --stand-by`")
+    if not journal.can_roll_back:
+        return advice("continue with `backstay recover --resume`")
+    return advice(
+        "continue with `backstay recover --resume`, or restore the old state with `backstay recover --rollback`"
+    )
 
 
 @contextlib.contextmanager
-def record_failure(journal: RecoveryJournal, step: str, *, has_driver: bool) -> Iterator[None]:
+def record_failure(
+    journal: RecoveryJournal, step: str, host: Host, clock: Clock, *, has_driver: bool
+) -> Iterator[None]:
     """Run one step in the `with` block. With `has_driver`, the command for all hosts says how to go on, and this host does not."""
-    resume_advice = advice(FINISH_ROLLBACK if journal.state in IN_ROLLBACK else _RESUME_OR_ROLL_BACK)
+    began = clock.now()
     try:
         yield
     except errors.BackstayError as problem:
+        is_start = (
+            step in (ETCD, "start", "rollback") and isinstance(problem, _OF_A_START) and not isinstance(problem, _FINAL)
+        )
+        if is_start and (logged := last_error(host, journal.plan.data_directory, began)):
+            problem.why = "; ".join(filter(None, (problem.why.rstrip("."), f"etcd's last error: {logged}")))
+            problem.next_step = advice("correct that error; `sudo backstay doctor` may know its reason")
         _add_failure(journal, step, problem)
         if has_driver:
             raise
-        if isinstance(problem, _NEED_DECISION):
+        if isinstance(problem, errors.MembersRunning):  # resuming may be wrong, and its remedy says when it is not
             problem.next_step += advice("; `backstay recover --rollback` restores the old state")
-        elif not isinstance(problem, (*_NEED_ROLLBACK, IncompleteCopy)):
-            problem.next_step += f"; then {resume_advice}"
+        elif not isinstance(problem, (*_NEED_ROLLBACK, *_FINAL)):
+            problem.next_step += f"; then {ways_on(journal)}"
         raise
     except OSError as problem:
         _add_failure(journal, step, problem)
         error = target_error(problem, journal.plan.data_directory)
         error.what += f" in the step `{step}` of the recovery"
-        error.next_step = error.next_step if has_driver else resume_advice
+        error.next_step = error.next_step if has_driver else ways_on(journal)
         raise error from problem
     except KeyboardInterrupt as problem:
         raise errors.INTERRUPTED.error(
-            f"the recovery was interrupted in the step `{step}`", next_step=resume_advice
+            f"the recovery was interrupted in the step `{step}`", next_step=ways_on(journal)
         ) from problem
 
 
 def _add_failure(journal: RecoveryJournal, step: str, problem: Exception) -> None:
     with contextlib.suppress(errors.BackstayError):  # on a full disk, the error of the step is the one to report
-        journal.add("failed", step=step, why=str(problem))
+        journal.add(
+            "failed", step=step, why=str(problem), **({"is_final": True} if isinstance(problem, _FINAL) else {})
+        )

@@ -44,7 +44,9 @@ def _look(work: Work[StandByPlan]) -> Result:
     plan = work.plan
     survivor = look(work.plan, stands_by=True, progress=work.progress)
     if plan.founder == plan.cluster_name:
-        return {"survivor": str(line_with_answer(survivor, voter_of(work.host, plan.cluster_name)))}
+        return {
+            "survivor": str(line_with_answer(survivor, voter_of(work.host, plan.cluster_name, plan.data_directory)))
+        }
     return {"survivor": str(standby.line_with_vote(survivor, plan))}
 
 

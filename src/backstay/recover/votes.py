@@ -31,12 +31,14 @@ from backstay.recover.states import (
 from backstay.runtime.clock import Clock
 
 
-def voter_of(host: Host, name: str) -> Voter:
-    """This host as a voter. `name` is the name of its member. Raises `FORMAT_INVALID` for a journal that cannot be read."""
+def voter_of(host: Host, name: str, data_directory: Path | None = None) -> Voter:
+    """The member `name` as a voter. `data_directory` tells it from other etcds of this host. Raises `FORMAT_INVALID`."""
     voter = Voter(name)
     for path in journal_lines.paths(host.path(journal_lines.DIRECTORY)):
         try:
-            voter = _after(voter, journal_lines.read(path))
+            lines = journal_lines.read(path)
+            if data_directory is None or lines[0]["plan"]["data_directory"] == str(data_directory):
+                voter = _after(voter, lines)
         except journal_lines.MALFORMED as problem:
             raise journal_lines.unreadable(path, problem) from problem
     return voter
@@ -60,7 +62,7 @@ def refuse_waiting(host: Host, name: str, data_directory: Path, answers: Answers
     """
     known = stored(data_directory)
     votes = votes_of(answers.seen, known) if known.ids else ()
-    refuse_bound(voter_of(host, name), votes, answers.gone, int(clock.now().timestamp()))
+    refuse_bound(voter_of(host, name, data_directory), votes, answers.gone, int(clock.now().timestamp()))
 
 
 def line_with_answer(survivor: Survivor, voter: Voter) -> Survivor:

@@ -94,26 +94,29 @@ def reach(
     *,
     root: Path = Path("/"),
     listens: Callable[[Endpoint], bool] = listens,
+    data_dir: Path | None = None,
 ) -> Reached:
-    """The options for a connection to the etcd that the user means.
+    """The options for a connection to the etcd that the user means. `data_dir` selects one of several on this host.
 
     Raises `NO_ETCD_FOUND`, whose details are the searched places; `CREDENTIALS_UNREADABLE`, with the users who may read the files;
     and `USAGE` for settings that contradict each other.
     """
-    reached = _choose(connection, root, listens)
+    reached = _choose(connection, root, listens, data_dir)
     if connection.insecure_skip_tls_verify:
         return replace(reached, reasons=(*reached.reasons, _UNVERIFIED))
     return reached
 
 
-def _choose(connection: ConnectionSettings, root: Path, listens: Callable[[Endpoint], bool]) -> Reached:
+def _choose(
+    connection: ConnectionSettings, root: Path, listens: Callable[[Endpoint], bool], data_dir: Path | None
+) -> Reached:
     if connection.discovery_srv is not None:
         connection = _found_in_dns(connection, connection.discovery_srv)
     if connection.endpoints is not None:
         return _use_given_endpoints(connection, root)
     from backstay.host.discovery import discover  # slow to import, and not needed if endpoints are given
 
-    discovery = discover(root)
+    discovery = discover(root, data_dir=data_dir)
     if discovery.chosen is None:
         return _use_default_endpoint(connection, discovery, listens)
     installation = discovery.chosen
@@ -149,7 +152,7 @@ def _use_given_endpoints(connection: ConnectionSettings, root: Path) -> Reached:
     from backstay.host.discovery import discover
     from backstay.host.discovery.etcd_flags import hosts_of_cluster
 
-    installation = discover(root).chosen
+    installation = discover(root, endpoints=endpoints).chosen
     if installation is None or installation.problem is not None or not installation.credentials.cert:
         return Reached(plain, reasons)
     hosts = hosts_of_cluster(installation.flags) | {Endpoint.parse(url).host for url in installation.client_urls}

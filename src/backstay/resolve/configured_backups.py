@@ -13,7 +13,7 @@ from backstay.config.parser import load
 from backstay.config.search_path import SYSTEM, VARIABLE, find
 from backstay.errors.suggest import Command, fragment, options
 from backstay.host import Host
-from backstay.host.discovery import systemd_syntax
+from backstay.host.discovery import discover, systemd_syntax
 from backstay.host.silent_mounts import Mount, is_below
 from backstay.repository.object_names import DESCRIPTION
 
@@ -71,6 +71,16 @@ def clusters_at(configuration: Configuration, urls: Iterable[str]) -> list[Clust
     """The clusters that have one of `urls` among their endpoints."""
     wanted = set(map(_plain, urls))
     return [cluster for cluster in configuration.clusters.values() if wanted & set(map(_plain, cluster.endpoints))]
+
+
+def possible_clusters(configuration: Configuration, urls: Sequence[str], host: Host) -> list[Cluster]:
+    """The clusters at `urls`. An address may change, so without these, all that do not belong to another etcd of `host`."""
+    found = discover(host.root, endpoints=urls)
+    others = found.others_than(found.chosen) if found.chosen is not None and found.is_selected else ()
+    taken = clusters_at(configuration, [url for other in others for url in (*other.client_urls, other.lasting_url)])
+    return clusters_at(configuration, urls) or [
+        cluster for cluster in configuration.clusters.values() if cluster not in taken
+    ]
 
 
 def folder_of(entry: RepositoryEntry) -> Path | None:

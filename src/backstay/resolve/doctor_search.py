@@ -44,31 +44,33 @@ def search_for(
     backups: tuple[Path, ...],
     host: Host,
     environment: Mapping[str, str],
+    *,
+    selects: bool = False,
 ) -> Search:
-    """Where to search; `looked_at` explains the choice."""
+    """Where to search; `looked_at` explains the choice.
+
+    On a host with several etcds, and always if it `selects`, `data_dir` selects one of them. Otherwise only its files are examined.
+    """
     if data_dir is not None and snapshot is not None:
         raise errors.USAGE.error(
             "--data-dir and --snapshot cannot be used together", next_step="run the command once for each of them"
         )
-    for path in (data_dir, snapshot):
-        if path is not None and not path.exists():
-            raise errors.SOURCE_NOT_FOUND.error(f"`{path}` does not exist", where=str(path))
-    if data_dir is not None and data_dir.name == "member" and not (data_dir / "member").exists():
-        data_dir = data_dir.parent
-    if data_dir is not None or snapshot is not None:
-        beside = (
-            find_configured_backups((), environment, Path(), host.silent_mounts())
-            if data_dir is not None
-            else ConfiguredBackups()
-        )
-        return Search(data_dir=data_dir, snapshot=snapshot, repositories=beside.repositories)
-    discovery = discover(host.root)
+    if snapshot is not None:
+        return Search(snapshot=_existing(snapshot))
+    discovery = discover(host.root, data_dir=data_dir, endpoints=connection.endpoints or ())
+    if data_dir is not None and not (discovery.is_selected and (selects or discovery.selector)):
+        if selects:
+            raise errors.INSTALLATION_UNCLEAR.error(f"`{data_dir}` is not a data directory of an etcd on this host")
+        if data_dir.name == "member" and not (_existing(data_dir) / "member").exists():
+            data_dir = data_dir.parent
+        beside = find_configured_backups((), environment, Path(), host.silent_mounts())
+        return Search(data_dir=_existing(data_dir), repositories=beside.repositories)
     own_urls = discovery.chosen.client_urls if discovery.chosen is not None and not connection.names_etcd else ()
     connection = with_configured_login(connection, own_urls, environment)
     options: ConnectionOptions | None = None
     notes: tuple[str, ...] = discovery.reasons
     try:
-        reached = reach(connection, root=host.root)
+        reached = reach(connection, root=host.root, data_dir=data_dir)
         options, notes = reached.options, reached.reasons
     except errors.Usage:
         raise
@@ -109,6 +111,12 @@ def search_for(
         max_key_loss=cluster.max_key_loss if cluster else MAX_KEY_LOSS,
         read_breaks=partial(_read_breaks, cluster, access, host) if cluster else tuple,
     )
+
+
+def _existing(path: Path) -> Path:
+    if not path.exists():
+        raise errors.SOURCE_NOT_FOUND.error(f"`{path}` does not exist", where=str(path))
+    return path
 
 
 def _reaches(options: ConnectionOptions | None, etcd: Installation | None) -> bool:

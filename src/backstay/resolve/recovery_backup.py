@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 from functools import partial
+from pathlib import Path
 
 from backstay import errors
 from backstay.backup.live_snapshot import CompanionOptions, ReadCluster, read_cluster
@@ -15,6 +16,7 @@ from backstay.resolve.clusters import reach
 from backstay.resolve.configured_backups import (
     clusters_at,
     host_configuration,
+    possible_clusters,
     silent_repositories,
     with_saved_variables,
 )
@@ -37,22 +39,22 @@ class RecoveryBackup:
     problems: tuple[str, ...] = ()
 
 
-def back_up_recovered(sources: Sources, host: Host, reporter: Reporter) -> RecoveryBackup:
+def back_up_recovered(sources: Sources, host: Host, reporter: Reporter, data_dir: Path | None = None) -> RecoveryBackup:
     """Save this host's etcd to each repository that backstay.toml has for it. Raises nothing: the cluster is recovered anyway."""
-    result = outcome(partial(_back_up, sources, host, reporter))
+    result = outcome(partial(_back_up, sources, host, reporter, data_dir))
     return RecoveryBackup(problems=(str(result),)) if isinstance(result, errors.BackstayError) else result
 
 
-def _back_up(sources: Sources, host: Host, reporter: Reporter) -> RecoveryBackup:
+def _back_up(sources: Sources, host: Host, reporter: Reporter, data_dir: Path | None) -> RecoveryBackup:
     access = replace(sources.access, environment=with_saved_variables(sources.access.environment, host))
     located = host_configuration(access.config, access.environment, host)
     if located is None:
         return RecoveryBackup()
     _, configuration = located
-    urls = [url for etcd in discover(host.root).found for url in etcd.client_urls]
-    clusters = clusters_at(configuration, urls)
-    if len(configuration.clusters) == 1:
-        clusters = list(configuration.clusters.values())
+    etcd = discover(host.root, data_dir=data_dir).chosen
+    urls = (*etcd.client_urls, etcd.lasting_url) if etcd is not None else ()
+    is_only = len(configuration.clusters) == 1
+    clusters = possible_clusters(configuration, urls, host) if is_only else clusters_at(configuration, urls)
     # A backup needs no identity, and the user's may have come through a pipe.
     writing = replace(access.of(configuration), identity_files=(), passphrase="")
     results = [_back_up_cluster(cluster, sources, writing, host, reporter) for cluster in clusters]

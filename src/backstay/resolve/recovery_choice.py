@@ -96,7 +96,7 @@ class SourceChooser(Closing):
         options = replace(
             options,
             remembered_members=remembered_members(self._search.own_backups),
-            former_members=former_members(self._search.own_backups) - told_to_join(host),
+            former_members=former_members(self._search.own_backups) - told_to_join(host, facts.etcd),
             drill_times=recall_times(self._search.state_directory, choice.facts.file_size),
         )
         fetched = choice.local.fetched
@@ -188,7 +188,7 @@ class SourceChooser(Closing):
                 directory.is_served = is_locked(member.files.database) and answers_at_once(etcd, self._clock)
         reader = self._reader([*candidates, *search.vanished(candidates)], beside)
         return Comparison(
-            reader, member, earlier_recoveries(self._host), search.max_key_loss, defers=self._request.defers
+            reader, member, earlier_recoveries(self._host, etcd), search.max_key_loss, defers=self._request.defers
         )
 
     def _read_named(self, comparison: Comparison, named: Found) -> Reading:

@@ -47,7 +47,13 @@ from backstay.repository.points.selection import LATEST, choose, choose_point
 from backstay.repository.repository import Repository
 from backstay.resolve.buckets import download_snapshot, explain_address, is_address
 from backstay.resolve.clusters import reach_and_report
-from backstay.resolve.configured_backups import clusters_at, folder_of, host_configuration, with_saved_variables
+from backstay.resolve.configured_backups import (
+    clusters_at,
+    folder_of,
+    host_configuration,
+    possible_clusters,
+    with_saved_variables,
+)
 from backstay.resolve.identities import given_identities
 from backstay.resolve.own_backups import own_backups, state_directory_below
 from backstay.resolve.point_in_time import backup_after, dated_revision, opened_objects
@@ -278,12 +284,15 @@ class RecoverySources(Closing):
         if not configuration.clusters:
             entries = configuration.repositories.values()
             return [_Place(Named(entry, configuration, file), self._sources.cluster) for entry in entries]
-        cluster = self._own_cluster(list(configuration.clusters.values()), clusters_at(configuration, urls))
+        possible = possible_clusters(configuration, urls, self._host)
+        if not possible and not self._sources.cluster:
+            return []
+        cluster = self._own_cluster(list(configuration.clusters.values()), possible)
         return [_Place(Named(entry, configuration, file), cluster.name) for entry in cluster.repositories]
 
-    def _own_cluster(self, clusters: Sequence[Cluster], at_urls: Sequence[Cluster]) -> Cluster:
+    def _own_cluster(self, clusters: Sequence[Cluster], possible: Sequence[Cluster]) -> Cluster:
         wanted = self._sources.cluster
-        fitting = [cluster for cluster in clusters if cluster.name == wanted] if wanted else at_urls or clusters
+        fitting = [cluster for cluster in clusters if cluster.name == wanted] if wanted else possible
         if len(fitting) != 1:
             raise errors.USAGE.error(
                 f"the configuration has no cluster `{wanted}`"
@@ -363,7 +372,9 @@ class RecoverySources(Closing):
             progress=self._progress,
             remembered={backup.id for backups in self.own_backups for backup in backups},
             rolled_back={
-                one.record.member for one in earlier_recoveries(self._host) if one.is_rolled_back and one.is_recorded
+                one.record.member
+                for one in earlier_recoveries(self._host, None)
+                if one.is_rolled_back and one.is_recorded
             },
         )
 

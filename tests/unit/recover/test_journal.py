@@ -97,7 +97,7 @@ def test_an_invalid_journal_is_named(plan: RecoverPlan, written: RecoveryJournal
 
 def test_two_recoveries_are_never_at_work_together(plan: RecoverPlan) -> None:
     host = LocalHost(plan.host_root)
-    with exclusive(host, DISK), pytest.raises(BackstayError) as refused, journal.exclusive(host, DISK):
+    with exclusive(host, DISK), pytest.raises(BackstayError) as refused, exclusive(host, DISK):
         pass
     assert refused.value.kind is errors.RECOVERY_UNFINISHED
     with exclusive(host, DISK):

@@ -75,7 +75,11 @@ NAMES = {check.name: check for check in ALL}
     "--only", default="", metavar="CHECKS", help=f"Run only these checks, comma-separated: {', '.join(NAMES)}."
 )
 @click.option("--skip", default="", metavar="CHECKS", help="Run all checks except these, comma-separated.")
-@click.option("--data-dir", type=click.Path(path_type=Path), help="Look only at this data directory.")
+@click.option(
+    "--data-dir",
+    type=click.Path(path_type=Path),
+    help="Look only at this data directory. If a host has several etcds, and with --hosts: examine the etcd that uses it.",
+)
 @click.option("--snapshot", type=click.Path(), help="Look only at this snapshot.")
 @click.option(
     "--backups",
@@ -144,7 +148,7 @@ def command(
     if (fix or undo) and not call.dry_run:
         refuse_other_administrator(host)
         invocation.current().log.keep(host.path(SYSTEM_STATE), "repair")
-    if data_dir is None and snapshot is None and sys.stdin.isatty():
+    if snapshot is None and sys.stdin.isatty():
         connection = ask_password(connection)
     is_debug = "true" in given_flags(click.get_current_context()).get("debug", ())
 

@@ -10,6 +10,7 @@ from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
+from backstay.cluster import api_server
 from backstay.cluster.certificates.inspect import CertificateFile, CertificatePaths, paths_from_flags, read
 from backstay.cluster.etcd_search import release_of
 from backstay.doctor.facts import ApiServerFacts, Facts
@@ -24,7 +25,7 @@ from backstay.host import Host, UnitState
 from backstay.host.accounts import ids_of
 from backstay.host.api_server_readiness import DEFAULT_PORT, address_of, readiness
 from backstay.host.control_plane import API_SERVER, CONTROLLERS, KUBELET, STOP_ORDER
-from backstay.host.discovery import EtcdHost, HostFiles, Installation, discover, static_pod, systemd, systemd_unit
+from backstay.host.discovery import EtcdHost, HostFiles, Installation, discover, systemd, systemd_unit
 from backstay.host.discovery.manual_start import read_process
 from backstay.host.discovery.pod_manifest import mapping_of, read_pod
 from backstay.host.discovery.urls import ADVERTISED, host_of, listening, port_of, urls_of
@@ -45,7 +46,6 @@ PROGRAMS = ("crictl", "kubeadm", "ssh")
 CONTROL_PLANE = frozenset(STOP_ORDER)
 
 _PROGRAM_DIRECTORIES = ("/usr/local/bin", "/usr/bin", "/bin", "/usr/local/sbin", "/usr/sbin", "/sbin", "/opt/bin")
-_API_SERVER_UNIT = f"{API_SERVER}.service"
 _USUAL_PLACES_OF_MANIFESTS = ("/etc/kubernetes", "/root", "/tmp")
 _SYSTEMD_CGROUP = re.compile(r"^\s*SystemdCgroup\s*=\s*true\b", re.MULTILINE)
 _KUBEADM_KUBECONFIG = "/etc/kubernetes/controller-manager.conf"
@@ -63,8 +63,9 @@ def with_installation(facts: Facts, found: EtcdHost | None, host: Host, clock: C
     """Add what all other probes need: this host's etcd, its processes, and the settings of its API server."""
     assert found is not None
     options = facts.options
-    if stands_by and (recovery := last_recovery(host, clock)) is not None and recovery.state in ON_STANDBY:
-        found = discover(host.root, files=files_of(host, recovery.plan))  # with the manifests that were moved away
+    selected = found.chosen.data_dir if found.chosen is not None and found.is_selected else None
+    if stands_by and (recovery := last_recovery(host, clock, selected)) is not None and recovery.state in ON_STANDBY:
+        found = discover(host.root, files=files_of(host, recovery.plan), data_dir=selected)  # with its manifests
     if found.chosen is None and found.server is None and options is None and (etcd := started_by_hand(host)):
         reason = f"found the etcd of process {etcd.process} at {etcd.endpoint}, which somebody has started by hand"
         found = replace(found, found=(etcd,), chosen=etcd, reasons=(reason,))
@@ -112,8 +113,9 @@ def with_files(facts: Facts, host: Host, clock: Clock) -> Facts:
     """Add what the files of the installation show."""
     etcd, recovery = facts.installation, ""
     with contextlib.suppress(BackstayError, OSError):
-        recovery = journal.option_to_finish(host, LocalDisk(), clock)
+        recovery = journal.option_to_finish(host, LocalDisk(), clock, facts.selected_dir)
     has_static_pods = facts.server is None and facts.discovery is not None and bool(facts.discovery.static_pods)
+    has_static_pods &= facts.is_pod or not facts.selected_dir or facts.api_server is not None
     directories = [host.path(directory) for directory in _PROGRAM_DIRECTORIES]
     facts = replace(
         facts,
@@ -128,7 +130,7 @@ def with_files(facts: Facts, host: Host, clock: Clock) -> Facts:
         certificates=_certificates(facts),
         expired_kubelet_certificate=expired_certificate(HostFiles(host.root), facts.now) if has_static_pods else None,
     )
-    facts = replace(facts, outdated_pods=_outdated_pods(facts, host))
+    facts = replace(facts, outdated_pods=_outdated_pods(facts, host) if has_static_pods else ())
     if etcd is None or etcd.data_dir is None:
         return facts
     return replace(
@@ -155,10 +157,10 @@ def units(facts: Facts, host: Host) -> Maybe[Mapping[str, UnitState]]:
     return states
 
 
-def last_recovery(host: Host, clock: Clock) -> journal.RecoveryJournal | None:
+def last_recovery(host: Host, clock: Clock, data_dir: Path | None = None) -> journal.RecoveryJournal | None:
     """The journal of this host's newest recovery; None if there is none, or if it cannot be read."""
     with contextlib.suppress(BackstayError, OSError):
-        return journal.newest(host.path(journal.DIRECTORY), LocalDisk(), clock)
+        return journal.newest(host.path(journal.DIRECTORY), LocalDisk(), clock, data_dir)
     return None
 
 
@@ -266,22 +268,28 @@ def _has_other_cgroup_driver(host: Host) -> bool:
 
 
 def _api_server(facts: Facts, found: EtcdHost, files: HostFiles) -> ApiServerFacts | None:
-    is_running = bool(facts.processes_of(API_SERVER))
-    if pods := found.pods_running(API_SERVER):
-        path, unit, reader = pods[0].path, "", static_pod.read_api_server
-    elif (file := systemd_unit.find_unit(files, _API_SERVER_UNIT)) and (
-        is_running or systemd_unit.is_enabled(files, _API_SERVER_UNIT)
+    """The API server of this host, unless it uses another etcd."""
+    is_running, etcd = bool(facts.processes_of(API_SERVER)), found.chosen
+    if (
+        etcd is not None
+        and (etcd.manifest is None or facts.selected_dir)
+        and not api_server.serves_kubernetes(etcd, found, files)
     ):
-        path, unit, reader = files.path(file), _API_SERVER_UNIT, systemd.read_api_server_unit
+        return None
+    if pods := found.pods_running(API_SERVER):
+        path, unit = pods[0].path, ""
+    elif (file := systemd_unit.find_unit(files, api_server.UNIT)) and (
+        is_running or systemd_unit.is_enabled(files, api_server.UNIT)
+    ):
+        path, unit = files.path(file), api_server.UNIT
     else:
         return None
     try:
-        settings = reader(files, files.host_path(path))
+        settings = api_server.read_api_server(found, files)
     except (OSError, ValueError) as problem:
         return ApiServerFacts(path, Unknown("the API server", f"`{path}`: {problem}"), is_running, unit=unit)
-    shown = found.chosen.paths.get("cert-file") if found.chosen is not None else None
-    trusts = read(CertificatePaths("", shown, authority=settings.paths.get("etcd-cafile"))) if shown else None
-    return ApiServerFacts(path, settings, is_running, None, unit, trusts.is_issued_by_authority if trusts else None)
+    assert settings is not None
+    return ApiServerFacts(path, settings, is_running, None, unit, api_server.trusts(settings, etcd) if etcd else None)
 
 
 def _with_readiness(facts: Facts) -> ApiServerFacts | None:

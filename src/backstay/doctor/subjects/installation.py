@@ -54,8 +54,8 @@ SEVERAL_INSTALLATIONS = declare(
     "several-installations",
     Severity.WARNING,
     "This host has more than one etcd or data directory. If you repair the wrong one, you can lose data.",
-    "--etcd-servers in the API server's manifest shows which etcd Kubernetes uses; run doctor with --data-dir DIR, where "
-    "DIR is the data directory of that etcd",
+    "run doctor with --data-dir DIR, where DIR is the data directory of the etcd that you mean; --etcd-servers in the API "
+    "server's manifest shows which etcd Kubernetes uses",
 )
 NO_ETCD_HERE = declare(
     "no-etcd-here",
@@ -118,7 +118,7 @@ def installation(facts: Facts) -> Iterator[Finding]:
     if server is not None and not server.has_etcd:
         where = f" ({server.database})" if server.database is not None else ""
         yield NO_ETCD_HERE.at(server.program, f"this server stores its objects in {server.datastore}{where}")
-    if len(here := [etcd for etcd in found.found if etcd.data_dir is not None]) > 1:
+    if len(here := [etcd for etcd in found.found if etcd.data_dir is not None]) > 1 and not found.is_selected:
         yield SEVERAL_INSTALLATIONS.at(
             "this host", "; ".join(f"{etcd} with its data in {etcd.data_dir}" for etcd in here)
         )

@@ -202,7 +202,7 @@ class EtcdHost:
     the user: which one was chosen, why, and what else was found. `looked_at` are the paths that were searched, and `findings`
     the files that could not be read or understood. `manifests` is the directory of the kubelet's static pods, and `static_pods`
     are all of them, including forgotten copies. `server` is the k3s or RKE2 server, and `k0s` the k0s controller, if one is
-    installed. `has_dqlite` is true for MicroK8s with its default database.
+    installed. `has_dqlite` is true for MicroK8s with its default database. `is_selected` is true if the user has named `chosen`.
     """
 
     found: tuple[Installation, ...]
@@ -215,6 +215,25 @@ class EtcdHost:
     manifests: Path = Path("/etc/kubernetes/manifests")
     k0s: K0sController | None = None
     has_dqlite: bool = False
+    is_selected: bool = False
+
+    def others_than(self, etcd: Installation) -> tuple[Installation, ...]:
+        """The other etcds that this host runs. Old settings for the same endpoint, such as a copy of a manifest, do not count."""
+        local = (other for other in self.found if other.data_dir not in (None, etcd.data_dir))
+        return tuple(
+            other for other in local if other.container or etcd.container or other.endpoint not in etcd.client_urls
+        )
+
+    @property
+    def selector(self) -> str:
+        """The value of --data-dir with which other commands get `chosen`; "" if this host has no other etcd."""
+        return str(self.chosen.data_dir or "") if self.chosen is not None and self.others_than(self.chosen) else ""
+
+    @property
+    def is_standalone(self) -> bool:
+        """Whether the user has named an etcd that neither the kubelet nor a distribution of Kubernetes runs."""
+        kinds = (InstallationKind.SYSTEMD, InstallationKind.CONTAINER)
+        return self.is_selected and self.chosen is not None and self.chosen.kind in kinds and self.k0s is None
 
     def pods_running(self, program: str) -> tuple[StaticPod, ...]:
         """The static pods that run `program`. A pod whose manifest has the usual file name comes first."""

@@ -42,8 +42,17 @@ API_SERVER_MANIFEST = "kube-apiserver.yaml"
 Reader = Callable[[], Installation]
 
 
-def discover(root: Path = Path("/"), *, files: HostFiles | None = None) -> EtcdHost:
-    """Find the etcd of the host below `root`. Raises no error: files that cannot be read are in the `findings` of the result."""
+def discover(
+    root: Path = Path("/"),
+    *,
+    files: HostFiles | None = None,
+    data_dir: Path | None = None,
+    endpoints: Sequence[str] = (),
+) -> EtcdHost:
+    """Find the etcd of the host below `root`. If it has several, `data_dir` or one of the `endpoints` selects one.
+
+    Raises no error: files that cannot be read are in the `findings` of the result.
+    """
     files = files or HostFiles(root)
     servers = k3s_rke2.find_servers(files)
     manifests = _manifests(files, servers)
@@ -62,9 +71,12 @@ def discover(root: Path = Path("/"), *, files: HostFiles | None = None) -> EtcdH
         except (OSError, ValueError) as problem:
             findings.append(_unreadable(files, origin, problem))
     installations = _without_repetitions(found)
-    chosen = min(installations, key=_rank, default=None)
+    selected = [etcd for etcd in installations if _is_selected(etcd, data_dir, endpoints)]
+    chosen = min(selected or installations, key=_rank, default=None)
     server = k3s_rke2.describe(files, servers[0]) if servers else None
-    reasons = _reasons(installations, chosen, findings)
+    if selected and server is not None and server.has_etcd and selected[0].kind is not server.kind:
+        server = None
+    reasons = _reasons(selected or installations, chosen, findings)
     if chosen is None and server is not None and not server.has_etcd:
         reasons = (
             f"{server.program} keeps its objects in {server.datastore}, so there is no etcd on this host",
@@ -84,7 +96,15 @@ def discover(root: Path = Path("/"), *, files: HostFiles | None = None) -> EtcdH
         manifests=files.path(kubelet.manifests_path(files)),
         k0s=k0s_snap.find_controller(files) if chosen is None or chosen.unit == k0s_snap.K0S_UNIT else None,
         has_dqlite=has_dqlite,
+        is_selected=bool(selected),
     )
+
+
+def _is_selected(etcd: Installation, data_dir: Path | None, endpoints: Sequence[str]) -> bool:
+    if etcd.data_dir is None or data_dir is not None:
+        return etcd.data_dir is not None and data_dir is not None and etcd.data_dir.resolve() == data_dir.resolve()
+    addresses = {url.rpartition("://")[2] for url in etcd.client_urls}
+    return any(url.rstrip("/").rpartition("://")[2] in addresses for url in endpoints)
 
 
 def _unreadable(files: HostFiles, path: str, problem: OSError | ValueError) -> Finding:

@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from datetime import datetime
 from pathlib import Path
 
 from backstay.durable import Disk, LocalDisk
 from backstay.errors.unknown import Unknown
 from backstay.host import Host, UnitState
 from backstay.host.control_plane import ETCD, STOP_ORDER, Component, Supervisor
-from backstay.host.discovery import EtcdHost, HostFiles, Installation, InstallationKind, systemd, systemd_unit
+from backstay.host.discovery import EtcdHost, HostFiles, Installation, InstallationKind, discover, systemd, systemd_unit
 from backstay.host.discovery.kubelet import USUAL_DIRECTORY
+from backstay.host.logs import parse_log
 from backstay.host.member.container import ContainerMember
 from backstay.host.member.interface import HostMember
 from backstay.host.member.kubelet import Kubelet
@@ -103,10 +105,21 @@ def data_directories_of(etcd: Installation) -> tuple[str, ...]:
     return tuple(dict.fromkeys(name for name in names if name))
 
 
-def find_components(host: Host, discovery: EtcdHost, etcd: Installation) -> tuple[Component, ...]:
-    """The programs of the control plane that exist on this host, in the order of `STOP_ORDER`."""
+def last_error(host: Host, data_directory: Path, since: datetime) -> str:
+    """The last error that the etcd with this directory has logged `since` a start; "" if there is none, or no log."""
+    found = discover(host.root, data_dir=data_directory)
+    if found.chosen is None or not found.is_selected:
+        return ""
+    tail = Members(host).of_installation(found.chosen).read_log(found.chosen)
+    return parse_log(tail.place, tail.lines).error_since(since) if tail is not None else ""
+
+
+def find_components(
+    host: Host, discovery: EtcdHost, etcd: Installation, *, with_kubernetes: bool = True
+) -> tuple[Component, ...]:
+    """`etcd`, and `with_kubernetes` the other programs of the control plane on this host, in the order of `STOP_ORDER`."""
     components = []
-    for name in STOP_ORDER if _may_serve_kubernetes(discovery, etcd) else (ETCD,):
+    for name in STOP_ORDER if with_kubernetes else (ETCD,):
         if name == ETCD and (etcd.container or etcd.kind is InstallationKind.STATEFULSET):
             component: Component | None = Component(
                 name=ETCD,
@@ -124,11 +137,6 @@ def find_components(host: Host, discovery: EtcdHost, etcd: Installation) -> tupl
             may_be_running = Members(host).of_component(component).is_running() is not False
             components.append(replace(component, was_running=may_be_running))
     return tuple(components)
-
-
-def _may_serve_kubernetes(discovery: EtcdHost, etcd: Installation) -> bool:
-    """A container beside the etcd of a control plane belongs to an application."""
-    return not etcd.container or all(other.container or not other.is_enabled for other in discovery.found)
 
 
 def _component(

@@ -211,12 +211,14 @@ def gather_facts(
         why_healthy=why_healthy,
         other_directories=_other_directories(found.data_directory, host),
         is_source_in_use=local.is_within(own),
-        voter=voter_of(host, found.cluster_name),
+        voter=voter_of(host, found.cluster_name, found.data_directory),
         votes=votes_of(options.seen, stored(found.data_directory)),
         now=int(clock.now().timestamp()),
         disagreeing=disagreeing,
         own_data=look(found, stands_by=False, progress=progress) if options.seen and local.files is None else None,
-        served_revision=max(stored(found.data_directory).revision, highest_revision(host), choice.highest_revision),
+        served_revision=max(
+            stored(found.data_directory).revision, highest_revision(host, found.etcd), choice.highest_revision
+        ),
     )
 
 

@@ -50,6 +50,8 @@ _WITHOUT_BUMP = replace(CHANGES, bump=None, keep_revision=True)
 
 def distribution_of(discovery: EtcdHost) -> Distribution | None:
     """The distribution of this host; None if etcd does not belong to one of these distributions."""
+    if discovery.is_standalone:
+        return None
     if discovery.server is not None and discovery.server.has_etcd:
         return Distribution(discovery.server.program)
     if discovery.k0s is not None and discovery.k0s.has_etcd:

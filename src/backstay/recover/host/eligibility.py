@@ -37,10 +37,11 @@ def choose_etcd(discovery: EtcdHost, named: Path | None) -> Installation:
 
     Raises `HOST_REFUSED` if this user lacks permissions, `NO_ETCD_FOUND`, `INSTALLATION_UNCLEAR` and `LAYOUT_UNSUPPORTED`.
     """
-    _refuse_foreign(discovery)
-    if discovery.manifests.is_dir():
-        refuse_unwritable(discovery.manifests)
-    _refuse_unreadable_manifests(discovery)
+    if not discovery.is_standalone:
+        _refuse_foreign(discovery)
+        if discovery.manifests.is_dir():
+            refuse_unwritable(discovery.manifests)
+        _refuse_unreadable_manifests(discovery)
     own = [
         installation
         for installation in discovery.found

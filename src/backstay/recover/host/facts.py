@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from backstay import errors
+from backstay.cluster.api_server import serves_kubernetes
 from backstay.etcd.connection_options import NO_CREDENTIALS, Credentials, Endpoint
 from backstay.host import DiskSpace, Host
 from backstay.host.accounts import ids_of
@@ -98,7 +99,7 @@ def gather_host(
     `START_PREVENTED`.
     """
     files = new_files or files_of(host, stopped)
-    discovery = discover(host.root, files=files)
+    discovery = discover(host.root, files=files, data_dir=data_dir)
     refuse_silent_mount(discovery, host, data_dir)
     etcd = choose_etcd(discovery, data_dir)
     etcd = replace(etcd, credentials=credentials.with_defaults(etcd.credentials))
@@ -109,7 +110,12 @@ def gather_host(
     mount = host.disk(data_directory)
     is_mount_point = data_directory.exists() and mount is not None and mount.mount_point == str(data_directory)
     refuse_unwritable(data_directory if is_mount_point and isinstance(host, PodHost) else data_directory.parent)
-    components = stopped.components if stopped is not None else find_components(host, discovery, etcd)
+    if stopped is not None and any(other.data_dir == stopped.data_directory for other in discovery.others_than(etcd)):
+        stopped = None
+    if stopped is not None:
+        components = stopped.components
+    else:
+        components = find_components(host, discovery, etcd, with_kubernetes=serves_kubernetes(etcd, discovery, files))
     warnings: tuple[str, ...] = ()
     if shall_start:
         warnings = refuse_obstacles(

@@ -212,7 +212,7 @@ def _certificate_obstacles(
     certificate_paths += [paths for paths in others if paths.certificate not in known]
     renew = (
         "renew the certificates: `kubeadm certs renew all`"
-        if discovery.manifests.is_dir()
+        if discovery.manifests.is_dir() and not discovery.is_standalone
         else "get a new certificate from its certificate authority"
     )
     for paths in certificate_paths:

@@ -208,7 +208,7 @@ def _refuse_stranger(options: JoinOptions, members: Sequence[Member], *, waits: 
 
 def _refuse_old_cluster(options: JoinOptions, members: Sequence[Member], host: Host, host_facts: HostFacts) -> None:
     """Raise `HOST_BOUND` if this host has voted for a founder, but would join the old cluster again: the vote still counts."""
-    founder = voter_of(host, host_facts.cluster_name).founder
+    founder = voter_of(host, host_facts.cluster_name, host_facts.data_directory).founder
     old = set(stored(host_facts.data_directory).ids.values())
     if founder and (left := [member for member in members if member.member_id in old]):
         raise errors.HOST_BOUND.error(

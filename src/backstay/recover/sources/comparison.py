@@ -151,9 +151,9 @@ class Comparison:
             return
         self.states[candidate] = state
         known = {recovery.record.member for recovery in self._recoveries}
-        self._recoveries += [
-            EarlierRecovery(record=new) for new in state.fingerprint.recoveries if new.member not in known
-        ]
+        records = [record for record in state.fingerprint.recoveries if record.member not in known]
+        if records and not self._why_foreign(candidate):  # a recovery of another etcd gives up nothing of this one
+            self._recoveries += [EarlierRecovery(record=record) for record in records]
         if state.fingerprint.is_empty:
             self.left_out[candidate] = EMPTY
         elif reason := self._why_given_up(candidate):

@@ -13,6 +13,7 @@ from pathlib import Path
 
 from cryptography import x509
 
+from backstay.cluster.api_server import serves_kubernetes
 from backstay.formats.membership import Member
 from backstay.host.control_plane import API_SERVER
 from backstay.host.discovery import EtcdHost, HostFiles, Installation
@@ -65,7 +66,8 @@ def local_member(etcd: Installation | None, found: EtcdHost, files: HostFiles) -
     known = known_members(etcd, present)
     own = (own_member(etcd, known),) if "initial-advertise-peer-urls" in etcd.flags else ()
     members = (*own, *(member for member in (*present, *known) if member.name != etcd.name or not own))
-    return LocalMember(MemberFiles(directory, directory / "member", log), members, _authorities(found, files))
+    authorities = _authorities(found, files) if serves_kubernetes(etcd, found, files) else ()
+    return LocalMember(MemberFiles(directory, directory / "member", log), members, authorities)
 
 
 def _authorities(found: EtcdHost, files: HostFiles) -> tuple[x509.Certificate, ...]:

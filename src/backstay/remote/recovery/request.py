@@ -63,6 +63,7 @@ class ThisHost:
             self.progress,
             skip_preflight=request.skip_preflight,
             has_driver=True,
+            data_dir=request.data_dir,
         )
         self.stopped = Recovery(tools).stopped()
         self.sources = self._sources()
@@ -73,7 +74,8 @@ class ThisHost:
     @cached_property
     def discovery(self) -> EtcdHost:
         """What is installed, even if it is stopped."""
-        return discover(self._session.host.root, files=files_of(self._session.host, self.stopped))
+        files = files_of(self._session.host, self.stopped)
+        return discover(files.root, files=files, data_dir=self._request.data_dir)
 
     def facts(self, *, shall_start: bool = False, new_files: FilesOfNewHost | None = None) -> HostFacts:
         """Raises as `gather_host` does."""

@@ -113,7 +113,7 @@ def join(session: Session, request: Request, url: str, founder: str, files: tupl
 
 def back_up(session: Session, request: Request) -> RecoveryBackup:
     """Each host needs a backup of its own, because it can read no other one without a key."""
-    return back_up_recovered(ThisHost(session, request).sources, session.host, session)
+    return back_up_recovered(ThisHost(session, request).sources, session.host, session, request.data_dir)
 
 
 def check_rollback(session: Session, request: Request, gone: tuple[str, ...], absent: tuple[PlannedHost, ...]) -> None:

@@ -26,9 +26,10 @@ from backstay.cli.options.statefulset import statefulset_options
 from backstay.cli.output.result import show_text
 from backstay.cluster.etcd_search import find_etcd_on
 from backstay.durable import LocalDisk
+from backstay.errors.known_values import selecting
 from backstay.errors.suggest import advice
 from backstay.host import LocalHost
-from backstay.host.discovery import discover
+from backstay.host.discovery import Installation, discover
 from backstay.recover import JoinOptions, RecoverOptions, Recovery, RecoveryTools, gather_host, look, parse_survivor
 from backstay.recover.bootstrap.survivors import RUNNING
 from backstay.recover.distributions import Distribution, distribution_of
@@ -148,7 +149,9 @@ _PATH = click.Path(path_type=Path, readable=False)
     metavar="FILE",
     help="The etcd program that verifies the restored data; by default that of this host, as for `drill`.",
 )
-@click.option("--data-dir", type=_PATH, metavar="DIR", help="The data directory of etcd, if this host has two.")
+@click.option(
+    "--data-dir", type=_PATH, metavar="DIR", help="The data directory of etcd, if this host has several etcds."
+)
 @click.option(
     "--cluster-name",
     default="",
@@ -248,19 +251,20 @@ def command(
         invocation.current().log.keep(host.path(SYSTEM_STATE), "recover")
     progress = call.reporting.watch()
     unpacking = sources.access.unpacking(progress, adopt_log=sources.adopt_log, source_wal_dir=sources.source_wal_dir)
-    tools = RecoveryTools(host, LocalDisk(), clock, progress, unpacking=unpacking, skip_preflight=skip_preflight)
-    sources = replace(sources, connection=_connection(sources, tools))
+    tools = RecoveryTools(
+        host, LocalDisk(), clock, progress, unpacking=unpacking, skip_preflight=skip_preflight, data_dir=data_dir
+    )
+    found = discover(host.root, files=files_of(host, Recovery(tools).stopped()), data_dir=data_dir)
+    sources = replace(sources, connection=_connection(sources, found.chosen))
     credentials = given_credentials(sources.connection)
     recovery = Recovery(replace(tools, credentials=credentials))
     conversation = Conversation(call, recovery, host, progress, cluster_name, sources, credentials)
     is_repeated = (founds or join) and not (call.yes or call.dry_run) and sys.stdin.isatty()
     if (resume or is_repeated) and conversation.watch():
         return None
-    if join and not is_new(discover(host.root, files=files_of(host, recovery.stopped()))):
+    if join and not is_new(found):
         _refuse_contradictions({"--from": source, "--join": join})
-    distribution = (
-        _distribution(whom) if whom and source else distribution_of(discover(host.root)) if founds or join else None
-    )
+    distribution = _distribution(whom) if whom and source else distribution_of(found) if founds or join else None
     survivors = tuple(map(parse_survivor, seen))
     answers = Answers(survivors, gone)
     request = SourceRequest(source or "", sources, roll_forward)
@@ -274,7 +278,9 @@ def command(
         skip_preflight=skip_preflight,
         credentials=credentials,
     )
-    try:
+    with ExitStack() as ending:
+        ending.callback(progress.finish)
+        ending.enter_context(selecting(found.selector if found.is_selected else ""))
         if distribution is not None and join is not None:
             return prepare_join(call, distribution, join, host, LocalDisk())
         if distribution is not None and founds:
@@ -315,15 +321,11 @@ def command(
             conversation.bootstrap(
                 replace(options, program=find_etcd_on(host, etcd, environment.get("PATH", ""))), request
             )
-    finally:
-        progress.finish()
     return None
 
 
-def _connection(sources: Sources, tools: RecoveryTools) -> ConnectionSettings:
+def _connection(sources: Sources, etcd: Installation | None) -> ConnectionSettings:
     """The login for every request to etcd. The certificates of the installation complete it."""
-    host = tools.host
-    etcd = discover(host.root, files=files_of(host, Recovery(tools).stopped())).chosen
     urls = etcd.client_urls if etcd is not None else ()
     connection = with_configured_login(
         sources.connection, urls, sources.access.environment, config=sources.access.config

@@ -214,7 +214,7 @@ class Conversation:
     def _back_up(self, report: RecoverReport | JoinReport) -> RecoverReport | JoinReport:
         if report.next_hosts:
             self.call.reporting.note(f"{report.next_hosts[0]} can join now: {report.next_command}")
-        backup = back_up_recovered(self.sources, self.host, self.call.reporting)
+        backup = back_up_recovered(self.sources, self.host, self.call.reporting, self.recovery.data_directory())
         failed = (
             advice("a new backup has failed, so repeat it with `sudo backstay run --now`: {}", why)
             for why in backup.problems
