@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from enum import Enum
 
 from backstay.formats.recovery_record import RecoveryRecord
-from backstay.history.fingerprint import LASTING, Fingerprint, KeyKind
+from backstay.history.fingerprint import Fingerprint, KeyKind
 from backstay.history.relation import may_continue, missing_keys
 from backstay.policy.key_loss import MAX_KEY_LOSS
 
@@ -19,7 +19,8 @@ class BreakKind(Enum):
 
     WENT_BACK = "etcd went back to an earlier revision: it was emptied or restored"
     OTHER_HISTORY = "etcd has another history: it was emptied or restored"
-    KEYS_LOST = "etcd has lost many of its keys"
+    KEYS_LOST = "etcd has lost many of its keys, more than `max_key_loss` allows"
+    REVERTED = "the host that made it was reverted to an earlier state, and etcd may have gone back with it"
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,6 +57,13 @@ def find_break(
     return Break(kind, evidence)
 
 
+def revert_break(state: Fingerprint, forgotten_id: str, name: str, max_key_loss: float) -> Break | None:
+    """The break of a host that does not remember its own backup `name`; None if a recovery has decided about that backup."""
+    if is_accepted(state, forgotten_id, max_key_loss):
+        return None
+    return Break(BreakKind.REVERTED, f"it does not remember its own backup {name}")
+
+
 def is_accepted(state: Fingerprint, backup_id: str, max_key_loss: float, since: Fingerprint | None = None) -> bool:
     """Whether a recovery has decided about a backup, and `state` still has the data of that recovery.
 
@@ -69,19 +77,27 @@ def is_accepted(state: Fingerprint, backup_id: str, max_key_loss: float, since: 
 
 def has_data_of(state: Fingerprint, recovery: RecoveryRecord, max_key_loss: float) -> bool:
     """Whether `state`, which `recovery` has made, has not lost most of its keys since."""
-    return state.keys is None or state.keys.count(*LASTING) >= (1 - max_key_loss) * recovery.keys
+    if state.keys is None:
+        return True
+    of_users = recovery.keys - state.keys.count(KeyKind.BUILT_IN)  # the record counts the built-in keys too
+    return state.keys.count(KeyKind.USER) >= (1 - max_key_loss) * of_users
 
 
 def has_lost_keys(state: Fingerprint, earlier: Fingerprint, max_key_loss: float = MAX_KEY_LOSS) -> bool:
-    """Whether `state`, which continues `earlier`, lacks more than this share of its lasting keys, or all keys of its users."""
+    """Whether `state`, which continues `earlier`, has lost more than this share of the lasting keys that users wrote.
+
+    Either their number has fallen by that share, or that share is gone of those which had lived through the backup before
+    `earlier`. So Jobs that replace Jobs are no loss.
+    """
     if state.keys is None or max_key_loss >= 1:
         return False
     if earlier.keys is None:  # backstay 0.3.0 has made the backup, and did not note which keys expire
         return len(state.keys.hashes) < (1 - max_key_loss) * (earlier.key_count or 0)
-    if earlier.keys.count(KeyKind.USER) and not state.keys.count(KeyKind.USER):
+    count = earlier.keys.count(KeyKind.USER)
+    if count - state.keys.count(KeyKind.USER) > max_key_loss * count:
         return True
-    lasting = earlier.keys.count(*LASTING)
-    allowed = max_key_loss * lasting
-    if lasting - state.keys.lasting_since(earlier.revision) <= allowed:
+    settled = earlier.keys.user_keys_at(earlier.previous_revision)
+    allowed = max_key_loss * len(settled)
+    if not settled or len(settled) - len(state.keys.user_keys_at(earlier.previous_revision)) <= allowed:
         return False  # the usual case, which needs no set of all keys
-    return (missing_keys(state, earlier) or 0) > allowed
+    return len(set(settled).difference(state.keys.hashes)) > allowed

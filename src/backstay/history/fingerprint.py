@@ -110,10 +110,10 @@ class KeyTable:
         is_wanted = bytes(kind in kinds for kind in range(256))
         return compress(self.hashes, self.kinds.translate(is_wanted))
 
-    def lasting_since(self, revision: int) -> int:
-        """How many lasting keys existed at `revision` already."""
-        rows = zip(self.create_revisions, self.kinds, strict=True)
-        return sum(created <= revision and kind in LASTING for created, kind in rows)
+    def user_keys_at(self, revision: int) -> list[int]:
+        """The hashes of the lasting keys of users that existed at `revision` already."""
+        user, rows = KeyKind.USER.value, zip(self.hashes, self.create_revisions, self.kinds, strict=True)
+        return [key for key, created, kind in rows if kind == user and created <= revision]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True, eq=False)
@@ -129,6 +129,8 @@ class Fingerprint:
     """The recoveries by which this data came about, the oldest first."""
     encryption: str = ""
     """Changes when `backstay serve` encrypts all values anew, which rewrites records without a new revision."""
+    previous_revision: int = 0
+    """For a backup: the revision of the backup that it continues; 0 if that is unknown."""
 
     @property
     def key_count(self) -> int | None:

@@ -29,6 +29,7 @@ def encode_fingerprint(state: Fingerprint, **fields: object) -> Iterator[bytes]:
         "raft_index": state.raft_index,
         "recoveries": [asdict(recovery) for recovery in state.recoveries],
         "encryption": state.encryption,
+        **({"previous_revision": state.previous_revision} if state.previous_revision else {}),
         "records": len(state.records.mains),
         "keys": len(state.keys.hashes),
         "crc32": _checksum(state.records, state.keys),
@@ -48,6 +49,7 @@ def read_header(file: BinaryIO) -> tuple[dict[str, Any], Fingerprint]:
         raft_index=header["raft_index"],
         recoveries=tuple(map(record_from_json, header["recoveries"])),
         encryption=header["encryption"],
+        previous_revision=int(header.get("previous_revision", 0)),
     )
 
 

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from backstay.history.breaks import has_lost_keys
 from backstay.history.fingerprint import Fingerprint
@@ -50,7 +50,10 @@ class KnownState:
             return missing_keys(self.fingerprint, other.fingerprint) == 0
         was_compared = other.is_backup or (self.compared_since or math.inf) <= other.fingerprint.revision
         is_settled = self.is_backup and was_compared and not other.is_before_loss
-        return is_settled or not has_lost_keys(self.fingerprint, other.fingerprint, max_key_loss)
+        earlier = other.fingerprint
+        if other.is_before_loss:  # the loss is known, so new keys do not make up for it
+            earlier = replace(earlier, previous_revision=earlier.revision)
+        return is_settled or not has_lost_keys(self.fingerprint, earlier, max_key_loss)
 
 
 def find_heads(states: Sequence[KnownState], max_key_loss: float) -> list[KnownState]:

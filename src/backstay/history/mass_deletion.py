@@ -5,7 +5,7 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections import Counter
 
-from backstay.history.fingerprint import LASTING, Fingerprint, KeyKind, kind_of
+from backstay.history.fingerprint import Fingerprint, KeyKind, kind_of
 from backstay.sources.selection import Selection
 from backstay.sources.source import Source
 from backstay.text.values import Revision
@@ -44,15 +44,15 @@ def may_have_mass_deletion(state: Fingerprint, since: int, max_key_loss: float) 
 def _allowed_loss(state: Fingerprint, max_key_loss: float) -> float:
     """A few keys that came and went while the store was young are not a mass deletion."""
     assert state.keys is not None
-    return max_key_loss * state.keys.count(*LASTING) if state.keys.count(KeyKind.USER) else 0
+    return max_key_loss * state.keys.count(KeyKind.USER)
 
 
 def _lives_of_deleted_keys(source: Source, start: Revision) -> list[tuple[int, int]]:
-    """The revisions at which each lasting key that no longer exists was last created, and deleted."""
+    """The revisions at which each lasting key of users that no longer exists was last created, and deleted."""
     existing: dict[bytes, int] = {
         entry.key: entry.create_revision
         for entry in source.keys(Selection(), start, sizes=False)
-        if kind_of(entry.key, entry.lease) in LASTING
+        if kind_of(entry.key, entry.lease) is KeyKind.USER
     }
     deleted: dict[bytes, tuple[int, int]] = {}
     for revision, item in source.records(Selection(), Revision(start + 1)):
@@ -60,6 +60,6 @@ def _lives_of_deleted_keys(source: Source, start: Revision) -> list[tuple[int, i
         deleted.pop(item.key, None)
         if revision.tombstone and created is not None:
             deleted[item.key] = (created, revision.main)
-        elif not revision.tombstone and kind_of(item.key, item.lease) in LASTING:
+        elif not revision.tombstone and kind_of(item.key, item.lease) is KeyKind.USER:
             existing[item.key] = item.create_revision
     return list(deleted.values())

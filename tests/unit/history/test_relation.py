@@ -14,7 +14,7 @@ import pytest
 from backstay.durable import LocalDisk
 from backstay.formats.membership import Member
 from backstay.formats.recovery_record import RecoveryRecord, decode_recoveries, encode_recoveries
-from backstay.history.breaks import BreakKind, find_break
+from backstay.history.breaks import BreakKind, find_break, is_accepted
 from backstay.history.fingerprint import Fingerprint, fingerprint_of
 from backstay.history.heads import KnownState, find_heads
 from backstay.history.last_backups import LastBackup, LastBackups, all_last_backups
@@ -126,6 +126,28 @@ def test_only_lasting_keys_count_as_lost(take: Take, deleted: int, limit: float,
     later = without(cluster, deleted)
     later.delete(*events, *leased)
     assert bool(find_break(take(later), take(cluster), "5d1c-1", limit)) is is_break
+
+
+def test_built_in_keys_do_not_hide_the_loss_of_a_small_cluster(take: Take) -> None:
+    cluster = filled(20)
+    cluster.write([(b"/registry/clusterroles/%d" % number, b"x") for number in range(50)])
+    broken = find_break(take(without(cluster, 17)), take(cluster), "5d1c-1")
+    assert broken.kind is BreakKind.KEYS_LOST
+    assert "max_key_loss" in str(broken)
+    recovered = replace(take(without(cluster, 17)), recoveries=(replace(RECOVERY, keys=70),))
+    assert not is_accepted(recovered, "5d1c-7", 0.5)
+
+
+@pytest.mark.parametrize(("settings_gone", "is_break"), [(0, False), (3, False), (4, True)])
+def test_keys_that_replace_young_keys_are_no_loss(take: Take, settings_gone: int, is_break: bool) -> None:
+    cluster = filled(6)
+    previous_revision = cluster.revision
+    cluster.write([(b"/jobs/monday/%d" % number, b"x") for number in range(20)])
+    later = without(cluster, settings_gone)
+    later.delete(*(key for key in later.live() if key.startswith(b"/jobs/")))
+    later.write([(b"/jobs/tuesday/%d" % number, b"x") for number in range(20)])
+    earlier = replace(take(cluster), previous_revision=previous_revision)
+    assert bool(find_break(take(later), earlier, "5d1c-2")) is is_break
 
 
 def test_a_deletion_in_many_steps_is_undone_from_its_beginning(tmp_path: Path) -> None:
