@@ -99,13 +99,13 @@ def test_a_reader_reserves_its_backup(cli: RepositoryCli, monkeypatch: pytest.Mo
     assert [pin.name.rpartition("-")[0] for pin in cli.place.glob("pins/*")] == [made]
 
 
-def test_a_break_whose_hold_cannot_be_stored_is_remembered_until_it_is_held(cli: RepositoryCli) -> None:
+def test_a_break_whose_hold_cannot_be_stored_is_reported_until_it_is_held(cli: RepositoryCli) -> None:
     good = cli.back_up(filled(20))["id"]
     (obstacle := Path(cli.place) / "holds").touch()
-    break_history(cli, Cluster())
-    assert [good in note.read_text() for note in cli.state.rglob("unheld-break")] == [True]
+    for _ in range(2):
+        break_history(cli, Cluster())
+        assert good in cli.err
     obstacle.unlink()
-    (cli.directory / "broken.db").unlink()
     break_history(cli, Cluster())
     assert [hold["points"] for hold in cli.json("hold", "list", cli.place)] == [[good]]
-    assert not any(cli.state.rglob("unheld-break"))
+    cli.back_up(Cluster())

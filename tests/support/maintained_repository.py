@@ -9,15 +9,18 @@ Every point is remembered with what the cluster held; `assert_all_restore` compa
 
 from __future__ import annotations
 
+import os
 from collections.abc import Sequence
 from datetime import timedelta
 from pathlib import Path
 
 from backstay.blobs.interface import BlobStore
 from backstay.formats.mvcc import decode_key_value
+from backstay.history.retained import uncompared_points
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.lineage.maintenance_changes import Expiry, Fade
 from backstay.repository.lineage.manifest import Manifest
+from backstay.repository.notes.releases import Release, put_release
 from backstay.repository.points.draft import CommittedPoint
 from backstay.repository.points.incremental import BaseRule
 from backstay.repository.points.reader import PointReader
@@ -63,14 +66,22 @@ class MaintainedRepository(SampleRepository):
         return open_repository(store if store is not None else self.store, (self.operator,) if readable else ())
 
     def expire(self, points: Sequence[Manifest], store: BlobStore | None = None) -> list[Manifest]:
-        """Mark points, whatever a policy says."""
+        """Mark points, whatever a policy says. Those without a proof are released."""
         return self._change(Expiry, points, store)
 
     def fade(self, points: Sequence[Manifest], store: BlobStore | None = None) -> list[Manifest]:
         """Let the history of points go, whatever a policy says."""
         return self._change(Fade, points, store)
 
+    def release(self, points: Sequence[Manifest], store: BlobStore | None = None) -> None:
+        """Release those of `points` with which no later one was compared, as a person would."""
+        repository = self.opened(store, readable=False)
+        waiting = uncompared_points(repository, read_catalogue(repository))
+        if names := tuple(point.id for point in points if point.id in waiting):
+            put_release(repository, Release(self.now, names, reason="test"), self.writer, os.urandom)
+
     def _change(self, kind: type[Expiry | Fade], points: Sequence[Manifest], store: BlobStore | None) -> list[Manifest]:
+        self.release(points, store)
         repository = self.opened(store, readable=False)
         done = []
         for lineage in read_catalogue(repository).lineages:

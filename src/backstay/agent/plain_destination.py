@@ -21,13 +21,13 @@ from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.policy.plain_retention import Retention, Whose
 from backstay.policy.retention.policy import Policy
 from backstay.policy.three_two_one import CopyStorage
-from backstay.rotate.breaks import SavedState, break_findings, hold_before_break
+from backstay.rotate.breaks import SavedState, break_findings, revert_findings, store_compared
 from backstay.rotate.cleanup import clean
 from backstay.rotate.compress_encrypt import Sealing
 from backstay.rotate.destination import Destination, examine, flaw_of_bytes, origin_at
 from backstay.rotate.file_names import PREFIX, free_time, parse_name, record_name
 from backstay.rotate.origin import Origin
-from backstay.rotate.upload import bring, pack
+from backstay.rotate.upload import pack
 from backstay.snapshot.members import members_of
 from backstay.snapshot.opened import open_file
 from backstay.telemetry import SilentProgress
@@ -125,8 +125,6 @@ class OpenPlainCopy:
             cluster_name=copy.cluster,
         )
         self._cluster = parcel.cluster
-        bring(self._destination, parcel, taken, copy.retention)
-        self._arrived = parcel.record.file
         with open_file(source.path) as store:
             saved = SavedState(
                 fingerprint=source.computing.fingerprint(store),
@@ -134,7 +132,12 @@ class OpenPlainCopy:
                 state_directory=copy.state_directory,
                 max_key_loss=copy.max_key_loss,
             )
-        hold_before_break(self._destination, parcel, saved, taken, copy.disk)
+        uncompared = store_compared(
+            self._destination, parcel, saved, now=taken, retention=copy.retention, disk=copy.disk
+        )
+        self._arrived = parcel.record.file
+        if uncompared is not None:
+            raise uncompared
         return Stored(
             parcel.record.file, parcel.record.size, findings=(*self.breaks(), *vanished), needs_check=bool(vanished)
         )
@@ -151,7 +154,12 @@ class OpenPlainCopy:
 
     def breaks(self) -> tuple[Finding, ...]:
         """The breaks about which nobody has decided."""
-        return tuple(break_findings(self._destination, self._copy.name, self._cluster))
+        copy = self._copy
+        findings = break_findings(self._destination, copy.name, self._cluster)
+        if copy.state_directory is not None:
+            host = LastBackups(copy.state_directory, copy.cluster, self._destination.store.location, copy.disk)
+            findings += revert_findings(self._destination, copy.name, host)
+        return tuple(findings)
 
     def check_and_mark(self, now: datetime, last: datetime | None) -> CheckResult:
         """Read some backups back and compare their SHA-256, and delete old backups."""

@@ -29,6 +29,7 @@ from backstay.agent.repository_state import Heads, copy_state_of, newest_time, r
 from backstay.agent.scheduled_retention import RetentionResult, mark, merge, recall, sweep
 from backstay.backup import create as create_backup
 from backstay.backup.archive.root_backup import expect_archive
+from backstay.backup.continuity import unheld_break
 from backstay.backup.create import BackupOptions
 from backstay.backup.host_state import WriterState
 from backstay.blobs.capability_probe import lifecycle_findings
@@ -57,7 +58,7 @@ from backstay.repository.points.damage import damaged_points
 from backstay.repository.points.name_conflicts import NAME_SHARED, conflicting_clusters
 from backstay.repository.points.store_keys import newest_store_keys
 from backstay.repository.repository import Documents, Entropy, Repository
-from backstay.repository.retention.break_holds import HISTORY_BREAK, break_findings
+from backstay.repository.retention.break_holds import AFTER_UNHELD_BREAK, HISTORY_BREAK, break_findings
 from backstay.restore.verify import Drill, RepositoryVerification, fact_of, verify
 from backstay.retention.object_lock import extend, lock, lock_earlier, lock_merged
 from backstay.retention.other_copies import Opened, held_elsewhere
@@ -148,13 +149,9 @@ class OpenRepositoryCopy:
     def breaks(self) -> tuple[Finding, ...]:
         """The breaks about which nobody has decided."""
         findings = break_findings(self._repository, self._copy.name, self._copy.cluster)
-        if unheld := self._unheld_break():
-            evidence = f"{unheld}; this host deletes no backup until it has stored a hold"
-            findings.append(HISTORY_BREAK.at(self._copy.name, evidence))
+        if unheld := unheld_break(self._repository, self._state, self._copy.cluster):
+            findings.append(HISTORY_BREAK.at(self._copy.name, unheld, remedy=AFTER_UNHELD_BREAK))
         return tuple(findings)
-
-    def _unheld_break(self) -> str:
-        return self._state.last_backups(self._copy.cluster).unheld_break()
 
     def store(self, source: ReadCluster, taken: datetime) -> Stored:
         tools = self._copy.tools
@@ -454,7 +451,7 @@ class OpenRepositoryCopy:
     def _mark_expired(
         self, catalogue: Catalogue, facts: Sequence[Fact], key: SigningKey, now: datetime
     ) -> RetentionResult:
-        if not self._may_maintain(key) or self._unheld_break():
+        if not self._may_maintain(key):
             return RetentionResult()
         return mark(
             self._repository,

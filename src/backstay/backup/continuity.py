@@ -1,29 +1,31 @@
-"""Compares a new backup with the last ones of this host: chooses its lineage, and holds the backup before a break.
-
-The hold is stored before the host remembers the new backup. So if the process is killed in between, the next backup finds the same
-break again.
-"""
+"""Compares a new backup with the last ones of this host: chooses its lineage, and holds the backup before a break."""
 
 from __future__ import annotations
 
 import contextlib
 import logging
-from collections.abc import Sequence
-from dataclasses import dataclass
-from datetime import datetime
+import math
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
+from datetime import datetime, timedelta
 from functools import partial
 
 from backstay import errors
 from backstay.backup.host_state import WriterState
 from backstay.crypto.signatures import SigningKey
-from backstay.history.breaks import Break, BreakKind, find_break, has_lost_keys, is_accepted
+from backstay.formats.comparison import Outcome
+from backstay.history.breaks import Break, BreakKind, find_break, has_lost_keys, is_accepted, revert_break
 from backstay.history.fingerprint import Fingerprint
-from backstay.history.last_backups import LastBackup
+from backstay.history.last_backups import LastBackup, Memory
+from backstay.history.proof import StoredBackup, before_breaks
 from backstay.history.relation import Relation, compare, may_continue
-from backstay.repository.lineage.catalogue import DAMAGE, read_catalogue
+from backstay.history.retained import released_backups, stored_backup, stored_backups, uncompared_points
+from backstay.repository import object_names
+from backstay.repository.archive.reader import has_taken_over
+from backstay.repository.lineage.catalogue import DAMAGE, Catalogue, read_catalogue, read_manifest
 from backstay.repository.lineage.lineage_ids import is_of_other_cluster, lineage_id
 from backstay.repository.lineage.manifest import Manifest
-from backstay.repository.points.draft import CommittedPoint
+from backstay.repository.notes.releases import Release, put_release, read_releases
 from backstay.repository.points.incremental import newest_lineage
 from backstay.repository.points.writer_state import WriterMemory
 from backstay.repository.repository import Entropy, Repository
@@ -37,6 +39,7 @@ from backstay.repository.retention.break_holds import (
 from backstay.repository.retention.holds import release_hold
 
 _log = logging.getLogger(__name__)
+_CLOCKS_DIFFER = timedelta(hours=1)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -111,6 +114,12 @@ def find_continuity(
     return after(continued=None if broken else last)
 
 
+def after_revert(continuity: Continuity, state: Fingerprint, forgotten: str, max_key_loss: float) -> Continuity:
+    """The continuity for a host that has `forgotten` a later backup of its own."""
+    broken = revert_break(state, forgotten, forgotten, max_key_loss)
+    return replace(continuity, previous=forgotten, previous_time=None, broken=broken, is_overtaken=False)
+
+
 def first_lineage(repository: Repository, state: Fingerprint, cluster: str, cluster_id: str, entropy: Entropy) -> str:
     """The lineage for a host that remembers no backup. Raises as `newest_lineage` does."""
     newest = newest_lineage(repository, cluster, cluster_id)
@@ -119,37 +128,104 @@ def first_lineage(repository: Repository, state: Fingerprint, cluster: str, clus
     return newest or lineage_id(entropy(8), cluster_id)
 
 
+def read_memory(repository: Repository, state: WriterState, cluster: str) -> Memory:
+    """What this host remembers, checked against the repository. Raises the errors of the storage."""
+    return state.last_backups(cluster).recall(lambda known: _own_backups_since(repository, known[0], state))
+
+
+def _own_backups_since(repository: Repository, last: LastBackup, state: WriterState) -> Iterator[StoredBackup]:
+    """The newest backup of the series of `last` in each lineage that has grown since. Reads no older manifest."""
+    if not state.has_signing_key():
+        return
+    own = (state.signing_key().public, last.next_series)
+    lineages: dict[str, list[tuple[int, datetime]]] = {}
+    since = last.time - _CLOCKS_DIFFER
+    for blob in repository.store.list(object_names.MANIFESTS):
+        if position := object_names.parse_manifest_name(blob.name):
+            lineages.setdefault(position[0], []).append((position[1], blob.modified))
+            since = blob.modified if last.id == f"{position[0]}-{position[1]}" else since
+    for lineage, stored in lineages.items():
+        for sequence, modified in reversed(stored):
+            if sequence <= _sequence_of(last.id) if lineage == _lineage_of(last.id) else modified < since:
+                break
+            with contextlib.suppress(*DAMAGE):
+                manifest = read_manifest(repository, lineage, sequence, None)
+                if manifest.cluster != last.cluster:
+                    break
+                if (comparison := manifest.comparison) and (manifest.writer, comparison.series) == own:
+                    yield stored_backup(manifest)
+                    break
+
+
+def unheld_break(repository: Repository, state: WriterState, cluster: str) -> str:
+    """The break for which the next backup of this host will store a hold; empty if there is none.
+
+    The host was reverted, or a run has ended between its backup and the hold. Raises the errors of the storage.
+    """
+    memory = read_memory(repository, state, cluster)
+    if memory.later is None or (found := memory.later.comparison) is None:
+        return ""
+    if memory.forgotten is not None:
+        previous, why = memory.forgotten.id, BreakKind.REVERTED.value
+    elif found.outcome in (Outcome.BREAK, Outcome.REVERTED):
+        previous, why = found.other, f"the backup {memory.later.id} has found a break"
+    else:
+        return ""
+    with contextlib.suppress(*DAMAGE):
+        if previous in _reported(repository, read_catalogue(repository), is_reverted=memory.forgotten is not None):
+            return ""
+    return f"after the backup {previous}, {why}; the next backup holds it"
+
+
+def _reported(repository: Repository, catalogue: Catalogue, *, is_reverted: bool) -> set[str]:
+    """The backups after which a break is known already, whether or not a person has decided. Raises as `read_holds` does."""
+    held = {point for hold in read_break_holds(repository) for point in hold.points}
+    decided = {point for release in read_releases(repository) if not release.compared_with for point in release.points}
+    # The other hosts have not seen what a reverted host has forgotten.
+    return decided | (held if is_reverted else before_breaks(stored_backups(catalogue), held))
+
+
 def hold_before_break(
-    repository: Repository,
-    continuity: Continuity,
-    new: CommittedPoint,
-    key: SigningKey,
-    *,
-    now: datetime,
-    entropy: Entropy,
-) -> None:
-    """Hold the backups that have the data from before the break. Raises the errors of the storage."""
+    repository: Repository, continuity: Continuity, new: Manifest, key: SigningKey, *, now: datetime, entropy: Entropy
+) -> bool:
+    """Hold the backups that have the data from before the break. Raises the errors of the storage.
+
+    Returns False if a person has accepted this break already, on any host.
+    """
     assert continuity.broken is not None
     catalogue = read_catalogue(repository)
-    lineage = _lineage_of(continuity.previous)
-    earlier = [point for point in catalogue.points if point.lineage == lineage and point.id != new.manifest.id]
-    own = [point for point in (*earlier, *catalogue.expired) if point.id == continuity.previous]
-    if continuity.previous_time is not None and not any(point in earlier for point in own):
-        own = _replacement(catalogue.points, own, lineage, continuity.previous_time, new.manifest) or own
-    # Other hosts may have made later backups, of which this host cannot tell whether they come before the break.
-    later = [point for point in earlier if point.sequence > _sequence_of(continuity.previous)]
-    points: list[Manifest] = [*own, *later] or earlier[-1:]
+    existing = (*catalogue.points, *catalogue.expired)
+    points = _before_break(repository, catalogue, continuity, new)
+    is_accepted_already = False
     with contextlib.suppress(*DAMAGE):
-        held = {point for hold in open_breaks(repository) for point in hold.points}
-        if any(point.id in held for point in points):
+        holds = read_break_holds(repository)
+        held = {point for hold in holds if hold.release is None for point in hold.points}
+        again = {point for hold in holds if recovery_that_released(hold) in continuity.undone for point in hold.points}
+        reported = _reported(repository, catalogue, is_reverted=continuity.broken.kind is BreakKind.REVERTED)
+        if continuity.previous in reported or any(point.id in held for point in points):
             points = []  # another host, or an interrupted run, has found this break
-        revoked = (hold for hold in read_break_holds(repository) if recovery_that_released(hold) in continuity.undone)
-        again = {point for hold in revoked for point in hold.points} - held
-        points = [*(point for point in (*catalogue.points, *catalogue.expired) if point.id in again), *points]
-    if points and new.is_complete:
-        points.append(new.manifest)  # it has taken over the archive
+            is_accepted_already = continuity.previous in released_backups(repository, catalogue)
+        points = [*(point for point in existing if point.id in again - held), *points]
+    if points and has_taken_over(new):
+        points.append(new)  # it has the archive up to the break
     if points:
         put_break_hold(repository, points, continuity.broken.kind.value, key, now=now, entropy=entropy)
+    return bool(points) or not is_accepted_already
+
+
+def _before_break(
+    repository: Repository, catalogue: Catalogue, continuity: Continuity, new: Manifest
+) -> list[Manifest]:
+    lineage = _lineage_of(continuity.previous)
+    earlier = [point for point in catalogue.points if point.lineage == lineage and point.id != new.id]
+    own = [point for point in (*earlier, *catalogue.expired) if point.id == continuity.previous]
+    if continuity.previous_time is not None and not any(point in earlier for point in own):
+        own = _replacement(catalogue.points, own, lineage, continuity.previous_time, new) or own
+    # Other hosts may have made later backups, of which this host cannot tell whether they come before the break.
+    waiting, first = uncompared_points(repository, catalogue), _sequence_of(continuity.previous)
+    last = new.sequence if new.lineage == lineage else math.inf
+    later = [point for point in earlier if first < point.sequence < last and point.id in waiting]
+    return [*own, *later] or earlier[-1:]
 
 
 def _replacement(
@@ -192,6 +268,19 @@ def release_settled_breaks(
             else:
                 continue
             release_hold(repository, hold, reason, host.maintaining_key(), now=now, entropy=entropy)
+
+
+def release_recovered(
+    repository: Repository, new: LastBackup, key: SigningKey, *, max_key_loss: float, entropy: Entropy
+) -> None:
+    """Release the last backups of other hosts about which a recovery has decided. After an error, they stay."""
+    with contextlib.suppress(errors.BackstayError):
+        catalogue = read_catalogue(repository)
+        waiting = uncompared_points(repository, catalogue)
+        points = [point.id for point in catalogue.points if point.id in waiting and point.cluster == new.cluster]
+        if decided := tuple(point for point in points if is_accepted(new.state, point, max_key_loss)):
+            release = Release(new.time, decided, new.id, RECOVERED + new.state.recoveries[-1].member)
+            put_release(repository, release, key, entropy)
 
 
 def _has_other_id(backup: LastBackup, cluster_id: str) -> bool:

@@ -3,7 +3,7 @@
     inspect   check structure, records and HashKV; refuse an unsound store
     compute   find the records to keep and their digests; build and hash the canonical file, without writing it (`computing`)
     commit    write the runs and the manifest (`repository.writing`)
-    hold      keep the backup before this one, if this one does not continue it (`continuity`)
+    hold      keep the backup before this one, if this one does not continue it (`comparison`)
     remember  store the memory of this point, which makes the next backup incremental
 
 Called by `backstay backup` with a store on disk: a snapshot that was just saved, an older file, or a data directory.
@@ -23,13 +23,8 @@ from backstay import errors
 from backstay.backup.archive.root_backup import archive_directory, put_root
 from backstay.backup.archive.spool_reader import PATIENCE_SECONDS, SpooledHistory
 from backstay.backup.changed_records import Computing
-from backstay.backup.continuity import (
-    Continuity,
-    find_continuity,
-    first_lineage,
-    hold_before_break,
-    release_settled_breaks,
-)
+from backstay.backup.comparison import BACKUP_NOT_REMEMBERED, Comparer
+from backstay.backup.continuity import first_lineage
 from backstay.backup.host_state import WriterState
 from backstay.crypto.object_encryption import ObjectClass
 from backstay.crypto.signatures import SigningKey
@@ -47,7 +42,7 @@ from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.repository import compression, object_names
 from backstay.repository.compression import BASE_LEVEL, pack
 from backstay.repository.lineage.lineage_ids import lineage_id
-from backstay.repository.lineage.manifest import FileFacts, HashFacts, Manifest
+from backstay.repository.lineage.manifest import FileFacts, HashFacts, Manifest, require_cluster
 from backstay.repository.points.companions import CompanionsDraft, CompanionSet, StoredCompanions
 from backstay.repository.points.draft import BackupDraft, CommittedPoint, Writer
 from backstay.repository.points.incremental import BaseRule
@@ -55,7 +50,6 @@ from backstay.repository.points.store_keys import with_store_keys
 from backstay.repository.points.writer import back_up
 from backstay.repository.records import record_of
 from backstay.repository.repository import Entropy, Repository
-from backstay.repository.retention.break_holds import HISTORY_BREAK
 from backstay.runtime import native
 from backstay.runtime.clock import Clock
 from backstay.runtime.quick_dataclass import dataclass
@@ -75,14 +69,6 @@ SLOT_MISSING = declare(
     "the repository can decrypt it.",
     "repair the connection from this host to the key service; then run `backstay recipient rewrap REPO --identity FILE`, so that "
     "the key service can decrypt existing backups too",
-)
-
-BACKUP_NOT_REMEMBERED = declare(
-    "backup-not-remembered",
-    Severity.WARNING,
-    "The backup is complete, but this host could not update its state directory. So the next backup may store all data again, "
-    "instead of only the changes.",
-    "make room on the disk of the state directory, or allow this user to write to that directory",
 )
 
 _HARMLESS = frozenset(("bbolt-freelist-damaged", "bbolt-page-lost"))
@@ -174,6 +160,7 @@ def run(
     and `FormatError` for a file that changed while it was read.
     """
     began = clock.monotonic()
+    require_cluster(options.cluster)
     state.see_trust(repository)
     key = trusted_key(repository, state)
     found: tuple[Finding, ...] = ()
@@ -204,17 +191,21 @@ def run(
     if memory is None or options.rule.reason(memory, now):
         require_room_for_base(store.database.buffer, built.size, spill, repository.store.location)
     cluster_id = options.source.get("cluster", "")
-    continuity = find_continuity(
-        fingerprint,
-        state.last_backups(options.cluster).read(),
-        memory,
-        scope=f"{repository.id} {options.cluster}",
+    new = LastBackup(
+        id="",
+        name="",
+        cluster=options.cluster,
+        location=repository.store.location,
+        time=now,
+        members=members_of(store),
+        state=fingerprint,
         cluster_id=cluster_id,
-        max_key_loss=options.max_key_loss,
-        reading=(options.began or now, clock.now()),
     )
-    if continuity.broken is not None:
-        state.last_backups(options.cluster).note_break(f"after the backup {continuity.previous}, {continuity.broken}")
+    comparer = Comparer(repository, state, options.cluster, options.max_key_loss, clock, entropy)
+    compared = comparer.begin(new, memory, options.began or now)
+    continuity = compared.continuity
+    if memory is not None and compared.adopted_lineage not in ("", memory.lineage):
+        memory = None
     lineage = ""
     if memory is None and continuity.differs:  # an emptied etcd has the cluster id of the history that it has left
         lineage = continuity.lineage or lineage_id(entropy(8), cluster_id)
@@ -236,68 +227,19 @@ def run(
             lineage=lineage,
             differs=differs or continuity.differs,
             next_lineage=continuity.lineage,
+            comparison=compared.comparison,
             archived=SpooledHistory(archive, repository, clock, PATIENCE_SECONDS if waits_for_archive else 0.0),
         ),
         memory,
         Writer(key, state.epoch(repository, now, entropy), now, entropy, spill, progress, options.rule),
     )
     memory = None  # free the old memory before the new one is stored: with millions of records, each is large
-    new = LastBackup(
-        id=committed.manifest.id,
-        name=committed.manifest.id,
-        cluster=options.cluster,
-        location=repository.store.location,
-        time=clock.now(),
-        members=members_of(store),
-        state=fingerprint,
-        cluster_id=cluster_id,
-    )
-    forgotten = _record_continuity(repository, state, continuity, committed, new, options, entropy)
-    forgotten = _remember(state, committed, options, entropy) or forgotten
+    comparer.finish(compared, committed.manifest)
+    forgotten = _remember(state, committed, options, entropy)
     _tell_archive(state, committed, store)
-    findings = (*found, *_missing_slots(repository, committed.manifest), *forgotten)
-    return BackupReport(committed, clock.monotonic() - began, findings, continuity.broken)
-
-
-def _record_continuity(
-    repository: Repository,
-    state: WriterState,
-    continuity: Continuity,
-    committed: CommittedPoint,
-    new: LastBackup,
-    options: BackupOptions,
-    entropy: Entropy,
-) -> tuple[Finding, ...]:
-    """Update the holds for breaks, and remember the fingerprint. A failure is only a finding, because the backup exists."""
-    release_settled_breaks(
-        repository,
-        continuity,
-        new.state,
-        state,
-        cluster=new.cluster,
-        max_key_loss=options.max_key_loss,
-        now=new.time,
-        entropy=entropy,
-    )
-    try:
-        if continuity.broken is not None:
-            hold_before_break(repository, continuity, committed, state.signing_key(), now=new.time, entropy=entropy)
-    except errors.BackstayError as problem:
-        evidence = (
-            f"after this backup, {continuity.broken}; it could not be held, and the next backup tries again: {problem}"
-        )
-        return (HISTORY_BREAK.at(continuity.previous, evidence),)
-    state.keep_holds(repository)
-    # The last backup of each lineage stays known, so that `recover` needs no key to compare with it.
-    continued = continuity.continued
-    if continued is not None and not continued.id.startswith(committed.manifest.lineage):
-        continued = None
-    try:
-        if not continuity.is_overtaken:
-            state.last_backups(options.cluster).add(new, continued)
-    except errors.BackstayError as problem:
-        return (BACKUP_NOT_REMEMBERED.at(new.id, str(problem)),)
-    return ()
+    unstored = {finding.code: finding for finding in (*comparer.findings, *forgotten)}
+    findings = (*found, *_missing_slots(repository, committed.manifest), *unstored.values())
+    return BackupReport(committed, clock.monotonic() - began, findings, comparer.broken)
 
 
 def _store_keys(store: OpenedStore) -> tuple[str, ...]:

@@ -1,6 +1,7 @@
 """What this host remembers of its last backups: their fingerprints, and the members of their cluster (docs/formats/history.md).
 
     STATE/history/<cluster>/<destination>/<number>
+    STATE/history/<cluster>/<destination>/pending      the backup that is being stored; it explains a run that was killed
 
 The file with the highest number belongs to the newest backup. The others belong to backups that no later one continues. Reading
 them needs no key and no storage, and they survive the loss of etcd's disk.
@@ -11,21 +12,23 @@ from __future__ import annotations
 import contextlib
 import hashlib
 import logging
-from collections.abc import Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import asdict, dataclass, replace
 from datetime import datetime
 from pathlib import Path
-from typing import Any, BinaryIO
+from typing import Any, BinaryIO, NamedTuple
 
 from backstay import errors
-from backstay.durable import Disk, durable_file, make_directories, translated, write_durable
+from backstay.durable import Disk, durable_file, make_directories, translated
+from backstay.formats.comparison import Comparison, Outcome, series_of
 from backstay.formats.membership import Member
 from backstay.history.fingerprint import Fingerprint
 from backstay.history.fingerprint_file import encode_fingerprint, read_fingerprint, read_header
+from backstay.history.proof import StoredBackup
 from backstay.text.values import MemberId
 
 _MOST_KEPT = 8
-_UNHELD = "unheld-break"
+_PENDING = "pending"
 _UNREADABLE = (OSError, EOFError, ValueError, KeyError, TypeError, AttributeError, OverflowError, MemoryError)
 _log = logging.getLogger(__name__)
 
@@ -48,6 +51,14 @@ class LastBackup:
     """The revision of this host's first backup in this destination. No hold reports a loss of keys before it."""
     cluster_id: str = ""
     """etcd's id of the cluster, in hex; empty if it is unknown."""
+    series: str = ""
+    number: int = 0
+    """As in `Comparison`. Both are missing if an earlier release or another host has made the backup."""
+
+    @property
+    def next_series(self) -> str:
+        """The series of the backup after this one. A host that is reverted to this one must arrive at the same id."""
+        return self.series or series_of(self.id)
 
     def fingerprint(self) -> Fingerprint:
         """`state` with its records and keys. They stay unknown if the file is damaged."""
@@ -59,6 +70,53 @@ class LastBackup:
         except _UNREADABLE as problem:
             _log.info("only the revisions in %s can be used: %s", self.path, problem)
             return self.state
+
+
+class Memory(NamedTuple):
+    """What a host remembers, oldest first. `later` is the newest of its own backups, if the host does not remember that one.
+
+    If a killed run explains it, `interrupted` has its fingerprint. Otherwise the host was reverted.
+    """
+
+    remembered: Sequence[LastBackup] = ()
+    later: StoredBackup | None = None
+    interrupted: LastBackup | None = None
+
+    @property
+    def forgotten(self) -> StoredBackup | None:
+        """The backup that proves that the host was reverted."""
+        return self.later if self.interrupted is None else None
+
+    def comparison(self, previous: str, *, is_break: bool, seed: str) -> Comparison:
+        """What the next backup says about the `previous` one, which may be empty. `seed` is for a host's first series."""
+        outcome = Outcome.CONTINUES if previous else Outcome.NOT_COMPARED
+        if is_break:
+            outcome = Outcome.BREAK if self.forgotten is None else Outcome.REVERTED
+        if self.later is not None and self.later.comparison is not None:
+            return Comparison(outcome, previous, self.later.comparison.series, self.later.comparison.number + 1)
+        if self.remembered:
+            return Comparison(outcome, previous, self.remembered[-1].next_series, self.remembered[-1].number + 1)
+        return Comparison(outcome, previous, series_of(seed), 1)
+
+
+def check_memory(remembered: Sequence[LastBackup], pending: LastBackup | None, own: Iterable[StoredBackup]) -> Memory:
+    """Compare a host's memory with the stored backups that have its `own` signature. Pure.
+
+    Only its own series counts: the pods of a CronJob share a signing key, but each node has its own memory.
+    """
+    if remembered:
+        series, highest = remembered[-1].next_series, remembered[-1].number
+    elif pending is not None:
+        series, highest = pending.series, 0
+    else:
+        return Memory()
+    later = None
+    for backup in own:
+        if backup.comparison is not None and backup.comparison.series == series and backup.comparison.number > highest:
+            later, highest = backup, backup.comparison.number
+    if later is None or pending is None or (pending.number, pending.time) != (highest, later.time):
+        return Memory(remembered, later)
+    return Memory(remembered, later, replace(pending, id=pending.id or later.id, name=later.id))
 
 
 class LastBackups:
@@ -73,18 +131,39 @@ class LastBackups:
         """The backups, oldest first."""
         return _read_directory(self._directory)
 
+    def recall(self, find_own: Callable[[Sequence[LastBackup]], Iterable[StoredBackup]]) -> Memory:
+        """The memory, checked against the destination. Raises the errors of `find_own`.
+
+        `find_own` gets the last backup and the pending one, as far as they exist, and returns this host's backups since then.
+        """
+        known = list(filter(None, (*self.read()[-1:], self._pending())))
+        own = list(find_own(known)) if known else []
+        # Another process of this host may have made one of these meanwhile. It is pending first, and then remembered.
+        pending = self._pending()
+        return check_memory(self.read(), pending, own)
+
+    def begin(self, backup: LastBackup) -> None:
+        """Note a backup before it is stored. Its `time` is that of the stored backup. Raises the errors of writing."""
+        with translated(self._directory):
+            make_directories(self._disk, self._directory, 0o700)
+            with durable_file(self._disk, self._directory / _PENDING, replaces=True) as file:
+                for piece in _encode(backup):
+                    file.write([piece])
+
     def add(self, backup: LastBackup, continued: LastBackup | None) -> None:
         """Remember `backup`, and forget the backup that it has `continued`. Raises the errors of writing."""
-        earlier = [last.compared_since for last in self.read()[-1:] if last.compared_since]
-        backup = replace(backup, compared_since=min([*earlier, backup.state.revision]))
+        for last in self.read()[-1:]:
+            number = max(backup.number, last.number) if last.series == backup.series else backup.number
+            backup = replace(backup, compared_since=last.compared_since, number=number)
+        backup = replace(backup, compared_since=min(filter(None, (backup.compared_since, backup.state.revision))))
         with translated(self._directory):
             make_directories(self._disk, self._directory, 0o700)
             older = _numbered(self._directory)
-            number = int(older[-1].name) + 1 if older else 1
+            position = int(older[-1].name) + 1 if older else 1
             # If the name is taken, another process of this host has just remembered its own backup.
             with (
                 contextlib.suppress(errors.TargetExists),
-                durable_file(self._disk, self._directory / f"{number:016d}") as file,
+                durable_file(self._disk, self._directory / f"{position:016d}") as file,
             ):
                 for piece in _encode(backup):
                     file.write([piece])
@@ -92,19 +171,14 @@ class LastBackups:
             for path in older:
                 if path not in keep:
                     path.unlink(missing_ok=True)
-            (self._directory / _UNHELD).unlink(missing_ok=True)
+            if (pending := self._pending()) is not None and pending.number <= backup.number:
+                (self._directory / _PENDING).unlink(missing_ok=True)
 
-    def note_break(self, evidence: str) -> None:
-        """Record a break before its hold is stored. `add` removes the record. A failure must not prevent the backup."""
-        with contextlib.suppress(errors.BackstayError, OSError):
-            make_directories(self._disk, self._directory, 0o700)
-            write_durable(self._disk, self._directory / _UNHELD, evidence.encode())
-
-    def unheld_break(self) -> str:
-        """The break whose hold could not be stored; empty if there is none. Until then, this host deletes no backup."""
-        with contextlib.suppress(OSError):
-            return (self._directory / _UNHELD).read_text(encoding="utf-8", errors="replace")
-        return ""
+    def _pending(self) -> LastBackup | None:
+        path = self._directory / _PENDING
+        with contextlib.suppress(*_UNREADABLE), path.open("rb") as file:
+            return _read_backup(file, path)
+        return None
 
 
 def all_last_backups(state_directory: Path) -> list[list[LastBackup]]:
@@ -138,6 +212,7 @@ def _encode(backup: LastBackup) -> Iterator[bytes]:
         members=[asdict(member) for member in backup.members],
         compared_since=backup.compared_since,
         **({"cluster_id": backup.cluster_id} if backup.cluster_id else {}),
+        **({"series": backup.series, "number": backup.number} if backup.series else {}),
     )
 
 
@@ -154,6 +229,8 @@ def _read_backup(file: BinaryIO, path: Path) -> LastBackup:
         path=path,
         compared_since=header.get("compared_since"),
         cluster_id=header.get("cluster_id", ""),
+        series=header.get("series", ""),
+        number=int(header.get("number", 0)),
     )
 
 

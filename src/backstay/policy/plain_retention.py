@@ -5,6 +5,7 @@
 * It is a backup of the cluster that is cleaned up. Several clusters may share a directory, and one of them may be lost.
 * backstay made it, or `remove_unrecorded` includes files of other programs.
 * It is not held, as the last backup before a break is.
+* A later backup was compared with it, or a person has released it (`history.proof`).
 * It is older than `keep`, and no rule of `policy` keeps it.
 * A newer good backup stays. A backup with a date in the future does not count.
 * It is not one of the `keep_last` newest good backups.
@@ -50,6 +51,7 @@ class Reason(Enum):
     HIGHEST_REVISION = "the highest revision"
     NOTHING_NEWER = "no newer good one"
     NOT_OURS = "it has no .json of backstay; --remove-unrecorded removes such files"
+    UNCOMPARED = "no later backup was compared with it; an empty file NAME.released beside it lets it expire"
     EXPIRED = "older than --keep, and a newer good one stays"
     EXPIRED_BAD = "not a good backup and older than --keep, and a newer good one stays"
 
@@ -82,6 +84,7 @@ class BackupFile:
     ours: bool = True
     whose: Whose = Whose.OWN
     is_held: bool = False
+    is_uncompared: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -152,4 +155,6 @@ def _reason(file: BackupFile, staying: _Staying, now: datetime, retention: Reten
         return Reason.NOT_OURS
     if file.ours and file.whose is Whose.UNKNOWN:
         return Reason.CLUSTER_UNKNOWN
+    if file.is_uncompared:
+        return Reason.UNCOMPARED
     return Reason.EXPIRED if file.good else Reason.EXPIRED_BAD

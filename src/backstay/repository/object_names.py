@@ -24,6 +24,7 @@ RUNS = "runs/"
 MANIFESTS = "manifests/"
 CONFIRMATIONS = "confirmations/"
 WRITE_OFFS = "write-offs/"
+RELEASES = "releases/"
 DAMAGE_REPORTS = "damage/"
 QUARANTINE = "quarantine/"
 PREFIXES = (
@@ -39,6 +40,7 @@ PREFIXES = (
     "tags/",
     CONFIRMATIONS,
     WRITE_OFFS,
+    RELEASES,
 )
 
 LINEAGE = "[0-9a-f]{16}"

@@ -14,6 +14,7 @@ from datetime import datetime, timedelta
 
 from backstay.blobs.interface import Blob
 from backstay.crypto.object_encryption import ObjectClass
+from backstay.history.retained import uncompared_points
 from backstay.policy.retention.decide import Decision, Kept, decide, fading_points, only_oldest
 from backstay.policy.retention.guards import LARGEST_SHARE, Guard, Reach, guards_of, refusing
 from backstay.policy.retention.merge_candidates import merges
@@ -130,7 +131,8 @@ def make_plan(
         if cluster in ("", manifest.cluster)
     ]
     held = {point for hold in holds if hold.is_active(now) for point in hold.points}
-    decision = decide(points, now, policy, Kept(held=held, pinned=pinned, copied=copied))
+    kept = Kept(held=held, pinned=pinned, copied=copied, uncompared=uncompared_points(repository, catalogue))
+    decision = decide(points, now, policy, kept)
     earlier_promise = promised_before(catalogue, cluster)
     remove_history_of = _find_expired_history(
         manifests, decision, copied, HISTORY_DELAY if gradual else timedelta(0), policy
@@ -208,6 +210,7 @@ def point_of(
 
     `parents` comes from `Catalogue.parents_among`: the backup that names the parent of a lineage is usually deleted early.
     """
+    original, _ = manifest.original
     return Point(
         lineage=manifest.lineage,
         sequence=manifest.sequence,
@@ -217,6 +220,7 @@ def point_of(
         verified=level,
         keys=None if facts is None else facts.keys,
         parent=parents.get(manifest.lineage, ""),
+        replaces_in="" if original == manifest.lineage else original,
     )
 
 

@@ -15,6 +15,7 @@ from datetime import datetime, timedelta
 from operator import attrgetter
 
 from backstay.blobs.interface import Blob
+from backstay.history.retained import uncompared_points
 from backstay.policy.retention.decide import Kept, decide, fading_points
 from backstay.policy.retention.expiry import kept_until
 from backstay.policy.retention.guards import LARGEST_SHARE
@@ -96,12 +97,15 @@ def judge(
 def disputed_points(
     repository: Repository, catalogue: Catalogue, facts: Sequence[Fact], policy: Policy, now: datetime, *, cluster: str
 ) -> tuple[Manifest, ...]:
-    """The points of `cluster` that are marked, or that a sweep has named, although `policy` keeps them."""
+    """The points of `cluster` that are marked, or that a sweep has named, although `policy` keeps them or they lack a proof."""
     marked = [point for point in read_marked_points(repository, catalogue) if point.cluster == cluster]
     if not marked:
         return ()
     stored = {blob.name: blob for blob in repository.store.list(object_names.MANIFESTS)}
-    judgement = judge(catalogue, (*catalogue.points, *marked), stored, facts, policy, now, cluster=cluster)
+    unproven = Kept(uncompared=uncompared_points(repository, catalogue))
+    judgement = judge(
+        catalogue, (*catalogue.points, *marked), stored, facts, policy, now, cluster=cluster, kept=unproven
+    )
     kept = [manifest for manifest in marked if manifest.id in judgement.keep_reasons]
     lost = lost_points(repository, kept)
     return tuple(manifest for manifest in kept if manifest.id not in lost)
@@ -144,6 +148,7 @@ def overdue_points(
     if not (remove := [point for point in old if point.id not in keep]):
         return ()
     held = {point for hold in read_holds(repository) if hold.forbids_deletion(then, after) for point in hold.points}
+    held |= uncompared_points(repository, catalogue, at=then) | uncompared_points(repository, catalogue)
     return tuple(point for point in remove if point.id not in held)
 
 

@@ -1,6 +1,6 @@
 """Finds the objects of one lineage that can be deleted.
 
-    points      marked points after their grace period that are not held, not in use, and not kept by the policy
+    points      marked points after their grace period that are compared, not held, not in use, and not kept by the policy
     history     the older revisions of points that are kept; such a point can still restore its own revision
     runs        runs that no kept point needs, that proven merged runs have replaced, or that no manifest names (orphans)
     manifests   those below the floor, which is the first manifest that is still needed
@@ -94,6 +94,10 @@ class Inventory:
     """The names of all batches of the archive. `unneeded_batches` decides about them, not this module."""
     continuing: Collection[str] = ()
     """The lineages that continue another lineage which still has points."""
+    uncompared: Collection[str] = ()
+    """The ids of the points for which nothing proves that they may expire."""
+    proofs: Collection[str] = ()
+    """The ids of the points whose manifests have the proof for an existing point."""
 
     @cached_property
     def sizes(self) -> Mapping[str, int]:
@@ -163,6 +167,8 @@ def _reason_to_keep(point: Manifest, mark: Manifest, inventory: Inventory) -> st
         return "in use, until the restore that reads it has ended"
     if point.id in inventory.protected:
         return inventory.protected[point.id]
+    if point.id in inventory.uncompared:
+        return "no later backup was compared with it, and nobody has released it"
     if inventory.age(mark) < inventory.grace:
         end = inventory.now - inventory.age(mark) + inventory.grace
         return f"marked at {mark.time:%Y-%m-%d %H:%M}, and can be brought back until {end:%Y-%m-%d %H:%M} UTC"
@@ -173,7 +179,8 @@ def _has_expired_history(point: Manifest, lineage: Lineage, inventory: Inventory
     """Whether a commit has dropped the history of `point`, and nothing protects that history any longer."""
     if not point.is_state_only:
         return False
-    if point.id in inventory.held or point.id in inventory.pinned or point.id in inventory.protected_history:
+    protections = (inventory.held, inventory.pinned, inventory.uncompared, inventory.protected_history)
+    if any(point.id in ids for ids in protections):
         return False
     return inventory.age(lineage.states.fades[point.sequence]) >= inventory.grace
 
@@ -233,6 +240,7 @@ def _first_used_manifest(
     used.update(row.sequence for row in lineage.states.rows if row.run.name in used_runs)
     # The first manifest that names a run also lists the run's key slots. Without this list, nobody would notice a damaged slot.
     used.update(number for number, manifest in manifests.items() if any(run.name in used_runs for run in manifest.runs))
+    used.update(number for number, manifest in manifests.items() if manifest.id in inventory.proofs)
     # Without the link to its parent, a policy would take the parent for another cluster, and keep its last point for ever.
     if lineage.id in inventory.continuing and lineage.branching is not None:
         used.add(lineage.branching.sequence)

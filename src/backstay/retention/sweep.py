@@ -6,9 +6,9 @@
     4  remove documents about deleted points, and key slots of unused epochs (`orphans`)
 
 A sweep does not trust the commits of other hosts: a thief who takes over a host has its signing key, and can sign marks, merges and
-sweeps. So each sweep decides by itself. With a policy, it deletes only what the policy does not keep. Without a policy, it refuses
-to delete more than a fifth of all points. In a copy of a repository, a sweep commits nothing, and deletes only objects that sweeps
-of the original repository have named.
+sweeps. So each sweep decides by itself. It deletes no backup without a proof (`history.proof`), and none that a given policy keeps.
+Without a policy, it refuses to delete more than a fifth of all points. In a copy of a repository, a sweep commits nothing, and
+deletes only objects that sweeps of the original repository have named.
 
 If a sweep is killed, it has deleted nothing that a point needs. The next sweep also deletes the objects that were named but not
 deleted. Objects that the storage has locked stay, and the result lists them; a locked object is not an error.
@@ -25,6 +25,7 @@ from backstay import errors
 from backstay.blobs.interface import Blob
 from backstay.crypto.signatures import SigningKey
 from backstay.errors.suggest import advice
+from backstay.history.retained import proofs_of, uncompared_points
 from backstay.policy.retention.decide import Kept
 from backstay.policy.retention.guards import LARGEST_SHARE
 from backstay.policy.retention.policy import Policy
@@ -133,6 +134,8 @@ def plan_sweep(
     catalogue = read_catalogue(repository).require_sound()
     inventory = _read_inventory(repository, now=now, grace=grace, writer=writer)
     points = every_point(catalogue, inventory.sizes)
+    uncompared = uncompared_points(repository, catalogue)
+    inventory = replace(inventory, uncompared=uncompared, proofs=proofs_of(catalogue, points))
     if policies:
         inventory = _with_policies(inventory, catalogue, points, read_facts(repository), policies)
     merges = prove_rows(repository, catalogue.lineages, inventory.sizes, proven)

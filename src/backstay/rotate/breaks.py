@@ -1,27 +1,44 @@
-"""Keeps the last plain backup before a break (`history.breaks`). Its hold is a file `NAME.hold` beside it, with the reason."""
+"""Compares a new plain backup with the last one of this host, as `backup.comparison` does in a repository.
+
+The record of the new backup says what was found. The last backup before a break gets a hold: a file `NAME.hold` beside it, with the
+reason. The hold is stored first, so a hold that a record names is missing only if somebody has removed it.
+"""
 
 from __future__ import annotations
 
 import contextlib
 import logging
-from dataclasses import dataclass
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
 from datetime import datetime
+from functools import partial
 from pathlib import Path
 
 from backstay import errors
 from backstay.durable import Disk
 from backstay.errors.findings import Finding
+from backstay.formats.comparison import NOT_COMPARED, Outcome
 from backstay.formats.membership import Member
-from backstay.history.breaks import find_break, is_accepted
+from backstay.history.breaks import Break, BreakKind, find_break, is_accepted, revert_break
 from backstay.history.fingerprint import Fingerprint, file_digest
-from backstay.history.last_backups import LastBackup, LastBackups
-from backstay.policy.plain_retention import Whose
-from backstay.repository.retention.break_holds import HISTORY_BREAK
-from backstay.rotate.destination import Destination, examine, origin_at
-from backstay.rotate.file_names import HOLD_SUFFIX, PREFIX
-from backstay.rotate.metadata_file import BackupRecord
-from backstay.rotate.origin import Origin
-from backstay.rotate.upload import Parcel
+from backstay.history.last_backups import LastBackup, LastBackups, Memory
+from backstay.history.proof import StoredBackup, before_breaks
+from backstay.history.relation import may_continue
+from backstay.policy.plain_retention import Retention, Whose
+from backstay.repository.retention.break_holds import AFTER_UNHELD_BREAK, HISTORY_BREAK
+from backstay.rotate.destination import (
+    Destination,
+    comparison_at,
+    examine,
+    origin_at,
+    releases_of,
+    stored_backups,
+    uncompared_files,
+)
+from backstay.rotate.file_names import HOLD_SUFFIX, PREFIX, RELEASE_SUFFIX, parse_name
+from backstay.rotate.metadata_file import BackupRecord, with_comparison
+from backstay.rotate.origin import ANY, Origin
+from backstay.rotate.upload import Parcel, bring
 
 _log = logging.getLogger(__name__)
 
@@ -36,46 +53,149 @@ class SavedState:
     max_key_loss: float
 
 
-def hold_before_break(destination: Destination, parcel: Parcel, saved: SavedState, now: datetime, disk: Disk) -> None:
-    """Compare the backup that has just arrived with the one before it. Call this before a cleanup.
+def store_compared(
+    destination: Destination,
+    parcel: Parcel,
+    saved: SavedState,
+    *,
+    now: datetime,
+    retention: Retention,
+    disk: Disk,
+    verify_copy: bool = False,
+) -> errors.BackstayError | None:
+    """Compare the backup with the one before it, and store it. Raises as `bring` does.
 
-    Raises the errors of the storage.
+    Returns the error that has prevented the comparison or a hold. The backup is stored all the same, and the next one tries again.
     """
-    state, cluster = saved.fingerprint, parcel.cluster.name or parcel.cluster.cluster
-    location = destination.store.location
+    record, location = parcel.record, destination.store.location
+    cluster = parcel.cluster.name or parcel.cluster.cluster
     host = LastBackups(saved.state_directory, cluster, location, disk) if saved.state_directory and cluster else None
-    remembered = host.read() if host is not None else []
-    last = next(reversed(remembered), None)
-    broken = find_break(state, last.fingerprint(), last.id, saved.max_key_loss) if last is not None else None
-    if last is None or broken is not None or state.recoveries:
-        earlier = _earlier_records(destination, parcel)
-        if last is None and earlier:  # without a fingerprint, only a lower revision shows a break
-            revision_only = Fingerprint(revision=earlier[-1].revision)
-            if state.revision < revision_only.revision:
-                broken = find_break(state, revision_only, digest_of(earlier[-1]), saved.max_key_loss)
-        _release_accepted(destination, earlier, saved)
-        if broken is not None:
-            names = _names_before_break(remembered, state)
-            own = [record for record in earlier if record.file in names]
-            for record in {*own, *earlier[-1:]}:
-                with contextlib.suppress(errors.BlobExists):
-                    destination.store.put(record.file + HOLD_SUFFIX, f"after this backup, {broken}\n".encode())
-    if host is None:
-        return
-    record = parcel.record
+    memory, comparison, failure = Memory(), NOT_COMPARED, None
+    held: tuple[str, ...] = ()
     new = LastBackup(
         id=digest_of(record),
         name=record.file,
         cluster=cluster,
         location=location,
-        time=now,
+        time=record.saved.replace(microsecond=0),
         members=saved.members,
-        state=state,
+        state=saved.fingerprint,
     )
     try:
-        host.add(new, continued=None if broken else last)
+        memory = Memory() if host is None else _finish_interrupted(host, destination)
+        previous, broken, held = _hold_before_break(destination, parcel, saved, memory)
+    except errors.BackstayError as problem:
+        failure = problem
+    if host is not None and failure is None:
+        found = memory.comparison(
+            previous, is_break=bool(previous and broken), seed=f"{saved.state_directory} {record}"
+        )
+        new = replace(new, series=found.series, number=found.number)
+        if memory.remembered and may_continue(new.state, last := memory.remembered[-1].state):
+            new = replace(new, state=replace(new.state, previous_revision=last.revision))
+        with _only_logged():
+            host.begin(new)
+            comparison = found
+    parcel = replace(parcel, record_bytes=with_comparison(parcel.record_bytes, comparison, held))
+    bring(destination, parcel, now, retention, verify_copy=verify_copy)
+    if host is not None and comparison.series:
+        with _only_logged():
+            host.add(replace(new, time=now), _continued(memory, comparison.outcome))
+    return failure
+
+
+@contextlib.contextmanager
+def _only_logged() -> Iterator[None]:
+    try:
+        yield
     except errors.BackstayError as problem:
         _log.info("the next backup will be compared with an older one: %s", problem)
+
+
+def _continued(memory: Memory, outcome: Outcome) -> LastBackup | None:
+    return memory.remembered[-1] if memory.remembered and outcome is Outcome.CONTINUES else None
+
+
+def _finish_interrupted(host: LastBackups, destination: Destination) -> Memory:
+    """The memory of `host`, after it has remembered the backup of a killed run."""
+    memory = host.recall(partial(_own_files_since, destination))
+    if memory.interrupted is None or memory.later is None or memory.later.comparison is None:
+        return memory
+    interrupted = replace(memory.interrupted, state=memory.interrupted.fingerprint())
+    host.add(interrupted, _continued(memory, memory.later.comparison.outcome))
+    return Memory(host.read())
+
+
+def _own_files_since(destination: Destination, known: Sequence[LastBackup]) -> Iterator[StoredBackup]:
+    """The files of the series of the `known` backups. No older record is read."""
+    first = min(backup.name for backup in known)
+    for blob in reversed(destination.store.list(PREFIX)):
+        parsed = parse_name(blob.name)
+        if parsed is not None and not parsed.is_record and blob.name >= first:
+            comparison = comparison_at(destination, blob.name).comparison
+            if comparison is not None and comparison.series == known[0].next_series:
+                yield StoredBackup(blob.name, "", "", parsed.saved, comparison)
+
+
+def _hold_before_break(
+    destination: Destination, parcel: Parcel, saved: SavedState, memory: Memory
+) -> tuple[str, Break | None, tuple[str, ...]]:
+    """Returns the name of the backup with which the new one was compared, the break after it, and the backups that are held now."""
+    state, limit = saved.fingerprint, saved.max_key_loss
+    last = next(reversed(memory.remembered), None)
+    previous = last.name if last is not None else ""
+    broken = find_break(state, last.fingerprint(), last.id, limit) if last is not None else None
+    if last is not None and broken is None and memory.forgotten is None and not state.recoveries:
+        return previous, None, ()
+    earlier = _earlier_records(destination, parcel)
+    if memory.forgotten is not None:
+        previous = memory.forgotten.id
+        digest = next((digest_of(record) for record in earlier if record.file == previous), "")
+        broken = revert_break(state, digest, previous, limit)
+    elif last is None and earlier and state.revision < earlier[-1].revision:
+        # Without a fingerprint, only a lower revision shows a break.
+        broken = find_break(state, Fingerprint(revision=earlier[-1].revision), digest_of(earlier[-1]), limit)
+    is_new = last is None or bool(state.recoveries_since(last.state))
+    _release_accepted(destination, earlier, saved, previous, is_new=is_new)
+    if broken is None:
+        return previous, None, ()
+    names = _names_of_undone(memory.remembered, state)
+    if previous not in _reported(destination, _by_name(parcel.cluster), is_reverted=broken.kind is BreakKind.REVERTED):
+        names |= {previous, *(record.file for record in earlier[-1:])}
+    else:
+        names |= {previous}.intersection(_held_backups(destination))  # a killed run may have stored this hold
+    held = tuple(record.file for record in earlier if record.file in names)
+    for name in held:
+        with contextlib.suppress(errors.BlobExists):
+            destination.store.put(name + HOLD_SUFFIX, f"after this backup, {broken}\n".encode())
+    return previous, broken, held
+
+
+def _reported(destination: Destination, cluster: Origin, *, is_reverted: bool) -> set[str]:
+    """The backups after which a stored backup has found a break, or which a person has released."""
+    holdings = examine(destination, cluster)
+    held = {name for backup in holdings.backups for name in backup.recorded.held}
+    return {*holdings.released, *(held if is_reverted else before_breaks(stored_backups(holdings.backups), held))}
+
+
+def released_files(destination: Destination, cluster: Origin = ANY) -> frozenset[str]:
+    """The names of the backups that a person has given up, as `released_backups`. Raises the errors of the storage."""
+    holdings = examine(destination, cluster)
+    releases = releases_of(holdings.backups, holdings.released)
+    accepted = before_breaks(stored_backups(holdings.backups), releases.breaks).union(releases.backups)
+    return frozenset(accepted.difference(_held_backups(destination)))
+
+
+def revert_findings(destination: Destination, name: str, host: LastBackups) -> list[Finding]:
+    """A finding if `host` was reverted, and has made no backup since. Raises the errors of the storage."""
+    forgotten = host.recall(partial(_own_files_since, destination)).forgotten
+    if forgotten is None or forgotten.id in {
+        *_held_backups(destination),
+        *_reported(destination, ANY, is_reverted=True),
+    }:
+        return []
+    evidence = f"after the backup {forgotten.id}, {BreakKind.REVERTED.value}; the next backup holds it"
+    return [HISTORY_BREAK.at(name, evidence, remedy=AFTER_UNHELD_BREAK)]
 
 
 def break_findings(destination: Destination, name: str, cluster: Origin) -> list[Finding]:
@@ -83,7 +203,8 @@ def break_findings(destination: Destination, name: str, cluster: Origin) -> list
     return [
         HISTORY_BREAK.at(
             name,
-            f"the backup {backup} is held: after this backup, etcd was emptied or restored, or has lost many of its keys",
+            f"the backup {backup} is held: after this backup, etcd was emptied, restored or reverted, or has lost more "
+            "keys than `max_key_loss` allows",
             remedy="to get the data back, run `sudo backstay doctor` on etcd's host; if the change was intended, delete the file "
             f"{backup}{HOLD_SUFFIX} beside the backup",
         )
@@ -97,13 +218,10 @@ def digest_of(record: BackupRecord) -> str:
     return file_digest(record.file, record.size, record.revision)
 
 
-def _names_before_break(remembered: list[LastBackup], state: Fingerprint) -> set[str]:
-    """The last backup, and those from before earlier breaks whose recovery was rolled back."""
-    if not remembered:
-        return set()
-    *earlier, last = remembered
-    undone = last.state.recoveries_since(state)
-    return {last.name, *(backup.name for backup in earlier if any(recovery.covers(backup.id) for recovery in undone))}
+def _names_of_undone(remembered: Sequence[LastBackup], state: Fingerprint) -> set[str]:
+    """The backups from before earlier breaks whose recovery was rolled back."""
+    undone = remembered[-1].state.recoveries_since(state) if remembered else []
+    return {backup.name for backup in remembered[:-1] if any(recovery.covers(backup.id) for recovery in undone)}
 
 
 def _by_name(cluster: Origin) -> Origin:
@@ -123,8 +241,19 @@ def _held_backups(destination: Destination) -> list[str]:
     return sorted(name for name in names if name + HOLD_SUFFIX in names)
 
 
-def _release_accepted(destination: Destination, records: list[BackupRecord], saved: SavedState) -> None:
-    held = _held_backups(destination) if saved.fingerprint.recoveries else []
-    for record in records:
-        if record.file in held and is_accepted(saved.fingerprint, digest_of(record), saved.max_key_loss):
-            destination.store.delete(record.file + HOLD_SUFFIX)
+def _release_accepted(
+    destination: Destination, records: list[BackupRecord], saved: SavedState, previous: str, *, is_new: bool
+) -> None:
+    """End the holds about which a recovery has decided. If it `is_new`, also release the last backups of other hosts."""
+    if not saved.fingerprint.recoveries:
+        return
+    decided = {
+        record.file for record in records if is_accepted(saved.fingerprint, digest_of(record), saved.max_key_loss)
+    }
+    for name in decided.intersection(_held_backups(destination)):
+        destination.store.delete(name + HOLD_SUFFIX)
+    if is_new:
+        holdings = examine(destination)
+        for name in decided & uncompared_files(holdings.backups, holdings.released) - {previous}:
+            with contextlib.suppress(errors.BlobExists):
+                destination.store.put(name + RELEASE_SUFFIX, b"a recovery has decided about this backup\n")

@@ -4,17 +4,22 @@ Called after the new backup was stored. Only backups of the same cluster are con
 backups that make it unnecessary are read and verified; if one of them is bad, the decision is made again without the bad one. A
 backup is removed before its record, so that no backup is left without a record. Backups without a record stay, unless the user
 includes them; files with other names are never removed.
+
+The proof on which a backup may expire is in the record of a later one (`history.proof`). If that record goes first, a file
+`NAME.released` takes its place.
 """
 
 from __future__ import annotations
 
+import contextlib
+from collections.abc import Collection
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
 from backstay import errors
 from backstay.policy.plain_retention import Decision, Retention, decide
-from backstay.rotate.destination import Destination, Held, examine, flaw_of_bytes
-from backstay.rotate.file_names import parse_name, record_name
+from backstay.rotate.destination import Destination, Held, examine, flaw_of_bytes, uncompared_files
+from backstay.rotate.file_names import RELEASE_SUFFIX, parse_name, record_name
 from backstay.rotate.origin import ANY, Origin
 
 _LONGEST_UPLOAD = timedelta(days=2)
@@ -56,16 +61,19 @@ def clean(
         now = _earlier(now, destination.store.stat(arrived).modified)
     holdings = examine(destination, cluster)
     backups = {held.file.name: held for held in holdings.backups}
-    decision = _proven_decision(destination, backups, now, retention)
+    decision = _proven_decision(destination, backups, holdings.released, now, retention)
     flaws = {name: held.flaw for name, held in backups.items() if held.flaw}
     if dry_run:
         return Cleanup(decision, flaws, ())
     removed: list[str] = []
     try:
+        released = holdings.released | _keep_proofs(destination, backups, holdings.released, decision.keep)
         for name in reversed(decision.remove):  # the oldest first
             destination.store.delete(name)
             removed.append(name)
             destination.store.delete(record_name(name))
+        for name in released.difference(decision.keep):
+            destination.store.delete(name + RELEASE_SUFFIX)
         for orphan in holdings.orphans:
             parsed = parse_name(orphan)
             if parsed is not None and now - parsed.saved > max(retention.keep, _LONGEST_UPLOAD):
@@ -75,18 +83,32 @@ def clean(
     return Cleanup(decision, flaws, tuple(removed))
 
 
+def _keep_proofs(
+    destination: Destination, backups: dict[str, Held], released: Collection[str], keep: Collection[str]
+) -> frozenset[str]:
+    """Release the backups in `keep` whose proof is about to be removed. Returns their names."""
+    staying = [backups[name] for name in keep]
+    names = uncompared_files(staying, released) - uncompared_files(backups.values(), released)
+    for name in sorted(names):
+        with contextlib.suppress(errors.BlobExists):
+            destination.store.put(name + RELEASE_SUFFIX, b"a later backup was compared with this one\n")
+    return names
+
+
 def _earlier(now: datetime, storage: datetime) -> datetime:
     """The time of the storage if `now` is much later, else `now`. If this host's clock is ahead, all backups look too old."""
     return storage if now - storage > _CLOCKS_AGREE else now
 
 
 def _proven_decision(
-    destination: Destination, backups: dict[str, Held], now: datetime, retention: Retention
+    destination: Destination, backups: dict[str, Held], released: Collection[str], now: datetime, retention: Retention
 ) -> Decision:
     """Decide what to remove, after verifying each backup that justifies a removal. Marks bad backups in `backups`."""
     proven: set[str] = set()
     while True:
-        decision = decide((held.file for held in backups.values()), now, retention)
+        uncompared = uncompared_files(backups.values(), released)
+        files = (replace(held.file, is_uncompared=name in uncompared) for name, held in backups.items())
+        decision = decide(files, now, retention)
         if not decision.remove:
             return decision
         bad = False
@@ -97,6 +119,6 @@ def _proven_decision(
             proven.add(name)
             if flaw:
                 held, bad = backups[name], True
-                backups[name] = Held(replace(held.file, good=False), None, flaw)
+                backups[name] = replace(held, file=replace(held.file, good=False), record=None, flaw=flaw)
         if not bad:
             return decision

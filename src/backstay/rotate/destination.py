@@ -7,15 +7,25 @@ from __future__ import annotations
 
 import contextlib
 import hashlib
-from dataclasses import dataclass, replace
+from collections.abc import Collection, Iterable
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from backstay import errors
 from backstay.blobs import BlobStore
 from backstay.blobs.interface import Blob, Content, read_all
-from backstay.policy.plain_retention import BackupFile
-from backstay.rotate.file_names import HOLD_SUFFIX, PREFIX, parse_name, record_name
-from backstay.rotate.metadata_file import LONGEST_BYTES, BackupRecord, decode_record, is_about, origin_of
+from backstay.history.proof import Releases, StoredBackup, uncompared
+from backstay.policy.plain_retention import BackupFile, Whose
+from backstay.rotate.file_names import HOLD_SUFFIX, PREFIX, RELEASE_SUFFIX, parse_name, record_name
+from backstay.rotate.metadata_file import (
+    LONGEST_BYTES,
+    BackupRecord,
+    RecordedComparison,
+    comparison_of,
+    decode_record,
+    is_about,
+    origin_of,
+)
 from backstay.rotate.origin import ANY, Origin
 from backstay.snapshot import opened
 from backstay.snapshot.verify import Level, verify
@@ -40,6 +50,7 @@ class Held:
     """Whether it has a `.json`, readable or not."""
     origin: Origin = ANY
     """The cluster that the record names; `ANY` if the record names no cluster."""
+    recorded: RecordedComparison = field(default_factory=RecordedComparison)
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,6 +59,8 @@ class Holdings:
 
     backups: tuple[Held, ...]
     orphans: tuple[str, ...]
+    released: frozenset[str] = frozenset()
+    """The names of the backups with a file `NAME.released`. Some of these backups may be gone."""
 
 
 def examine(destination: Destination, cluster: Origin = ANY) -> Holdings:
@@ -71,7 +84,34 @@ def examine(destination: Destination, cluster: Origin = ANY) -> Holdings:
     for backup in backups:
         file = replace(backup.file, whose=own.whose(backup.origin), is_held=backup.file.name + HOLD_SUFFIX in blobs)
         judged.append(replace(backup, file=file))
-    return Holdings(tuple(judged), tuple(orphans))
+    released = frozenset(name.removesuffix(RELEASE_SUFFIX) for name in blobs if name.endswith(RELEASE_SUFFIX))
+    return Holdings(tuple(judged), tuple(orphans), frozenset(filter(parse_name, released)))
+
+
+def stored_backups(backups: Iterable[Held]) -> list[StoredBackup]:
+    """The files that backstay has made, for `history.proof`. They have no signer, and one lineage a cluster."""
+    return [
+        StoredBackup(file.name, _lineage_of(backup), "", file.saved, backup.recorded.comparison)
+        for backup in sorted(backups, key=lambda backup: backup.file.name)
+        if (file := backup.file).ours
+    ]
+
+
+def _lineage_of(backup: Held) -> str:
+    origin = backup.origin
+    return "" if backup.file.whose is Whose.OWN else f"{origin.name} {origin.cluster}"
+
+
+def releases_of(backups: Collection[Held], released: Collection[str]) -> Releases:
+    """A hold is stored before the record that names it. So if it is missing, a person or a recovery has removed it."""
+    ever_held = {name for backup in backups for name in backup.recorded.held}
+    return Releases(ever_held - {backup.file.name for backup in backups if backup.file.is_held}, released)
+
+
+def uncompared_files(backups: Collection[Held], released: Collection[str]) -> frozenset[str]:
+    """The names of the backups that must not expire."""
+    bad = {backup.file.name for backup in backups if not backup.file.good}
+    return uncompared(stored_backups(backups), releases_of(backups, released), bad)
 
 
 def _held(destination: Destination, blob: Blob, *, has_record: bool) -> Held:
@@ -83,17 +123,29 @@ def _held(destination: Destination, blob: Blob, *, has_record: bool) -> Held:
         found = _verified(destination.directory / blob.name, BackupFile(blob.name, parsed.saved, good=True, ours=False))
         return replace(found, has_record=False)
     content = _fetched(destination, record_name(blob.name))
-    record, origin = decode_record(content), origin_of(content)
+    record, origin, recorded = decode_record(content), origin_of(content), comparison_of(content)
     flaw = record if isinstance(record, str) else _misfit(record, blob)
     if isinstance(record, str) or flaw:
         ours = is_about(content, blob.name)
-        return Held(BackupFile(blob.name, parsed.saved, good=False, ours=ours), None, flaw, origin=origin)
-    return Held(BackupFile(blob.name, parsed.saved, good=True, revision=record.revision), record, origin=origin)
+        return Held(
+            BackupFile(blob.name, parsed.saved, good=False, ours=ours), None, flaw, origin=origin, recorded=recorded
+        )
+    return Held(
+        BackupFile(blob.name, parsed.saved, good=True, revision=record.revision),
+        record,
+        origin=origin,
+        recorded=recorded,
+    )
 
 
 def origin_at(destination: Destination, backup: str) -> Origin:
     """The cluster that the record of `backup` names. Raises the errors of the store."""
     return origin_of(_fetched(destination, record_name(backup)))
+
+
+def comparison_at(destination: Destination, backup: str) -> RecordedComparison:
+    """The comparison in the record of `backup`. Raises the errors of the store."""
+    return comparison_of(_fetched(destination, record_name(backup)))
 
 
 def _fetched(destination: Destination, name: str) -> bytes:

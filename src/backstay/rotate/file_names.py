@@ -14,6 +14,7 @@ from backstay.runtime.quick_dataclass import dataclass
 PREFIX = "etcd-backup-"
 RECORD_SUFFIX = ".json"
 HOLD_SUFFIX = ".hold"
+RELEASE_SUFFIX = ".released"
 COMPRESSED = ".zst"
 AGE, GPG = ".age", ".gpg"
 

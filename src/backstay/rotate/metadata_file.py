@@ -15,8 +15,9 @@ import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from typing import Any
+from typing import Any, NamedTuple
 
+from backstay.formats.comparison import Comparison, Outcome
 from backstay.rotate.origin import ANY, Origin
 from backstay.snapshot.save import SaveReport, Verdict
 from backstay.snapshot.verify import Level
@@ -38,6 +39,13 @@ class BackupRecord:
     sha256: str
     revision: int
     origin: Origin = ANY
+
+
+class RecordedComparison(NamedTuple):
+    """What the host has found before it stored a backup, and the backups that it has `held` because of that."""
+
+    comparison: Comparison | None = None
+    held: tuple[str, ...] = ()
 
 
 def encode_record(
@@ -73,6 +81,24 @@ def encode_record(
         },
     }
     return json.dumps(value, indent=1).encode() + b"\n"
+
+
+def with_comparison(data: bytes, comparison: Comparison, held: tuple[str, ...]) -> bytes:
+    """Add a comparison to an encoded record. Each place has its own."""
+    value = json.loads(data)
+    value["backstay"]["comparison"] = {**comparison._asdict(), "outcome": comparison.outcome.value, "held": held}
+    return json.dumps(value, indent=1).encode() + b"\n"
+
+
+def comparison_of(data: bytes) -> RecordedComparison:
+    """The comparison in a record. Earlier releases have written none."""
+    try:
+        fields = _decoded(data)["backstay"]["comparison"]
+        other, series, number = _text(fields["other"]), _text(fields["series"]), _count(fields["number"]) or 0
+        held = tuple(map(_text, fields["held"]))
+        return RecordedComparison(Comparison(Outcome(fields["outcome"]), other, series, number), held)
+    except (KeyError, TypeError, ValueError):
+        return RecordedComparison()
 
 
 def is_about(data: bytes, backup: str) -> bool:

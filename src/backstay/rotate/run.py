@@ -14,13 +14,13 @@ from backstay.errors.findings import Finding
 from backstay.history.fingerprint import fingerprint_of
 from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.policy.plain_retention import Retention
-from backstay.rotate.breaks import SavedState, break_findings, hold_before_break
+from backstay.rotate.breaks import SavedState, break_findings, store_compared
 from backstay.rotate.cleanup import Cleanup, clean
 from backstay.rotate.compress_encrypt import Sealing
 from backstay.rotate.destination import Destination
 from backstay.rotate.file_names import PREFIX, free_time
 from backstay.rotate.metadata_file import BackupRecord
-from backstay.rotate.upload import Parcel, bring, pack
+from backstay.rotate.upload import Parcel, pack
 from backstay.runtime.clock import Clock
 from backstay.snapshot.members import members_of
 from backstay.snapshot.opened import open_file
@@ -123,11 +123,20 @@ def _store(
 ) -> Arrival:
     location = destination.store.location
     try:
-        bring(destination, parcel, clock.now(), options.retention, verify_copy=options.verify_copies)
+        uncompared = store_compared(
+            destination,
+            parcel,
+            saved,
+            now=clock.now(),
+            retention=options.retention,
+            disk=disk,
+            verify_copy=options.verify_copies,
+        )
     except errors.BackstayError as problem:
         return Arrival(location, failure=problem)
+    if uncompared is not None:
+        return Arrival(location, cleanup_failure=uncompared)
     try:
-        hold_before_break(destination, parcel, saved, clock.now(), disk)
         breaks = tuple(break_findings(destination, location, parcel.cluster))
         cleanup = clean(destination, clock.now(), options.retention, parcel.cluster, arrived=parcel.record.file)
     except errors.BackstayError as problem:

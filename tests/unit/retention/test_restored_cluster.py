@@ -1,4 +1,4 @@
-"""After a restore of the cluster, the backups from before it expire by the policy, like all others."""
+"""After a restore of the cluster that a person has accepted, the backups from before it expire by the policy, like all others."""
 
 from __future__ import annotations
 
@@ -33,6 +33,7 @@ def test_no_backup_from_before_a_restore_outlives_the_policy(tmp_path: Path) -> 
     for day in range(42):
         if day in (9, 11):
             cluster = small_history()
+            repo.release(repo.catalogue().points[-1:])
         cluster.put(b"day", b"%d" % day)
         repo.back_up(cluster)
         prune(repo)

@@ -14,6 +14,7 @@ from backstay import errors
 from backstay.backup import create as create_backup
 from backstay.backup.changed_records import Computing
 from backstay.backup.companions.paths import LAYOUTS
+from backstay.backup.comparison import BACKUP_NOT_REMEMBERED
 from backstay.backup.create import BackupOptions, BackupPlan, BackupReport
 from backstay.cli import invocation
 from backstay.cli.commands.restore.companions import companion_plain
@@ -57,7 +58,7 @@ if TYPE_CHECKING:
 
 
 USUAL_CLUSTER = "etcd"
-_WARNING_CODES = (create_backup.SLOT_MISSING.code, create_backup.BACKUP_NOT_REMEMBERED.code, HISTORY_BREAK.code)
+_WARNING_CODES = (create_backup.SLOT_MISSING.code, BACKUP_NOT_REMEMBERED.code, HISTORY_BREAK.code)
 
 
 @repository_command(

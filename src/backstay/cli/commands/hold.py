@@ -14,9 +14,13 @@ from backstay.cli.output.backups import time_plain
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.tables import columns
 from backstay.errors.suggest import advice
+from backstay.history.retained import uncompared_points
 from backstay.repository.lineage.catalogue import read_catalogue
+from backstay.repository.notes.releases import Release, put_release
 from backstay.repository.points.selection import choose_point
+from backstay.repository.repository import Repository
 from backstay.repository.retention.holds import LONGEST_REASON, Hold, put_hold, read_holds, release_hold
+from backstay.retention.mark import require_maintainer
 
 
 def _hold_plain(hold: Hold, now: datetime) -> dict[str, Plain]:
@@ -127,6 +131,7 @@ def list_holds(call: RepositoryCall, *, ended: bool) -> None:
 @repository_command(
     examples="""
     backstay hold remove /mnt/backups 5d1c9f3a77e2b014 --reason "the upgrade is done"
+    backstay hold remove /mnt/backups cf999661f967bdaf-42 --reason "cp3 was retired"
     """,
     changes=True,
 )
@@ -140,12 +145,16 @@ def list_holds(call: RepositoryCall, *, ended: bool) -> None:
 def remove(call: RepositoryCall, *, hold: str, reason: str) -> None:
     """End the protection of a backup of REPO. HOLD is an id from `backstay hold list`. The repository records who ended it.
 
+    HOLD can also be the id of a backup that stays because no later backup was compared with it; `backstay list` names these.
     Even if the backup has expired, `retention sweep` keeps it for one more day by default.
     """
     now = call.now()
     if not reason.strip() or len(reason) > LONGEST_REASON:
         raise errors.USAGE.error(f"the text of --reason must have 1 to {LONGEST_REASON} characters")
     with call.opened() as opened:
+        if "-" in hold:
+            _release_backup(call, opened, hold, reason)
+            return
         found = [candidate for candidate in read_holds(opened) if candidate.id == hold]
         if not found or not found[0].is_active(now):
             raise errors.USAGE.error(
@@ -162,3 +171,34 @@ def remove(call: RepositoryCall, *, hold: str, reason: str) -> None:
         {**_hold_plain(ended, now), "changed": not call.dry_run},
         lambda: f"{word} {ended.id}: {', '.join(ended.points)}",
     )
+
+
+def _release_backup(call: RepositoryCall, repository: Repository, name: str, reason: str) -> None:
+    """Let a backup expire with which no later one was compared. Raises `USAGE` for any other backup."""
+    now, catalogue = call.now(), read_catalogue(repository).require_sound()
+    point = next((point for point in (*catalogue.points, *catalogue.expired) if point.id == name), None)
+    holds = [hold for hold in read_holds(repository) if hold.is_active(now) and name in hold.points]
+    next_step = advice(
+        "`backstay hold list REPO` shows the holds, and `backstay list REPO` the backups that need a release"
+    )
+    if point is None:
+        why = "there is no hold and no backup with this id"
+    elif holds:
+        why = f"it has the hold {holds[0].id}: {holds[0].reason}"
+        next_step = advice("to end that hold, run `backstay hold remove REPO {} --reason TEXT`", holds[0].id)
+    elif name not in uncompared_points(repository, catalogue):
+        why = "only the rules of retention keep it"
+    elif point in catalogue.of_cluster(point.cluster)[-1:]:
+        why = "it is the newest backup, and the next one will be compared with it"
+    else:
+        if not call.dry_run:
+            key = call.state(repository).maintaining_key()
+            require_maintainer(repository, key)
+            put_release(repository, Release(now, (name,), reason=reason), key, os.urandom)
+        word = "Would release" if call.dry_run else "Released"
+        call.show(
+            {"id": name, "points": [name], "reason": reason, "active": False, "changed": not call.dry_run},
+            lambda: f"{word} {name}; the rules of retention decide when it expires",
+        )
+        return
+    raise errors.USAGE.error(f"`{name}` cannot be released", where=call.location, why=why, next_step=next_step)

@@ -22,7 +22,8 @@ from backstay.cli.output.reporter import Reporting
 from backstay.cli.output.tables import Align, Cell, columns, printable
 from backstay.cli.output.times import ZONE_NOTE, time_cell
 from backstay.errors import ExitStatus
-from backstay.errors.suggest import advice
+from backstay.errors.suggest import OWN, advice, suggest
+from backstay.history.retained import left_behind
 from backstay.repository.archive.spans import ArchivedSpan, archived_spans
 from backstay.repository.archive.timeline import Timeline
 from backstay.repository.lineage.catalogue import read_catalogue, readable_facts
@@ -74,6 +75,7 @@ def list_backups(call: RepositoryCall, *, cluster: str, expired: bool, archive: 
         verified = newest_by_point(results)
         tags = tags_by_point(read_tags(opened))
         told = notice(opened, catalogue, call.state(opened).own_marks())
+        staying = left_behind(opened, catalogue)
         say_shared_names(opened, points, call.reporting)
         known = [
             (point, readable_facts(opened, point), verified.get(point.id), tags.get(point.id, ())) for point in points
@@ -81,14 +83,17 @@ def list_backups(call: RepositoryCall, *, cluster: str, expired: bool, archive: 
     place = call.location if call.access.named is None else call.access.named.entry.name
     nothing = "Nothing is marked." if expired else "No backups yet."
     call.show(
-        []
+        []  # slow for thousands of backups, and a table does not need it
         if call.output is Format.TABLE
-        else [point_plain(*backup) for backup in known],  # slow for thousands of backups, and a table does not need it
+        else [{**point_plain(*backup), "stays_because": staying.get(backup[0].id)} for backup in known],
         lambda: (
             (_backups_table(known, failed_points(results), place) if known else nothing)
             + (f"\n\n{spans_table(spans)}" if spans else "")
         ),
     )
+    for point in (point for point in points if point.id in staying):
+        release = suggest(OWN, "backstay hold remove {} {} --reason TEXT", place, point.id)
+        call.reporting.note(f"{staying[point.id]}; if nobody needs it, run `{release}`")
     say_other_clusters(catalogue, cluster, call.reporting)
     if known and call.access.is_given and all(facts is None for _, facts, _, _ in known):
         call.reporting.warn("none of the given keys can decrypt these backups: check the passphrase or the identity")

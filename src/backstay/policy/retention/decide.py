@@ -24,9 +24,17 @@ LINEAGE = "the newest of its history"
 VERIFIED = "the newest with the best verification"
 OLDEST = "the oldest, until backups cover the whole time of the policy"
 NOT_COPIED = "no other repository has it"
+UNCOMPARED = "no later backup was compared with it"
 LATER = "deleted later: at most a fifth of all backups at once"
 
-_PROTECTIONS = {HELD: "held", PINNED: "in use", FUTURE: "future date", NOT_COPIED: "only copy", LATER: "deleted later"}
+_PROTECTIONS = {
+    HELD: "held",
+    UNCOMPARED: "not compared",
+    PINNED: "in use",
+    FUTURE: "future date",
+    NOT_COPIED: "only copy",
+    LATER: "deleted later",
+}
 _SAFEGUARDS = {
     WITHIN: "recent",
     BEFORE_WINDOW: "last before recent",
@@ -40,7 +48,7 @@ _MOST_WORDS = 3
 
 @dataclass(frozen=True, slots=True)
 class Kept:
-    """The ids of points that are held, or pinned by a restore.
+    """The ids of points that are held, pinned by a restore, or `uncompared`: nothing proves that they may expire.
 
     `copied` has the ids of points of which another repository has a complete copy; None if copies do not matter.
     """
@@ -48,6 +56,7 @@ class Kept:
     held: Collection[str] = ()
     pinned: Collection[str] = ()
     copied: Collection[str] | None = None
+    uncompared: Collection[str] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,7 +80,7 @@ class Decision:
 
 def fading_points(decision: Decision) -> tuple[Point, ...]:
     """The points that are kept without their history: they are older than `Policy.all_within`, and no hold or restore needs it."""
-    with_history = {WITHIN, HELD, PINNED, FUTURE, NOT_COPIED}
+    with_history = {WITHIN, HELD, PINNED, FUTURE, NOT_COPIED, UNCOMPARED}
     return tuple(point for point in decision.keep if not with_history & set(decision.reasons[point.id]))
 
 
@@ -114,7 +123,18 @@ def decide(points: Iterable[Point], now: datetime, policy: Policy, kept: Kept | 
         if times[backup.id] > now:
             reasons[backup.id].append(FUTURE)
     for past in grouped((point for point in ordered if times[point.id] <= now), lambda point: point.cluster).values():
-        _decide_cluster(past, times, policy, reasons)
+        originals = [point for point in past if not point.replaces_in]
+        if originals:
+            _decide_cluster(originals, times, policy, reasons)
+        if len(originals) < len(past):
+            # Any writer can claim to replace a backup, so a replacement pushes no other point out.
+            together: dict[str, list[str]] = {
+                point.id: [] if not point.replaces_in else reasons[point.id] for point in past
+            }
+            _decide_cluster(past, times, policy, together)
+    for name in kept.uncompared:
+        if name in reasons and WITHIN not in reasons[name]:  # a recent backup may still be waiting for its successor
+            reasons[name].append(UNCOMPARED)
     if kept.copied is not None:
         for name in (name for name, found in reasons.items() if not found and name not in kept.copied):
             reasons[name].append(NOT_COPIED)
@@ -138,7 +158,7 @@ def _decide_cluster(
     best = max(point.verified for point in past)
     if best >= 0:
         keep_newest([point for point in past if point.verified == best], VERIFIED)
-    lineages = grouped(past, lambda point: point.lineage)
+    lineages = grouped(past, lambda point: point.history)
     for own in lineages.values():
         if times[own[-1].id] > anchor - policy.lineage_grace:
             keep(own[-1], LINEAGE)

@@ -19,7 +19,8 @@ class Point:
     """A committed point. `verified` is the number of the highest level at which the point was verified; -1 if it never was.
 
     `stored` is when the point was stored, by the clock of the storage, and `keys` is the number of its keys. Each is None if
-    unknown. `parent` is the older lineage that the point's lineage continues, or empty.
+    unknown. `parent` is the older lineage that the point's lineage continues, or empty. If a repair has stored the point in
+    place of a lost one, `replaces_in` is the lineage of that one.
     """
 
     lineage: str
@@ -30,6 +31,12 @@ class Point:
     verified: int = -1
     keys: int | None = None
     parent: str = ""
+    replaces_in: str = ""
+
+    @property
+    def history(self) -> str:
+        """The lineage to which the data belongs."""
+        return self.replaces_in or self.lineage
 
     @property
     def id(self) -> str:
@@ -83,9 +90,9 @@ def families(points: Sequence[Point]) -> list[set[str]]:
 
     If two lineages continue the same lineage, there are two groups, and both contain that lineage. So the rules keep both branches.
     """
-    parents = {point.lineage: "" for point in points}
+    parents = {point.history: "" for point in points}
     for point in points:
-        if point.parent:
+        if point.parent and not point.replaces_in:
             parents[point.lineage] = point.parent
     found = []
     for tip in sorted(set(parents) - set(parents.values())) or sorted(parents):

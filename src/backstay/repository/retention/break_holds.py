@@ -21,10 +21,15 @@ from backstay.repository.retention.holds import Hold, put_hold, read_holds
 HISTORY_BREAK = declare(
     "history-break",
     Severity.WARNING,
-    "A backup does not continue the backup before it, or has lost most of its keys: etcd was emptied or restored, or somebody "
-    "has deleted the keys. The last backup before this break is kept until you decide.",
+    "A backup does not continue the backup before it: etcd was emptied or restored, its host was reverted, or somebody has "
+    "deleted more keys than `max_key_loss` allows. The last backup before this break is kept until you decide.",
     "to get the data back, run `sudo backstay doctor` on etcd's host. If the change was intended, remove the hold that "
     "`backstay hold list REPO` shows",
+)
+
+AFTER_UNHELD_BREAK = (
+    "to get the data back, run `sudo backstay recover` on etcd's host; if the change was intended, make a backup, and remove "
+    "the hold that it sets"
 )
 
 RECOVERED = "the cluster was recovered as member "

@@ -45,6 +45,7 @@ FINDING_MODULES: tuple[str, ...] = (
     "backstay.retention.merge_proof",
     "backstay.agent.scheduled_retention",
     "backstay.backup.create",
+    "backstay.backup.comparison",
     "backstay.backup.companions.collect",
     "backstay.backup.companions.gaps",
     "backstay.backup.companions.recovery_kit",

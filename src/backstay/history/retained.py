@@ -1,0 +1,102 @@
+"""Applies the rule of `proof` to a repository. Nothing here needs a key. All functions raise the errors of the storage."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable
+from contextlib import suppress
+from datetime import datetime
+
+from backstay.formats.comparison import Outcome
+from backstay.history.proof import Releases, StoredBackup, before_breaks, uncompared
+from backstay.repository.lineage.catalogue import DAMAGE, Catalogue, read_catalogue
+from backstay.repository.lineage.manifest import BACKUP, Manifest
+from backstay.repository.notes.releases import read_releases
+from backstay.repository.points.damage import lost_points
+from backstay.repository.repository import Repository
+from backstay.repository.retention.break_holds import read_break_holds, recovery_that_released
+from backstay.repository.retention.holds import Hold
+
+
+def uncompared_points(repository: Repository, catalogue: Catalogue, *, at: datetime | None = None) -> frozenset[str]:
+    """The ids of the backups that must not expire, or that had to stay `at` an earlier time."""
+
+    def counts(time: datetime) -> bool:
+        return at is None or time <= at
+
+    ended = [hold for hold in _break_holds(repository) if hold.release is not None and counts(hold.release.time)]
+    released = {point for release in read_releases(repository) if counts(release.time) for point in release.points}
+    backups = [backup for backup in stored_backups(catalogue) if counts(backup.time)]
+    lost = lost_points(repository, (*catalogue.expired, *catalogue.swept))
+    return uncompared(backups, Releases(breaks=_points_of(ended), backups=released), lost)
+
+
+def released_backups(
+    repository: Repository, catalogue: Catalogue | None = None, *, rolled_back: Collection[str] = ()
+) -> frozenset[str]:
+    """The ids of the backups that a person has released, or after which a person has accepted a break.
+
+    On every host and for every command, it is no news that etcd lacks their data. The decisions of the recoveries in `rolled_back`
+    do not count.
+    """
+    holds = _break_holds(repository)
+    in_force = [hold for hold in holds if hold.release is None or recovery_that_released(hold) in rolled_back]
+    accepted = _points_of(hold for hold in holds if hold not in in_force)
+    if accepted:
+        accepted = before_breaks(stored_backups(catalogue or read_catalogue(repository)), accepted)
+    accepted.update(
+        point for release in read_releases(repository) if not release.compared_with for point in release.points
+    )
+    return frozenset(accepted - _points_of(in_force))
+
+
+def left_behind(repository: Repository, catalogue: Catalogue) -> dict[str, str]:
+    """For each backup that stays because its host has not come back to it: a sentence that says so, by its id.
+
+    The last backup of a host that is only waiting for its turn is left out, and so is one that is held for a break.
+    """
+    waiting = uncompared_points(repository, catalogue)
+    held = _points_of(hold for hold in _break_holds(repository) if hold.release is None)
+    passed: set[str] = set()
+    found = {}
+    for point in reversed(catalogue.points):
+        if point.id in waiting and point.id not in held and point.cluster in passed:
+            writer = repository.trust.writer(point.writer)
+            host = point.writer if writer is None else writer.label
+            found[point.id] = (
+                f"the backup {point.id} of {point.time:%Y-%m-%d %H:%M} UTC does not expire, because no later backup was "
+                f"compared with it: its host, {host}, has made none since, or has lost its state"
+            )
+        comparison = point.comparison
+        if point.id not in waiting or comparison is None or comparison.outcome is Outcome.NOT_COMPARED:
+            passed.add(point.cluster)
+    return dict(reversed(found.items()))
+
+
+def proofs_of(catalogue: Catalogue, points: Iterable[Manifest]) -> frozenset[str]:
+    """The ids of the backups whose manifests show that one of `points` was compared. A sweep keeps these manifests."""
+    originals = ((point.id, point.original) for point in points)
+    names = {name for own, (lineage, sequence) in originals for name in (own, f"{lineage}-{sequence}")}
+    backups = stored_backups(catalogue)
+    return frozenset(backup.id for backup in backups if backup.comparison and backup.comparison.other in names)
+
+
+def stored_backups(catalogue: Catalogue) -> list[StoredBackup]:
+    """Every backup that has a manifest, also if it has expired."""
+    manifests = (manifest for lineage in catalogue.lineages for manifest in lineage.manifests)
+    return [stored_backup(manifest) for manifest in manifests if manifest.kind == BACKUP]
+
+
+def stored_backup(point: Manifest) -> StoredBackup:
+    """What the rule needs of a manifest."""
+    return StoredBackup(point.id, point.lineage, point.writer, point.time, point.comparison)
+
+
+def _break_holds(repository: Repository) -> list[Hold]:
+    """A damaged hold stops retention, and `status` reports it. Until it is repaired, nothing counts as accepted."""
+    with suppress(*DAMAGE):
+        return read_break_holds(repository)
+    return []
+
+
+def _points_of(holds: Iterable[Hold]) -> set[str]:
+    return {point for hold in holds for point in hold.points}
