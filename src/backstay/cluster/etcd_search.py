@@ -1,6 +1,6 @@
 """Finds the etcd with which a drill or a recovery proves restored data: wherever this host has one, the cluster's own first.
 
-    1. the program of etcd's unit, or the program in the image that etcd's manifest or unit names
+    1. the program of etcd's unit or of k0s, or the program in the image that etcd's manifest or unit names
     2. the program of a running etcd
     3. PATH and the usual places
     4. an image from the control plane's registry or with a well-known name, the newest release first
@@ -61,8 +61,11 @@ def find_etcd_on(host: Host, named: Path | None, search_path: str) -> EtcdProgra
     images = stored_images(files, lambda name: name in own or repository_of(name) in PUBLISHERS | beside)
     images.sort(key=lambda image: version_numbers(version_of(image.name)), reverse=True)
     used = dict.fromkeys(full_name(etcd.image) for etcd in installations if etcd.image)
+    programs = [etcd.program for etcd in installations if etcd.program is not None]
+    if found.k0s is not None:
+        programs.insert(0, files.path(f"{found.k0s.programs}/etcd"))
     return (
-        _first(trusted_file(etcd.program) for etcd in installations if etcd.program is not None)
+        _first(map(trusted_file, programs))
         or _first(_programs(image for name in used for image in images if image.name == name))
         or _first(
             program_of(process) for process in host.processes() if os.path.basename(process.arguments[0]) == "etcd"

@@ -28,6 +28,7 @@ class InstallationKind(Enum):
     SYSTEMD = "systemd unit"
     CONTAINER = "docker container"
     STATEFULSET = "pod of a StatefulSet"
+    K0S = "k0s without a systemd unit"
     SETTINGS_FILE = "settings file"
     KUBEADM_FILES = "kubeadm files"
     EXTERNAL = "external etcd of the API server"
@@ -178,7 +179,7 @@ class KubernetesServer:
 class K0sController:
     """A k0s controller on this host. Unlike the other results, it has its paths as the host sees them.
 
-    `configuration` may not exist. `arguments` are those of `k0s controller` in its unit, and `sources` the files of that unit.
+    `configuration` may not exist. `arguments` are those of `k0s controller`, and `sources` the files of its unit or script.
     `peer_address` is empty if it is not known. `has_etcd` is also true if the data of its etcd is gone.
     """
 
@@ -188,6 +189,12 @@ class K0sController:
     sources: tuple[str, ...] = ()
     peer_address: str = ""
     has_etcd: bool = True
+    has_unit: bool = False
+
+    @property
+    def programs(self) -> str:
+        """The directory into which k0s unpacks etcd and the programs of Kubernetes."""
+        return f"{self.data_dir}/bin"
 
 
 ETCD_DATASTORE = "etcd"

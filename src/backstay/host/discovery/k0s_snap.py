@@ -5,19 +5,27 @@ k0s always uses the same flags, with paths below its own --data-dir; the snap `e
 
 from __future__ import annotations
 
+import contextlib
+import os
 import posixpath
+import re
+import shlex
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from pathlib import Path
 
 from backstay.formats.go_yaml import load_yaml
 from backstay.host.discovery import etcd_flags, systemd_unit
 from backstay.host.discovery.default_route import own_address
 from backstay.host.discovery.host_files import HostFiles
-from backstay.host.discovery.installation import K0sController
+from backstay.host.discovery.installation import Installation, InstallationKind, K0sController
 
 K0S_UNIT = "k0scontroller.service"
+OPENRC_SCRIPT = "/etc/init.d/k0scontroller"
 USUAL_CONTROLLER = K0sController("/var/lib/k0s", "/etc/k0s/k0s.yaml")
 """A controller with the default paths."""
 
+_RUN_DIRECTORY = "/run/k0s"
 _SETTINGS_OF_SNAP = "/var/snap/etcd/common/etcd.conf.yml"
 
 
@@ -27,21 +35,82 @@ def settings_from_command(files: HostFiles, words: Sequence[str]) -> Mapping[str
     if program == "snap" and words[-2:] == ["run", "etcd"]:
         return {"config-file": _SETTINGS_OF_SNAP}
     if program == "k0s" and "controller" in words:
-        controller = _controller(files, words)
-        return _of_k0s(files, controller) if files.may_exist(f"{controller.data_dir}/etcd") else None
+        return etcd_settings(files, _controller(files, words))
     return None
 
 
 def find_controller(files: HostFiles) -> K0sController | None:
-    """The controller that systemd runs on this host; None if there is none, or if its unit cannot be read."""
-    unit = systemd_unit.find_unit(files, K0S_UNIT)
-    if unit is None:
+    """The controller of this host; None if there is none, or if its unit cannot be read.
+
+    Without a unit, its flags are those of the running process or of OpenRC's script. Without these too, it has the default paths.
+    """
+    if (unit := systemd_unit.find_unit(files, K0S_UNIT)) is not None:
+        with contextlib.suppress(OSError, ValueError):
+            service = systemd_unit.read_service(files, unit)
+            if "controller" in service.words:
+                return replace(_controller(files, service.words, service.files), has_unit=True)
         return None
-    try:
-        service = systemd_unit.read_service(files, unit)
-        return _controller(files, service.words, service.files) if "controller" in service.words else None
-    except (OSError, ValueError):
+    script = _words_of_script(files)
+    if words := _words_of_process(files) or script:
+        return _controller(files, words, [OPENRC_SCRIPT] if script else [])
+    return _controller(files, ["controller"]) if files.may_exist(f"{USUAL_CONTROLLER.data_dir}/etcd") else None
+
+
+def is_of_k0s(etcd: Installation) -> bool:
+    """Whether a controller of k0s starts this etcd."""
+    return etcd.unit == K0S_UNIT or etcd.kind is InstallationKind.K0S
+
+
+def etcd_settings(files: HostFiles, controller: K0sController) -> Mapping[str, str] | None:
+    """The flags with which `controller` starts etcd; None if it has never started one."""
+    path, address = controller.data_dir, controller.peer_address
+    certificates = f"{path}/pki/etcd"
+    if not (files.may_exist(f"{path}/etcd") or (controller.has_etcd and files.is_present(f"{certificates}/ca.crt"))):
         return None
+    peers = f"https://{f'[{address}]' if ':' in address else address}:2380"
+    return {
+        "name": _host_name(files),
+        "data-dir": f"{path}/etcd",
+        "listen-client-urls": "https://127.0.0.1:2379",
+        "advertise-client-urls": "https://127.0.0.1:2379",
+        **({"listen-peer-urls": peers, "initial-advertise-peer-urls": peers} if address else {}),
+        "cert-file": f"{certificates}/server.crt",
+        "key-file": f"{certificates}/server.key",
+        "trusted-ca-file": f"{certificates}/ca.crt",
+        "peer-cert-file": f"{certificates}/peer.crt",
+        "peer-key-file": f"{certificates}/peer.key",
+        "peer-trusted-ca-file": f"{certificates}/ca.crt",
+        **_extra_flags(files, controller, "storage", "etcd"),
+    }
+
+
+def api_server_flags(files: HostFiles, controller: K0sController) -> Mapping[str, str]:
+    """The flags that set the address of the controller's API server."""
+    api = _setting(_configuration(files, controller.configuration), "spec", "api")
+    flags = {"secure-port": str(_setting(api, "port") or "")}
+    if _setting(api, "onlyBindToAddress") is True:
+        flags["bind-address"] = str(_setting(api, "address") or own_address(files))
+    return {**flags, **_extra_flags(files, controller, "api")}
+
+
+def _words_of_process(files: HostFiles) -> list[str]:
+    """The command line of the running controller. k0s writes the ids of its children to files, but not its own."""
+    for pid_file in files.names(_RUN_DIRECTORY, "*.pid"):
+        with contextlib.suppress(OSError, ValueError, IndexError):
+            parent = files.read(f"/proc/{int(files.read(pid_file))}/stat").rpartition(")")[2].split()[1]
+            words = os.fsdecode(files.read_bytes(f"/proc/{parent}/cmdline")).rstrip("\0").split("\0")
+            if "controller" in words and files.path(f"/proc/{parent}").stat().st_uid in (0, os.geteuid()):
+                return words
+    return []
+
+
+def _words_of_script(files: HostFiles) -> list[str]:
+    """The arguments in the script that `k0s install controller` writes for OpenRC."""
+    with contextlib.suppress(OSError, ValueError):
+        if found := re.search(r'(?m)^command_args="(.*)"$', files.read(OPENRC_SCRIPT)):
+            words = shlex.split(found[1])
+            return words if "controller" in words else []
+    return []
 
 
 def _controller(files: HostFiles, words: Sequence[str], sources: Sequence[str] = ()) -> K0sController:
@@ -49,10 +118,7 @@ def _controller(files: HostFiles, words: Sequence[str], sources: Sequence[str] =
     flags = etcd_flags.of_words(arguments)
     data_dir = posixpath.normpath(flags.get("data-dir", USUAL_CONTROLLER.data_dir))
     configuration = flags.get("config") or flags.get("c") or USUAL_CONTROLLER.configuration
-    try:
-        settings = load_yaml(files.read(configuration))
-    except (OSError, ValueError):
-        settings = None
+    settings = _configuration(files, configuration)
     storage = _setting(settings, "spec", "storage", "type") or ("kine" if flags.get("single") == "true" else "etcd")
     is_external = _setting(settings, "spec", "storage", "etcd", "externalCluster") is not None
     address = _setting(settings, "spec", "storage", "etcd", "peerAddress")
@@ -66,23 +132,25 @@ def _controller(files: HostFiles, words: Sequence[str], sources: Sequence[str] =
     )
 
 
-def _of_k0s(files: HostFiles, controller: K0sController) -> Mapping[str, str]:
-    path, address = controller.data_dir, controller.peer_address
-    certificates = f"{path}/pki/etcd"
-    peers = f"https://{f'[{address}]' if ':' in address else address}:2380"
-    return {
-        "name": files.read("/etc/hostname").strip() if files.is_present("/etc/hostname") else etcd_flags.DEFAULT_NAME,
-        "data-dir": f"{path}/etcd",
-        "listen-client-urls": "https://127.0.0.1:2379",
-        "advertise-client-urls": "https://127.0.0.1:2379",
-        **({"listen-peer-urls": peers, "initial-advertise-peer-urls": peers} if address else {}),
-        "cert-file": f"{certificates}/server.crt",
-        "key-file": f"{certificates}/server.key",
-        "trusted-ca-file": f"{certificates}/ca.crt",
-        "peer-cert-file": f"{certificates}/peer.crt",
-        "peer-key-file": f"{certificates}/peer.key",
-        "peer-trusted-ca-file": f"{certificates}/ca.crt",
-    }
+def _host_name(files: HostFiles) -> str:
+    """k0s asks the kernel, whose answer may differ from /etc/hostname. A container that has mounted the host gets its own."""
+    try:
+        return files.read("/proc/sys/kernel/hostname" if files.root == Path("/") else "/etc/hostname").strip()
+    except (OSError, ValueError):
+        return etcd_flags.DEFAULT_NAME
+
+
+def _configuration(files: HostFiles, path: str) -> object:
+    try:
+        return load_yaml(files.read(path))
+    except (OSError, ValueError):
+        return None
+
+
+def _extra_flags(files: HostFiles, controller: K0sController, *section: str) -> dict[str, str]:
+    """The flags in `extraArgs`, which replace those of k0s."""
+    flags = _setting(_configuration(files, controller.configuration), "spec", *section, "extraArgs")
+    return {str(name): str(value) for name, value in flags.items()} if isinstance(flags, Mapping) else {}
 
 
 def _setting(settings: object, *names: str) -> object:

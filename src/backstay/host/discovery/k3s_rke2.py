@@ -208,7 +208,7 @@ def _configurations(files: HostFiles, distribution: Distribution, given: Mapping
     """The configuration file, and the files in its drop-in directory `config.yaml.d`."""
     named = (given.get(name) for name in ("config", "c", "config-file"))
     main = next(filter(None, named), f"/etc/rancher/{distribution.program}/config.yaml")
-    return [main, *files.names(f"{main}.d", "*.yaml")]
+    return [main, *(path for path in files.names(f"{main}.d") if path.lower().endswith((".yaml", ".yml")))]
 
 
 def _read_configurations(

@@ -25,7 +25,14 @@ from backstay.host.discovery import (
     systemd_unit,
 )
 from backstay.host.discovery.host_files import HostFiles, Presence
-from backstay.host.discovery.installation import CONTROL_PLANE, EtcdHost, Installation, InstallationKind, StaticPod
+from backstay.host.discovery.installation import (
+    CONTROL_PLANE,
+    EtcdHost,
+    Installation,
+    InstallationKind,
+    K0sController,
+    StaticPod,
+)
 
 INSTALLATION_UNREADABLE = declare(
     "installation-unreadable",
@@ -57,12 +64,13 @@ def discover(
     servers = k3s_rke2.find_servers(files)
     manifests = _manifests(files, servers)
     pods = tuple(kubelet.static_pods(files, manifests))
+    controller = k0s_snap.find_controller(files)
     found: list[Installation] = []
     findings = [
         _unreadable(files, path, problem) for candidate in servers for path, problem in candidate.unreadable.items()
     ]
     looked_at: list[str] = []
-    for origin, reader in _readers(files, servers, manifests, pods):
+    for origin, reader in _readers(files, servers, manifests, pods, controller):
         looked_at.append(origin)
         if reader is None or _is_known(origin, found):
             continue
@@ -94,7 +102,7 @@ def discover(
         static_pods=pods,
         server=server,
         manifests=files.path(kubelet.manifests_path(files)),
-        k0s=k0s_snap.find_controller(files) if chosen is None or chosen.unit == k0s_snap.K0S_UNIT else None,
+        k0s=controller if chosen is None or k0s_snap.is_of_k0s(chosen) else None,
         has_dqlite=has_dqlite,
         is_selected=bool(selected),
     )
@@ -129,7 +137,11 @@ def _rank_of_name(name: str) -> tuple[int, bool]:
 
 
 def _readers(
-    files: HostFiles, servers: Sequence[k3s_rke2.Server], manifests: Sequence[str], pods: Sequence[StaticPod]
+    files: HostFiles,
+    servers: Sequence[k3s_rke2.Server],
+    manifests: Sequence[str],
+    pods: Sequence[StaticPod],
+    controller: K0sController | None,
 ) -> Iterator[tuple[str, Reader | None]]:
     """Every place to search, with the function that reads it, or with None if the place does not exist."""
     if files.is_file(statefulset_pod.FILE):
@@ -150,6 +162,8 @@ def _readers(
     found = systemd.units_of_etcd(files)
     for unit in found or [f"{systemd_unit.DIRECTORIES[0]}/{systemd.UNIT}"]:
         yield unit, partial(systemd.read_unit, files, unit) if found else None
+    if controller is not None and not controller.has_unit and (flags := k0s_snap.etcd_settings(files, controller)):
+        yield controller.data_dir, partial(systemd.read_k0s, files, controller, flags)
     if microk8s.may_have_etcd(files):
         yield microk8s.API_SERVER_FLAGS, partial(microk8s.read_etcd, files)
     for settings in docker.containers_of_etcd(files):

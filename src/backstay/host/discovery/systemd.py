@@ -18,7 +18,7 @@ from backstay.host.discovery import (
 from backstay.host.discovery.container_commands import container_of, environment_files, variables_of
 from backstay.host.discovery.credentials import Pair
 from backstay.host.discovery.host_files import HostFiles
-from backstay.host.discovery.installation import Installation, InstallationKind
+from backstay.host.discovery.installation import Installation, InstallationKind, K0sController
 from backstay.host.discovery.pod_manifest import Container, version_of
 from backstay.host.discovery.static_pod import describe_api_server
 
@@ -103,6 +103,12 @@ def read_settings(files: HostFiles, host_path: str) -> Installation:
         raise ValueError("the file contains no settings of etcd")
     service = systemd_unit.UnitService([host_path], "", variables, _USUAL_PLACE)
     return describe(files, host_path, InstallationKind.SETTINGS_FILE, settings, service)
+
+
+def read_k0s(files: HostFiles, controller: K0sController, settings: Mapping[str, str]) -> Installation:
+    """The etcd of a k0s controller that systemd does not run."""
+    service = systemd_unit.UnitService(list(controller.sources), "", {}, controller.data_dir)
+    return describe(files, controller.data_dir, InstallationKind.K0S, settings, service)
 
 
 def read_api_server_unit(files: HostFiles, host_path: str) -> Installation:

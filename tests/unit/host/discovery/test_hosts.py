@@ -173,6 +173,35 @@ def test_the_etcd_settings_of_k0s_and_the_snap_are_known(host: Host) -> None:
     assert [each.data_dir for each in host.find().found[:1]] == [host.root / "var/snap/etcd/current"]
 
 
+@pytest.mark.parametrize(
+    ("files", "data_dir"),
+    [
+        ({}, "var/lib/k0s"),
+        ({"etc/init.d/k0scontroller": "command_args=\"'controller' '--data-dir=/srv/k0s' \"\n"}, "srv/k0s"),
+        (
+            {
+                "run/k0s/etcd.pid": "71\n",
+                "proc/71/stat": "71 (etcd) S 70 71",
+                "proc/70/cmdline": "k0s\0controller\0--data-dir\0/srv/k0s\0",
+            },
+            "srv/k0s",
+        ),
+    ],
+    ids=["stopped", "OpenRC", "by hand"],
+)
+def test_k0s_is_found_without_a_systemd_unit(files: dict[str, str], data_dir: str, host: Host) -> None:
+    host.write(files)
+    chosen = host.directory(f"{data_dir}/etcd").chosen()
+    assert (chosen.endpoint, chosen.data_dir) == ("https://127.0.0.1:2379", host.root / data_dir / "etcd")
+    assert host.find().k0s is not None
+
+
+def test_k0s_gives_etcd_the_extra_flags_of_its_configuration_also_after_the_loss_of_the_data(host: Host) -> None:
+    unit = {"etc/systemd/system/k0scontroller.service": "[Service]\nExecStart=/usr/local/bin/k0s controller\n"}
+    settings = {"etc/k0s/k0s.yaml": "spec: {storage: {etcd: {extraArgs: {name: first}}}}"}
+    assert host.write({**unit, **settings, "var/lib/k0s/pki/etcd/ca.crt": "ca"}).chosen().name == "first"
+
+
 def test_the_name_that_the_shell_of_openshift_exports_is_the_name_of_the_member(tmp_path: Path) -> None:
     chosen = discover(distribution_hosts.openshift().write(tmp_path)).chosen
     assert chosen is not None
