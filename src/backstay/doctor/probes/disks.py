@@ -17,6 +17,7 @@ from backstay.doctor.facts import ClosedPath, Facts, PrivatePath
 from backstay.host import Host
 from backstay.host.accounts import groups_of, ids_of
 from backstay.host.discovery import Installation, etcd_flags
+from backstay.host.discovery.k0s_snap import is_of_k0s
 
 SYNC_ROUNDS = 100
 SYNC_BYTES = 8192
@@ -83,7 +84,11 @@ def private_paths(etcd: Installation | None, data_dir: Path | None) -> Iterator[
         wanted |= {Path(key): "private key" for key in keys if key}
     for path, what in wanted.items():
         with contextlib.suppress(OSError):
-            yield PrivatePath(path, what, stat.S_IMODE(path.stat().st_mode))
+            status = path.stat()
+            mode = stat.S_IMODE(status.st_mode)
+            # k0s writes its keys anew at each start, with this mode and the group root.
+            if not (etcd is not None and is_of_k0s(etcd) and (what, mode, status.st_gid) == ("private key", 0o640, 0)):
+                yield PrivatePath(path, what, mode)
 
 
 def closed_paths(host: Host, etcd: Installation, data_dir: Path) -> Iterator[ClosedPath]:

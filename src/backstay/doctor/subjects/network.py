@@ -103,7 +103,7 @@ OTHER_CLIENTS = declare(
 )
 
 _LISTEN = "listen-peer-urls"
-_EXPECTED_CLIENTS = frozenset({"kube-apiserver", "etcd", "etcdctl", "backstay", "k3s", "rke2", "k3s-server"})
+_EXPECTED_CLIENTS = frozenset({"kube-apiserver", "etcd", "etcdctl", "backstay", "k3s", "rke2", "k3s-server", "k0s"})
 _PROXIES = "HTTP_PROXY HTTPS_PROXY ALL_PROXY http_proxy https_proxy all_proxy"
 _REFUSED = re.compile(r"listen tcp (?:\[([^]]+)\]|([\d.]+)):\d+: bind: cannot assign requested address")
 _BLOCKED = re.compile(
