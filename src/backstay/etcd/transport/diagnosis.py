@@ -71,16 +71,7 @@ def explain(
         if not credentials.cert:
             return _client_certificate_missing(endpoint, why)
         return _tls_failed(endpoint, why)
-    if _speaks_tls(endpoint):
-        return errors.ENDPOINT_TLS.error(
-            f"{endpoint} uses TLS, but the client connected without TLS",
-            where=str(endpoint),
-            why="the port answered a TLS handshake",
-            next_step=OtherScheme.of(
-                "write https:// and give --cacert, --cert and --key", [f"https://{endpoint.address}"]
-            ),
-        )
-    return errors.ENDPOINT_UNREACHABLE.error(
+    return unexpected_tls(endpoint) or errors.ENDPOINT_UNREACHABLE.error(
         f"{endpoint} accepts connections but does not answer like etcd",
         where=str(endpoint),
         why=why,
@@ -110,6 +101,18 @@ def _is_nameless(endpoint: Endpoint) -> bool:
     except (OSError, ValueError):
         return False
     return False
+
+
+def unexpected_tls(endpoint: Endpoint) -> errors.BackstayError | None:
+    """The error if the server at an http:// address uses TLS."""
+    if endpoint.is_tls or not _speaks_tls(endpoint):
+        return None
+    return errors.ENDPOINT_TLS.error(
+        f"{endpoint} uses TLS, but the client connected without TLS",
+        where=str(endpoint),
+        why="the port answered a TLS handshake",
+        next_step=OtherScheme.of("write https:// and give --cacert, --cert and --key", [f"https://{endpoint.address}"]),
+    )
 
 
 def _speaks_tls(endpoint: Endpoint) -> bool:

@@ -34,6 +34,7 @@ from backstay.config.tiers import COUNTS
 from backstay.durable import LocalDisk, write_durable
 from backstay.errors.findings import Finding, Severity
 from backstay.errors.suggest import OWN, Command, advice, fragment, options, suggest
+from backstay.etcd.transport.diagnosis import unexpected_tls
 from backstay.host import systemd
 from backstay.policy.tiers import BUILT_IN, Tier
 from backstay.resolve.clusters import Reached, host_root, reach
@@ -167,6 +168,9 @@ def command(
     changes = _changes(schedule, timezone, archive, counts, environment)
     reached = reach(connection, root=host_root(environment))
     reached.report(call.reporting)
+    is_guessed = reached.installation is None and connection.endpoints is None
+    if is_guessed and (problem := unexpected_tls(reached.options.endpoints[0])) is not None:
+        raise problem
     if not places:
         places, cluster, tier, alert = _asked(cluster, tier or (_TIER if changes else ""), alert)
     receivers = tuple(dict.fromkeys(filter(None, map(str.strip, alert))))
