@@ -148,9 +148,7 @@ def make_plan(facts: RecoverFacts, options: RecoverOptions, began: datetime, hos
     """
     identifier = began.strftime(ID_FORMAT)
     data_target, log_target, exchanges = target_directories(facts, identifier)
-    # The source may be from before earlier recoveries, each of which has raised the revision.
-    earlier = max(0, round((facts.served_revision - facts.source.revision) / DEFAULT_BUMP))
-    changes = replace(CHANGES, bump=DEFAULT_BUMP * (1 + earlier))
+    changes = replace(CHANGES, bump=bump_after(facts.served_revision, facts.source.revision))
     restore = snapshot_restore.make_plan(
         facts.source,
         changes,
@@ -219,6 +217,11 @@ def make_plan(facts: RecoverFacts, options: RecoverOptions, began: datetime, hos
         addresses=tuple(_addresses(facts)),
         given_up=tuple(name_of(running_member.member) for running_member in facts.running),
     )
+
+
+def bump_after(served_revision: int, source_revision: int) -> int:
+    """By how much to raise the revision. The source may be from before earlier recoveries, each of which has raised it."""
+    return DEFAULT_BUMP * (1 + max(0, round((served_revision - source_revision) / DEFAULT_BUMP)))
 
 
 def _why_others_unknown(facts: RecoverFacts) -> str:

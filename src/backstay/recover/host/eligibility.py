@@ -9,6 +9,7 @@ import os
 from pathlib import Path
 
 from backstay import errors
+from backstay.backup.companions.places import STATIC_POD_RESOURCES
 from backstay.errors import BackstayError
 from backstay.errors.suggest import advice, fragment
 from backstay.etcd.connection_options import Endpoint
@@ -67,6 +68,19 @@ def choose_etcd(discovery: EtcdHost, named: Path | None) -> Installation:
             + " or ".join(fragment("--data-dir {}", str(installation.data_dir)) for installation in with_data),
         )
     return (with_data or own)[0]
+
+
+def distribution_name(discovery: EtcdHost) -> str:
+    """The distribution that manages the etcd of this host, as --for takes it; "" if there is none."""
+    if discovery.server is not None and discovery.server.has_etcd:
+        return discovery.server.program
+    if discovery.k0s is not None and discovery.k0s.has_etcd:
+        return "k0s"
+    # The resources stay when the manifest is moved away.
+    resources = discovery.manifests.parent / Path(STATIC_POD_RESOURCES).name
+    is_openshift = any(installation.kind is InstallationKind.OPENSHIFT for installation in discovery.found)
+    marks = (discovery.manifests / OPENSHIFT_MANIFEST, resources / "etcd-certs")
+    return "openshift" if is_openshift or any(map(os.path.exists, marks)) else ""
 
 
 def external_etcd(discovery: EtcdHost) -> Installation | None:

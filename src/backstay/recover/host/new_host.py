@@ -20,12 +20,13 @@ from cryptography import x509
 
 from backstay import errors
 from backstay.durable import Disk, make_parents, translated, write_durable
-from backstay.errors.suggest import advice
+from backstay.errors.suggest import advice, fragment
 from backstay.etcd.connection_options import Credentials, Endpoint
 from backstay.host import Host, UnitState
 from backstay.host.control_plane import ETCD, KUBELET, Supervisor
 from backstay.host.discovery import EtcdHost, HostFiles, Installation, discover
 from backstay.host.member.interface import Obstacle
+from backstay.recover.host.eligibility import distribution_name
 from backstay.recover.host.kubelet_certificate import missing_certificate
 from backstay.recover.host.plan import HostPlan, PlannedStep
 from backstay.recover.host.relocation import Relocation, find_relocation, relocate
@@ -111,7 +112,14 @@ def stage(companions: Sequence[CompanionFile], scratch: Path, host: Host, disk: 
         return FilesOfNewHost(host.root, scratch / name, relocation)
 
     staged = write("saved", companions)
-    etcd = discover(host.root, files=staged).chosen
+    found = discover(host.root, files=staged)
+    if distribution := distribution_name(found):
+        raise errors.LAYOUT_UNSUPPORTED.error(
+            f"the backup is of {distribution}, which backstay cannot install on a new host",
+            next_step=f"add {fragment('--for {}', distribution)} on that host: backstay then prepares the restore with the "
+            "keys and settings in the backup, and prints the commands",
+        )
+    etcd = found.chosen
     if etcd is None or etcd.data_dir is None:
         raise errors.COMPANIONS_MISSING.error(
             "this host has no control plane, and the backup lacks the manifests and certificates to install one",
