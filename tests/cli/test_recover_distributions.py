@@ -9,6 +9,7 @@ import io
 import json
 import os
 import shlex
+import shutil
 import socket
 import subprocess
 import tarfile
@@ -23,8 +24,12 @@ from backstay.backup.companions.collect import collect
 from backstay.cli.app import run
 from backstay.durable import LocalDisk
 from backstay.errors import ExitStatus
+from backstay.history.breaks import is_accepted
+from backstay.history.fingerprint import fingerprint_of
+from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.recover import RecoverOptions
 from backstay.recover.distributions import Distribution, DistributionProcedure, prepare
+from backstay.snapshot.opened import open_file
 from backstay.telemetry import SilentProgress
 from tests.support import distribution_hosts, golden
 from tests.support.distribution_hosts import HOSTS, RESOURCES
@@ -173,6 +178,32 @@ def test_a_k3s_reset_names_its_obstacles(tmp_path: Path, snapshot: Path, capsys:
     assert "sudo sed" not in capsys.readouterr().out, "a command that is typed knows nothing of the unit's flags"
 
 
+def test_the_json_in_which_rancher_sets_the_server_is_edited_too(
+    tmp_path: Path, snapshot: Path, capsys: Capture
+) -> None:
+    root, others = HOSTS["rke2"]().write(tmp_path / "host"), {"agent-token": "a", "token": "b"}
+    settings = {**others, "server": "https://10.0.0.2:9345"}
+    indented, compact = (f"/etc/rancher/rke2/config.yaml.d/{name}" for name in ("50-rancher.yaml", "60-own.YML"))
+    write(root, {indented: json.dumps(settings, indent=2), compact: json.dumps(settings)})
+    way = prepared(root, capsys, "--from", snapshot)
+    away, back = (step["command"] for step in way["steps"] if "sed" in step["command"])
+    for command, expected in ((away, others), (back, settings)):
+        subprocess.run(["sh", "-c", command.removeprefix("sudo ").replace(indented, f"{root}{indented}")], check=True)
+        assert yaml.safe_load(Path(f"{root}{indented}").read_text()) == expected
+    assert any(f"remove `server` from {compact}" in note for note in way["notes"]), "a comment would hide all settings"
+
+
+def test_a_token_that_was_rotated_after_the_backup_stays_if_the_data_is_newer_too(
+    tmp_path: Path, snapshot: Path
+) -> None:
+    root = HOSTS["k3s"]().write(tmp_path / "host")
+    data = root / "srv/k3s/server/db/etcd"
+    shutil.rmtree(data)
+    assert run(["snapshot", "restore", str(snapshot), f"--data-dir={data}"], {}) == 0
+    write(root, {"/srv/k3s/server/token": "K10abc::server:rotated"})
+    assert not any("--token" in step.command for step in on_new_host("k3s", data, root).steps)
+
+
 def test_a_reset_gets_the_settings_of_the_unit_but_not_its_secrets(
     tmp_path: Path, snapshot: Path, capsys: Capture
 ) -> None:
@@ -263,11 +294,88 @@ def test_k0s_gets_an_archive_like_its_own_and_steps_that_keep_the_old_data(
     }  # fmt: skip
     assert files["k0s.yaml"] == (root / "opt/k0s.yaml").read_bytes()
     assert revision_of(Path(way["file"]), capsys) == way["revision_before"] + 1_000_000_000
-    moves = [
-        f"sudo mv /srv/k0s/{name} /srv/k0s/{name}.before-recover-$(date +%s)" for name in ("etcd", "pki", "manifests")
+    settings = way["file"].replace("k0s_backup_", "k0s_").replace(".tar.gz", ".yaml")
+    assert [step["command"] for step in way["steps"]] == [
+        "sudo systemctl stop k0scontroller",
+        "sudo mv /srv/k0s/etcd /srv/k0s/etcd.before-recover-$(date +%s)",
+        f"sudo k0s restore --data-dir=/srv/k0s --config-out={settings} {way['file']}",
+        "sudo k0s start",
     ]
-    restore = f"sudo k0s restore --data-dir=/srv/k0s {way['file']}"
-    assert [step["command"] for step in way["steps"]] == ["sudo k0s stop", *moves, restore, "sudo k0s start"]
+
+
+def moved_aside(way: DistributionProcedure) -> list[str]:
+    return [Path(step.command.split()[2]).name for step in way.steps if step.command.startswith("sudo mv")]
+
+
+def test_k0s_keeps_the_files_of_its_host_and_gets_only_the_missing_ones_from_the_backup(
+    tmp_path: Path, snapshot: Path
+) -> None:
+    """k0s deletes the objects of a missing manifest. A rotation of the cluster's CA leaves the CA of etcd as it is."""
+    root = HOSTS["k0s"]().write(tmp_path / "host")
+    (root / "srv/k0s/manifests/own/app.yaml").unlink()
+    write(root, {"/srv/k0s/manifests/own/later.yaml": "later", "/srv/k0s/pki/ca.key": "rotated"})
+    way = on_new_host("k0s", snapshot, root)
+    files = files_in(way.file)
+    assert (files["pki/ca.key"], files["manifests/own/later.yaml"]) == (b"rotated", b"later")
+    assert "manifests/own/app.yaml" in files
+    assert moved_aside(way) == ["etcd"]
+
+
+def test_the_keys_that_k0s_has_created_on_an_emptied_disk_give_way_to_those_of_the_backup(
+    tmp_path: Path, snapshot: Path
+) -> None:
+    root = HOSTS["k0s"]().write(tmp_path / "host")
+    write(root, {"/srv/k0s/pki/ca.key": "new", "/srv/k0s/pki/etcd/ca.key": "new", "/srv/k0s/pki/admin.key": "new"})
+    way = on_new_host("k0s", snapshot, root)
+    files = files_in(way.file)
+    assert files["pki/ca.key"] == (tmp_path / "old/srv/k0s/pki/ca.key").read_bytes()
+    assert "pki/admin.key" not in files
+    assert moved_aside(way) == ["etcd", "pki", "manifests"]
+
+
+@pytest.mark.parametrize(
+    ("name", "data", "removed", "changed"),
+    [
+        ("k0s", "srv/k0s/etcd", "srv/k0s/manifests/own/app.yaml", "srv/k0s/pki/etcd/ca.key"),
+        ("openshift", "var/lib/etcd", HOSTS["openshift"]().needed[-1][1:], HOSTS["openshift"]().encryption[1:]),
+    ],
+)
+def test_the_data_of_this_host_gets_the_files_of_this_host(
+    name: str, data: str, removed: str, changed: str, tmp_path: Path, snapshot: Path
+) -> None:
+    root = HOSTS[name]().write(tmp_path / "host")
+    shutil.rmtree(root / data, ignore_errors=True)
+    assert run(["snapshot", "restore", str(snapshot), f"--data-dir={root / data}"], {}) == 0
+    (root / removed).unlink()
+    (root / changed).write_text("newer")
+    written = Path(on_new_host(name, root / data, root).file)
+    files = files_in(written if name == "k0s" else written / "static_kuberesources_1.tar.gz")
+    assert [content for inside, content in files.items() if changed.endswith(inside)] == [b"newer"]
+    assert not any(map(removed.endswith, files))
+
+
+@pytest.mark.parametrize("name", ["k3s", "rke2", "k0s", "openshift", "talos"])
+def test_the_restore_of_a_distribution_keeps_the_record_that_a_person_has_chosen_the_data(
+    name: str, newest_peer: Peer, tmp_path: Path, snapshot: Path, capsys: Capture, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Each distribution restores with etcdutl or its library."""
+    monkeypatch.chdir(tmp_path)
+    cli, root = RepositoryCli(tmp_path, capsys), tmp_path / "host"
+    cli.found()
+    assert cli.run("backup", cli.place, "--from", snapshot, "-o", "json") == 0
+    backup = json.loads(cli.out)["id"]
+    if name in HOSTS:
+        HOSTS[name]().write(root)
+    words = ("recover", "--from", cli.place, "-i", cli.key, "--for", name, "-o", "json")
+    assert cli.run(*words, BACKSTAY_HOST_ROOT=str(root)) == ExitStatus.WARNINGS, cli.err
+    file = Path(json.loads(cli.out)["file"])
+    if name == "k0s":
+        snapshot.write_bytes(files_in(file)["etcd-snapshot.db"])
+    file = snapshot if name == "k0s" else next(file.glob("*.db")) if file.is_dir() else file
+    restore = [newest_peer.etcdutl, "snapshot", "restore", file, "--data-dir", tmp_path / "restored"]
+    subprocess.run(restore, check=True, capture_output=True)
+    with open_file(tmp_path / "restored/member/snap/db") as store:
+        assert is_accepted(fingerprint_of(store), backup, MAX_KEY_LOSS)
 
 
 def test_the_own_archive_of_k0s_keeps_its_files_and_gets_the_raised_revision(
@@ -300,6 +408,8 @@ def test_a_backup_in_a_repository_is_enough_for_a_new_host(tmp_path: Path, snaps
     assert (
         cli.run("backup", cli.place, "--from", snapshot, "--with-companions", "k0s", BACKSTAY_HOST_ROOT=str(old)) == 0
     )
+    assert cli.run("recover", "--from", cli.place, "-i", cli.key, BACKSTAY_HOST_ROOT=str(tmp_path / "new")) != 0
+    assert "add --for k0s" in " ".join(cli.err.split())
     words = ("recover", "--from", cli.place, "-i", cli.key, "--for", "k0s", "-o", "json")
     assert cli.run(*words, BACKSTAY_HOST_ROOT=str(tmp_path / "new")) == ExitStatus.WARNINGS, cli.err
     assert files_in(json.loads(cli.out)["file"]).keys() >= {"etcd-snapshot.db", "k0s.yaml", "pki/ca.key"}

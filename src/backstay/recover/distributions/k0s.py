@@ -4,24 +4,29 @@
 
 k0s does not raise the revision, so even its own archive is written again. Its etcd accepts clients only on the loopback address, so
 no host can ask another one for anything.
+
+k0s deletes the objects of a manifest that is missing. So the files of this host stay where they are, and the archive has no older
+version of them: `k0s restore` copies its files over those in the data directory.
 """
 
 from __future__ import annotations
 
 import contextlib
 import io
+import os
 import posixpath
 import re
 import tarfile
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 from urllib.parse import urlsplit
 
 from backstay.backup.companions.paths import CONFIGURATION
 from backstay.durable import Disk, translated
-from backstay.errors.suggest import OWN, ROUTINE, fragment, suggest
+from backstay.errors.suggest import OWN, ROUTINE, Command, fragment, suggest
 from backstay.host.discovery import HostFiles, K0sController, etcd_flags
-from backstay.host.discovery.k0s_snap import USUAL_CONTROLLER
+from backstay.host.discovery.k0s_snap import K0S_UNIT, USUAL_CONTROLLER, find_controller
+from backstay.host.service_commands import ServiceManager, control
 from backstay.recover.distributions.procedure import (
     STATE,
     JoinProcedure,
@@ -35,13 +40,15 @@ from backstay.recover.distributions.procedure import (
 from backstay.recover.distributions.tar_gz import Archive, names_in, new_archive
 from backstay.repository.points.companions import CompanionFile
 
-STOP = suggest(ROUTINE, "sudo k0s stop")
-
+_SERVICE = K0S_UNIT.removesuffix(".service")
+_STOP = suggest(ROUTINE, "sudo k0s stop")
 _START = suggest(ROUTINE, "sudo k0s start")
 _SNAPSHOT = "etcd-snapshot.db"
 _SETTINGS = "k0s.yaml"
 _AUTHORITY = "pki/ca.key"
-_DIRECTORIES = ("pki/", "manifests/", "helmhome/")
+_AUTHORITIES = (_AUTHORITY, "pki/sa.key", "pki/etcd/ca.key", "pki/front-proxy-ca.key")
+_MANIFESTS = "manifests/"
+_DIRECTORIES = ("pki/", _MANIFESTS, "helmhome/")
 _DIRECTORY_MODE = 0o751
 """k0s runs each program as another user, who must reach its own key."""
 _DEFAULT_SETTINGS = b"apiVersion: k0s.k0sproject.io/v1beta1\nkind: ClusterConfig\nmetadata:\n  name: k0s\n"
@@ -51,24 +58,48 @@ _NOT_FOR_JOIN = re.compile("token-file")
 
 
 def plan(reset: Reset) -> RestoreProcedure:
-    """The archive, with the files of k0s's own archive, of the backup, or else of this host. Raises `COMPANIONS_MISSING`."""
+    """The archive, with the files of this host and those of the backup that belong to the data. Raises `COMPANIONS_MISSING`."""
     controller = reset.discovery.k0s or USUAL_CONTROLLER
     target = reset.files.path(f"{STATE}/k0s_backup_{reset.id}.tar.gz")
     notes = reset.absent_encryption("/pki/")
     is_own_archive = _AUTHORITY in (names_in(reset.source) or ())
-    companions = {} if is_own_archive else _in_data_directory(reset.companions)
-    if not is_own_archive and not companions:
-        companions = _in_data_directory(reset.companions_of_host())
-        if not companions:
+    saved = {} if is_own_archive else _in_data_directory(reset.companions)
+    authorities = {
+        name: _file_in(reset.source, name) if is_own_archive else saved[name].content if name in saved else b""
+        for name in _AUTHORITIES
+    }
+    is_reinstalled = not reset.has_own_log and _has_other_authorities(reset.files, controller, authorities)
+    present = {} if is_reinstalled else _below(f"{controller.data_dir}/", reset.companions_of_host())
+    if not any(authorities.values()):
+        if not reset.files.may_exist(f"{controller.data_dir}/{_AUTHORITY}"):
             raise reset.lacks("the cluster's certificate authorities", "an archive of `k0s backup`")
         notes.append("the backup has no certificates and manifests, so the archive has those that this host has now")
+    elif is_reinstalled:
+        notes.append(
+            "k0s has created new certificate authorities on this host, so the backup's certificates and manifests replace those "
+            "of this host"
+        )
+    if present and not reset.has_own_log:
+        notes.append(
+            f"the files in {controller.data_dir}/manifests stay as they are, and the backup adds those that are missing. If "
+            "somebody has removed an object from one of these files, k0s deletes that object again"
+        )
+
+    def is_wanted(name: str) -> bool:
+        """Whether this file of the backup is restored. If the data is this host's, a missing manifest was removed on purpose."""
+        if is_reinstalled:
+            return True
+        if reset.has_own_log and name.startswith(_MANIFESTS):
+            return not reset.files.names(f"{controller.data_dir}/{_MANIFESTS}")
+        return not os.path.lexists(reset.files.path(f"{controller.data_dir}/{name}"))
+
     settings = b""  # they have the address of etcd's member, so those of this host come first
     with contextlib.suppress(OSError, ValueError):
         settings = reset.files.read_bytes(controller.configuration)
     has_settings = bool(settings)
     if not has_settings:
         settings = (
-            _settings_in(reset.source) if is_own_archive else _settings_of(reset.companions)
+            _file_in(reset.source, _SETTINGS) if is_own_archive else _settings_of(reset.companions)
         ) or _DEFAULT_SETTINGS
         if b"peerAddress" in settings:
             notes.append(
@@ -80,15 +111,16 @@ def plan(reset: Reset) -> RestoreProcedure:
         with new_archive(disk, target, directory_mode=_DIRECTORY_MODE) as archive, snapshot.open("rb") as content:
             archive.add(_SNAPSHOT, content, snapshot.stat().st_size)
             archive.add(_SETTINGS, io.BytesIO(settings), len(settings))
-            for name, file in companions.items():
+            for name, file in {**{name: saved[name] for name in filter(is_wanted, saved)}, **present}.items():
                 archive.add_companion(name, file)
             if is_own_archive:
-                _copy_others(reset.source, archive)
+                _copy_others(reset.source, archive, is_wanted)
 
+    replaced = ("etcd", "pki", "manifests") if is_reinstalled else ("etcd",)
     return RestoreProcedure(
         target=target,
         write=write,
-        steps=list(_steps(reset, controller, target, has_settings=has_settings)),
+        steps=list(_steps(reset, controller, target, replaced, has_settings=has_settings)),
         notes=notes,
     )
 
@@ -101,7 +133,7 @@ def plan_join(controller: K0sController, url: str, files: HostFiles) -> JoinProc
     same = flags(etcd_flags.without(controller.arguments, _NOT_FOR_JOIN))
     install = suggest(ROUTINE, "sudo k0s install controller --force --token-file {}{}", _TOKEN_FILE, same)
     steps = [
-        Step(where="here", command=STOP, what="its etcd must end first"),
+        Step(where="here", command=stop_command(files), what="its etcd must end first"),
         Step(
             where=there,
             command=leave,
@@ -128,17 +160,26 @@ def plan_join(controller: K0sController, url: str, files: HostFiles) -> JoinProc
     return JoinProcedure(tuple(steps))
 
 
-def _steps(reset: Reset, controller: K0sController, archive: Path, *, has_settings: bool) -> Iterator[Step]:
+def stop_command(files: HostFiles) -> Command:
+    """Stop the controller. Unlike `k0s stop`, systemctl also succeeds if the controller has stopped already."""
+    controller = find_controller(files)
+    return control(ServiceManager.SYSTEMD, "stop", _SERVICE) if controller and controller.has_unit else _STOP
+
+
+def _steps(
+    reset: Reset, controller: K0sController, archive: Path, replaced: Sequence[str], *, has_settings: bool
+) -> Iterator[Step]:
     (first, address), *others = reset.nodes
+    stop = stop_command(reset.files)
     for name, _ in others:
         yield Step(
             where=name,
-            command=STOP,
+            command=stop,
             what="on all controllers that still exist: an old member would disturb the new cluster",
         )
     if reset.is_on_node:
-        yield Step(where=first, command=STOP, what="the restore refuses a controller that runs")
-    for name in ("etcd", "pki", "manifests"):
+        yield Step(where=first, command=stop, what="the restore refuses a controller that runs")
+    for name in replaced:
         if reset.files.may_exist(path := f"{controller.data_dir}/{name}"):
             yield Step(
                 where=first,
@@ -153,7 +194,12 @@ def _steps(reset: Reset, controller: K0sController, archive: Path, *, has_settin
             command=suggest(ROUTINE, "sudo mkdir -p {}", posixpath.dirname(controller.configuration)),
             what="for k0s.yaml",
         )
-        more = fragment("{} --config-out={}", more, controller.configuration)
+    # Without this option, the restore writes k0s.yaml into the current directory.
+    more = fragment(
+        "{} --config-out={}",
+        more,
+        archive.with_name(f"k0s_{reset.id}.yaml") if has_settings else controller.configuration,
+    )
     yield Step(
         where=first,
         command=suggest(ROUTINE, "sudo k0s restore{} {}", more, archive),
@@ -173,10 +219,24 @@ def _steps(reset: Reset, controller: K0sController, archive: Path, *, has_settin
 def _in_data_directory(companions: Sequence[CompanionFile]) -> Mapping[str, CompanionFile]:
     """The companions that belong into the archive, by their names in it; none if they do not have the cluster's CA."""
     paths = [file.listed.path for file in companions if file.listed.path.endswith(f"/{_AUTHORITY}")]
-    if not paths:
-        return {}
-    named = {file.listed.path.removeprefix(paths[0].removesuffix(_AUTHORITY)): file for file in companions}
+    return _below(paths[0].removesuffix(_AUTHORITY), companions) if paths else {}
+
+
+def _below(data_dir: str, companions: Sequence[CompanionFile]) -> Mapping[str, CompanionFile]:
+    named = {file.listed.path.removeprefix(data_dir): file for file in companions}
     return {name: file for name, file in named.items() if name.startswith(_DIRECTORIES)}
+
+
+def _has_other_authorities(files: HostFiles, controller: K0sController, saved: Mapping[str, bytes]) -> bool:
+    """Whether this host has none of the `saved` keys, but others. k0s creates all of them anew on an empty disk.
+
+    A rotation of the cluster's CA leaves some of them as they are.
+    """
+    is_same = []
+    for name, key in saved.items():
+        with contextlib.suppress(OSError, ValueError):
+            is_same += [files.read_bytes(f"{controller.data_dir}/{name}") == key] if key else []
+    return bool(is_same) and not any(is_same)
 
 
 def _settings_of(companions: Sequence[CompanionFile]) -> bytes:
@@ -184,15 +244,16 @@ def _settings_of(companions: Sequence[CompanionFile]) -> bytes:
     return next((content for content in contents if re.search(rb"(?m)^(spec:|kind: ClusterConfig)", content)), b"")
 
 
-def _settings_in(own_archive: Path) -> bytes:
+def _file_in(own_archive: Path, name: str) -> bytes:
     with translated(own_archive), tarfile.open(own_archive, "r:gz") as archive, contextlib.suppress(KeyError):
-        if (content := archive.extractfile(_SETTINGS)) is not None:
+        if (content := archive.extractfile(name)) is not None:
             return content.read()
     return b""
 
 
-def _copy_others(own_archive: Path, target: Archive) -> None:
+def _copy_others(own_archive: Path, target: Archive, is_wanted: Callable[[str], bool]) -> None:
     with tarfile.open(own_archive, "r|gz") as archive:
         for entry in archive:
-            if entry.isfile() and entry.name not in (_SNAPSHOT, _SETTINGS) and (content := archive.extractfile(entry)):
+            is_other = entry.isfile() and entry.name not in (_SNAPSHOT, _SETTINGS)
+            if is_other and is_wanted(entry.name) and (content := archive.extractfile(entry)):
                 target.add(entry.name, content, entry.size, entry.mode)

@@ -43,13 +43,19 @@ _PATCH = "oc patch etcd/cluster --type=merge -p {}"
 
 
 def plan(reset: Reset) -> RestoreProcedure:
-    """The folder, with the archive that belongs to the snapshot, or else one of this host. Raises `COMPANIONS_MISSING`."""
+    """The folder, with the resources that belong to the data, or else those of this host. Raises `COMPANIONS_MISSING`.
+
+    The resources have the keys with which the API server has encrypted the data, and OpenShift replaces these keys every week.
+    """
     name = f"reset-{reset.id}"
     target = reset.files.path(f"{STATE}/{name}") if reset.is_on_node else Path.cwd() / name
     notes = ["the backup must come from the same z-stream release as the cluster, such as 4.19.2"]
     if not reset.is_on_node:
         notes.append(f"copy the folder to {reset.nodes[0].name} first, and use its path there in the commands")
-    companions = _resources(reset.companions)
+    companions = _resources(reset.companions_of_host()) if reset.has_own_log else {}
+    if companions:
+        notes.append("the data is newer than the backup, so the archive has the resources that this host has now")
+    companions = companions or _resources(reset.companions)
     own_archive = None if companions else _archive_beside(reset.source)
     if not companions and own_archive is None:
         companions = _resources(reset.companions_of_host())

@@ -4,23 +4,25 @@ from __future__ import annotations
 
 import contextlib
 import hashlib
-import os
 import re
+import secrets
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 from urllib.parse import urlsplit
 
 from backstay import errors
-from backstay.backup.companions.places import STATIC_POD_RESOURCES
 from backstay.durable import Disk, make_directories, scratch_directory, translated
 from backstay.errors.suggest import Command
 from backstay.formats.membership import Member
-from backstay.host.discovery import EtcdHost, HostFiles, InstallationKind, discover
+from backstay.formats.recovery_record import RecoveryRecord, encode_recoveries
+from backstay.history.fingerprint import recoveries_of
+from backstay.host.discovery import EtcdHost, HostFiles, discover
 from backstay.host.discovery.default_route import own_address
 from backstay.host.discovery.etcd_flags import DEFAULT_NAME
 from backstay.recover.bootstrap.facts import RecoverOptions
-from backstay.recover.bootstrap.plan import CHANGES
+from backstay.recover.bootstrap.old_cluster import stored
+from backstay.recover.bootstrap.plan import CHANGES, bump_after
 from backstay.recover.distributions import k0s, openshift, rancher, talos
 from backstay.recover.distributions.procedure import (
     Distribution,
@@ -30,11 +32,13 @@ from backstay.recover.distributions.procedure import (
     Reset,
     RestoreProcedure,
 )
-from backstay.recover.host.eligibility import OPENSHIFT_MANIFEST
-from backstay.recover.sources.candidate import unpacking_for
+from backstay.recover.host.eligibility import distribution_name
+from backstay.recover.sources.candidate import LocalSource, unpacking_for
+from backstay.recover.sources.member import local_member
 from backstay.repository.points.companions import CompanionFile
 from backstay.snapshot import restore as snapshot_restore
 from backstay.snapshot.restore import Target
+from backstay.sources.stored import StoredSource
 from backstay.telemetry import Progress
 
 _PLANS: Mapping[Distribution, Callable[[Reset], RestoreProcedure]] = {
@@ -50,25 +54,18 @@ _WITHOUT_BUMP = replace(CHANGES, bump=None, keep_revision=True)
 
 def distribution_of(discovery: EtcdHost) -> Distribution | None:
     """The distribution of this host; None if etcd does not belong to one of these distributions."""
-    if discovery.is_standalone:
-        return None
-    if discovery.server is not None and discovery.server.has_etcd:
-        return Distribution(discovery.server.program)
-    if discovery.k0s is not None and discovery.k0s.has_etcd:
-        return Distribution.K0S
-    resources = (
-        discovery.manifests.parent / Path(STATIC_POD_RESOURCES).name
-    )  # they stay when the manifest is moved away
-    is_openshift = any(installation.kind is InstallationKind.OPENSHIFT for installation in discovery.found)
-    marks = (discovery.manifests / OPENSHIFT_MANIFEST, resources / "etcd-certs")
-    return Distribution.OPENSHIFT if is_openshift or any(map(os.path.exists, marks)) else None
+    name = distribution_name(discovery)
+    return Distribution(name) if name else None
 
 
 def stop_command(distribution: Distribution, root: Path) -> Command:  # used by: doctor
     """The command that stops the etcd of the host below `root`. `distribution` is the result of `distribution_of`."""
     if distribution is Distribution.OPENSHIFT:
         return openshift.STOP
-    return k0s.STOP if distribution is Distribution.K0S else rancher.stop_command(distribution, HostFiles(root))
+    files = HostFiles(root)
+    if distribution is Distribution.K0S:
+        return k0s.stop_command(files)
+    return rancher.stop_command(distribution, files)
 
 
 def prepare(
@@ -83,31 +80,46 @@ def prepare(
 ) -> DistributionProcedure:
     """Write what the restore of `distribution` needs, and list the commands. Without a `disk`, only list the commands.
 
+    The snapshot has the record of this recovery. The distribution's restore keeps it, so every member of the new cluster shows that
+    a person has chosen this data. If nobody types the commands, nothing counts as recovered.
+
     Raises `COMPANIONS_MISSING`, and the errors of reading the source and of writing, such as `TARGET_EXISTS`.
     """
     files = HostFiles(root)
     discovery = discover(root)
-    source = options.snapshot
+    source, choice = options.snapshot, options.choice
+    own = local_member(discovery.chosen, discovery, files).files
     unpacking = unpacking_for(options.unpacking, adopts_log=(source / "member").is_dir())
     with snapshot_restore.open_source(source, skip_hash_check=options.skip_hash_check, unpacking=unpacking) as store:
         facts = snapshot_restore.examine(store, skip_hash_check=options.skip_hash_check, progress=progress)
         is_on_node = distribution_of(discovery) is distribution
         is_remote = not is_on_node and distribution in (Distribution.OPENSHIFT, Distribution.TALOS)
         nodes = _nodes(facts.members, None if is_remote else _this_node(discovery, files))
-        original = options.choice.local.path if options.choice is not None else source  # before rolling forward
+        local = choice.local if choice is not None else LocalSource(source)  # before rolling forward
         reset = Reset(
             distribution=distribution,
             id=identifier,
-            source=original,
+            source=local.path,
             companions=companions,
             nodes=nodes,
             files=files,
             discovery=discovery,
             is_on_node=is_on_node,
+            has_own_log=is_on_node and local.reads_log_of(own),
+            has_key=lambda key: StoredSource(store).get(key) is not None,
         )
         prepared = _PLANS[distribution](reset)
-        cluster = snapshot_restore.new_cluster()
-        changes = _WITHOUT_BUMP if distribution is Distribution.OPENSHIFT else CHANGES
+        served = max(stored(own.directory).revision if own else 0, choice.highest_revision if choice else 0)
+        bump = bump_after(served, facts.revision)
+        record = RecoveryRecord.of(
+            choice.compared if choice is not None else (),
+            member=secrets.token_hex(8),  # the distribution computes the id of the member, which is the same each time
+            source_revision=facts.revision,
+            raised_to=facts.revision + bump,
+            keys=choice.lasting_keys if choice is not None else 0,
+        )
+        cluster = replace(snapshot_restore.new_cluster(), recoveries=encode_recoveries([*recoveries_of(store), record]))
+        changes = _WITHOUT_BUMP if distribution is Distribution.OPENSHIFT else replace(CHANGES, bump=bump)
         plan = snapshot_restore.make_plan(facts, changes, cluster, ())
         keys = 0
         if disk is not None:

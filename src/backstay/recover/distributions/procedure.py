@@ -81,7 +81,8 @@ class Reset:
     """One restore. `id` makes the names of its files unique, and `source` is the backup's own file or directory.
 
     The first of `nodes` gets the data. `companions` are those of the backup; empty if it has none. `is_on_node` is false if this
-    host does not belong to the distribution, or not yet.
+    host does not belong to the distribution, or not yet. `has_own_log` is true if the data ends with the log of this host's
+    member: then the files of this host belong to the data, and those of the backup are outdated. `has_key` looks into the data.
     """
 
     distribution: Distribution
@@ -92,6 +93,8 @@ class Reset:
     files: HostFiles
     discovery: EtcdHost
     is_on_node: bool
+    has_own_log: bool
+    has_key: Callable[[bytes], bool]
 
     def companions_of_host(self) -> Sequence[CompanionFile]:
         """The files that a backup of this host would store now."""

@@ -7,6 +7,7 @@ reads the configuration files, but neither the flags nor the variables of the un
 from __future__ import annotations
 
 import contextlib
+import hashlib
 import json
 import re
 from collections.abc import Iterator
@@ -16,6 +17,7 @@ from urllib.parse import urlsplit
 from backstay import errors
 from backstay.durable import Disk, translated, write_durable
 from backstay.errors.suggest import OWN, ROUTINE, Command, fragment, suggest
+from backstay.formats.go_yaml import load_yaml
 from backstay.host.discovery import HostFiles, etcd_flags, k3s_rke2
 from backstay.host.discovery.k3s_rke2 import Server
 from backstay.host.service_commands import control, manager_of
@@ -32,9 +34,13 @@ from backstay.recover.distributions.procedure import (
     move_aside_command,
 )
 
-_PUT_ASIDE = """sudo sed -E -i "s/^[\\"']?server[\\"']?:/# before the reset: &/" {}"""
+_SERVER_LINE = r"""^ *["']?server["']? *:"""
+_PUT_ASIDE = """sudo sed -E -i "s/^ *[\\"']?server[\\"']? *:/# before the reset: &/" {}"""
 _PUT_BACK = 'sudo sed -i "s/^# before the reset: //" {}'
-"""Before a reset, `_PUT_ASIDE` turns the line `server:` into a comment. After the reset, `_PUT_BACK` restores this line."""
+"""Before a reset, `_PUT_ASIDE` turns each `_SERVER_LINE` into a comment. After the reset, `_PUT_BACK` restores this line.
+
+That also works for the indented JSON that Rancher writes, because the server reads it as YAML.
+"""
 
 _NOT_FOR_RESET = re.compile(r"[sdt]|server|data-dir|cluster-(init|reset.*)|etcd-s3.*|datastore-.*|vpn-auth|.*token")
 """The unit's flags that the reset refuses, that it gets in another way, or whose values are secret."""
@@ -43,7 +49,7 @@ _TOKENS = frozenset({"token", "t", "token-file"})
 
 
 def plan(reset: Reset) -> RestoreProcedure:
-    """The snapshot with the raised revision and, if this host does not have it, the token of the backup."""
+    """The snapshot with the raised revision and, if the data needs it and this host lacks it, the token of the backup."""
     server = _server_of(reset.distribution, reset.files)
     target = reset.files.path(f"{STATE}/reset-{reset.id}.db")
     token_file = target.with_suffix(".token")
@@ -51,6 +57,15 @@ def plan(reset: Reset) -> RestoreProcedure:
     saved = next((file.content for file in reset.companions if file.listed.path.endswith("/server/token")), b"")
     own = _own_token(server, reset.files)
     configured = server.settings.get("token", "").encode()
+    if own and _password(configured or own) == _password(own) and (reset.has_own_log or _fits_data(own, reset)):
+        saved = b""  # `token rotate` may have replaced it since the backup
+    editable = [path for path in server.joined_in if _has_server_line(reset.files, path)]
+    notes += [
+        f"before the reset, remove `server` from {path}, and put it back when the others have joined: the reset does not start "
+        "while it is set"
+        for path in server.joined_in
+        if path not in editable
+    ]
     token = fragment("")
     if saved and {_password(own), _password(configured or own)} != {_password(saved)}:
         token = fragment(' --token="$(sudo cat {})"', token_file)
@@ -70,7 +85,8 @@ def plan(reset: Reset) -> RestoreProcedure:
             write_durable(disk, token_file, saved)
         copy_file(snapshot, target, disk)
 
-    return RestoreProcedure(target=target, write=write, steps=list(_steps(reset, server, target, token)), notes=notes)
+    steps = list(_steps(reset, server._replace(joined_in=editable), target, token))
+    return RestoreProcedure(target=target, write=write, steps=steps, notes=notes)
 
 
 def plan_join(distribution: Distribution, url: str, files: HostFiles, member: str) -> JoinProcedure:
@@ -191,6 +207,21 @@ def _own_token(server: Server, files: HostFiles) -> bytes:
     with contextlib.suppress(OSError, ValueError):
         return files.read_bytes(f"{server.directory}/token")
     return b""
+
+
+def _fits_data(token: bytes, reset: Reset) -> bool:
+    """Whether the certificates in the data are encrypted with `token`. The name of their key has a hash of it."""
+    return reset.has_key(b"/bootstrap/" + hashlib.sha256(_password(token)).hexdigest()[:12].encode())
+
+
+def _has_server_line(files: HostFiles, path: str) -> bool:
+    """Whether `_PUT_ASIDE` removes the setting `server` from this file, and no other one."""
+    with contextlib.suppress(OSError, ValueError):
+        before = files.read(path)
+        after = re.sub(f"(?m){_SERVER_LINE}", r"# \g<0>", before)
+        wanted = {name: value for name, value in etcd_flags.of_yaml(before).items() if name != "server"}
+        return wanted == (etcd_flags.of_yaml(after) if load_yaml(after) else {})
+    return False
 
 
 def _password(token: bytes) -> bytes:

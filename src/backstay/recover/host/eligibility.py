@@ -72,6 +72,8 @@ def choose_etcd(discovery: EtcdHost, named: Path | None) -> Installation:
 
 def distribution_name(discovery: EtcdHost) -> str:
     """The distribution that manages the etcd of this host, as --for takes it; "" if there is none."""
+    if discovery.is_standalone:
+        return ""
     if discovery.server is not None and discovery.server.has_etcd:
         return discovery.server.program
     if discovery.k0s is not None and discovery.k0s.has_etcd:
