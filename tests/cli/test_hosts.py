@@ -49,7 +49,7 @@ def test_clocks_that_are_far_apart_are_refused(laptop: Laptop) -> None:
     assert "the clock of cp2 is" in laptop.error("recover")["what"]
 
 
-@pytest.mark.parametrize("words", [("recover", "--stand-by"), ("doctor", "--fix")])
+@pytest.mark.parametrize("words", [("recover", "--stand-by"), ("doctor", "--undo")])
 def test_an_option_for_one_host_is_refused(laptop: Laptop, words: tuple[str, str]) -> None:
     assert laptop.error(*words)["what"] == f"{words[1]} cannot be used with --hosts"
 

@@ -10,6 +10,7 @@ from types import SimpleNamespace
 from typing import Any, cast
 
 from backstay import errors
+from backstay.cluster.peer_handshake import FailedHandshake, Fault
 from backstay.doctor import checks
 from backstay.doctor.diagnosis import run_checks
 from backstay.doctor.facts import (
@@ -324,6 +325,7 @@ TRIGGERS: dict[str, Callable[[], Facts]] = {
         stored=StoredFacts(Path("db"), None, problem=errors.SOURCE_NOT_FOUND.error("there is none")),
     ),
     "v2-content": lambda: down(release="3.6.16", history=History(v2_keys=("/1",))),
+    "v2-requests": lambda: down(release="3.6.16", history=History(v2_entry=12)),
     "v2-content-ahead": lambda: facts(release="3.5.35", history=History(v2_keys=("/1",))),
     "data-newer": lambda: down(release="3.6.16", history=History(storage_version="3.7.0")),
     "log-too-old": lambda: down(release="3.7.3", history=History(old_entry=12)),
@@ -388,6 +390,9 @@ TRIGGERS: dict[str, Callable[[], Facts]] = {
     "proxy-between-members": lambda: says('{"msg":"failed to get cluster response","error":"proxyconnect tcp: EOF"}'),
     "peers-blocked": lambda: facts(live=live([health(), replace(health(OTHER_URL), status=healthy.status(leader=MemberId(0)))])),
     "peer-port-local": lambda: down(flags={"initial-cluster": "a=http://10.0.0.1:2380,b=http://10.0.0.2:2380"}),
+    "peer-certificate-wrong": lambda: facts(
+        wrong_certificates=(FailedHandshake("https://10.0.0.2:2380", Fault.THEIR_CERTIFICATE, "certificate has expired"),)
+    ),
     "certificate-usage": lambda: replace(
         down(paths={"peer-cert-file": SERVER_CERTIFICATE.path}), certificates=(replace(SERVER_CERTIFICATE, usages=("server",)),)
     ),

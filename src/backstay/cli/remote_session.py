@@ -7,17 +7,16 @@ import signal
 from functools import partial
 
 from backstay.cli.invocation import Invocation
-from backstay.remote import deployment, diagnosis, lock
+from backstay.remote import deployment, diagnosis, lock, repairs
 from backstay.remote.recovery import inspection, journal, preview, steps
 from backstay.remote.session import Session, serve
 from backstay.remote.statefulset import volume
-from backstay.remote.statefulset.diagnosis import free_space
 from backstay.resolve.clusters import host_root
 from backstay.resolve.repositories import SYSTEM_STATE
 
 FUNCTIONS = (
-    diagnosis.examine_host,
-    *(volume.enter_pod, volume.append_to_upload, free_space),
+    *(diagnosis.examine_host, repairs.plan_repair, repairs.make_repair),
+    *(volume.enter_pod, volume.append_to_upload),
     deployment.read_setup,
     *(deployment.plan_host, deployment.create_key, deployment.store_trust, deployment.start_backups),
     *(lock.lock_host, lock.announce),

@@ -106,7 +106,7 @@ def repair_for(diagnosis: Diagnosis, facts: Facts, *, cause: str, is_unattended:
     ]
     found = [repair for repair in safe if repair is not None]
     steps = tuple(step for repair in found for step in repair.steps)
-    return Repair(", and ".join(repair.title for repair in found), steps, is_safe=True) if found else None
+    return replace(found[0], title=", and ".join(repair.title for repair in found), steps=steps) if found else None
 
 
 def _by_rule(rule: Rule, proof: Finding, findings: tuple[Finding, ...], facts: Facts) -> Diagnosis:
@@ -125,8 +125,12 @@ def _by_rule(rule: Rule, proof: Finding, findings: tuple[Finding, ...], facts: F
 
 def _of_upgrade(findings: tuple[Finding, ...], facts: Facts) -> Diagnosis:
     refused = [finding for finding in findings if finding.severity is Severity.ERROR]
+    if not refused and findings:
+        unknown = f"Not checked: it is unknown whether etcd {facts.upgrade_to} starts here"
+        return Diagnosis(installation.CHECK_NOT_RUN.code, unknown, findings, findings[0], decision=findings[0].remedy)
     if not refused:
-        return Diagnosis(NONE, f"Nothing was found that etcd {facts.upgrade_to} refuses.", findings)
+        others = " Each of the other members has its own log: check them too." if facts.peers else ""
+        return Diagnosis(NONE, f"Nothing was found that etcd {facts.upgrade_to} refuses.{others}", findings)
     return Diagnosis(
         "upgrade-refused",
         f"etcd {facts.upgrade_to} will not start here",

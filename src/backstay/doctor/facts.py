@@ -14,6 +14,7 @@ from typing import NamedTuple
 
 from backstay import errors
 from backstay.cluster.certificates.inspect import CertificateFile
+from backstay.cluster.peer_handshake import FailedHandshake
 from backstay.errors import BackstayError
 from backstay.errors.findings import Finding, Severity, worst
 from backstay.errors.unknown import Maybe, Unknown, known
@@ -181,6 +182,10 @@ class History(NamedTuple):
     v2_keys: tuple[str, ...] = ()
     old_entry: int = 0
     learners: tuple[str, ...] = ()
+    v2_entry: int = 0
+    """The index of the newest request of a client of the v2 API that etcd would replay."""
+    unread: str = ""
+    """Why a part of what etcd reads at its start was not checked."""
 
 
 class OtherStore(NamedTuple):
@@ -334,6 +339,8 @@ class Facts:
     live: LiveFacts | None = None
     hashes: Maybe[Mapping[str, HashKV]] = field(default_factory=dict)
     peers: tuple[Peer, ...] = ()
+    wrong_certificates: tuple[FailedHandshake, ...] = ()
+    """The connections to other members that fail because of their peer certificates."""
     survivors: tuple[Survivor, ...] = ()
     """This host's member, and those in the lines of --seen. Empty without such lines."""
 

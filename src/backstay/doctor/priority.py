@@ -93,6 +93,7 @@ RULES = (
     network.peer_port_local,
     network.name_unresolved,
     network.proxy,
+    tls.of_peer,
     tls.refused,
     # What keeps the process from running
     kubelet.fails,

@@ -55,7 +55,9 @@ def repair(
     etcd = facts.installation
     if etcd is None:
         return by_hand(facts, proof)
-    would_bootstrap = facts.has_no_data and not facts.is_new and etcd.member_count == 1 and keys_from is None
+    # Several members in the settings may be waiting for their first start, unless the cluster has had backups.
+    is_first_start = facts.is_new or (etcd.member_count > 1 and not facts.remembered_members)
+    would_bootstrap = facts.has_no_data and not is_first_start and keys_from is None
     draft = Draft(facts.root, etcd)
     is_possible = edit(draft) and (not settings or draft.change(settings))
     is_possible = is_possible and (not would_bootstrap or draft.change({STATE: EXISTING}))

@@ -256,9 +256,10 @@ OF_ETCD = (
     Signature(tls.CERTIFICATE_UNREADABLE, (".crt: no such file", ".key: no such file", ".pem: no such file",
         ".cert: no such file")),
     Signature(tls.CERTIFICATE_NOT_YET_VALID, ("not yet valid: current time ... is before",), holds=_is_early),
-    Signature(tls.CERTIFICATE_EXPIRED, ("x509: ... expired",)),
+    Signature(tls.CERTIFICATE_EXPIRED, ("x509: ... expired",), holds=lambda facts: not tls.are_valid(facts)),
     # The release, the members and the data
     Signature(releases.V2_CONTENT, ("disallowed custom content in v2store", "illegal v2store content")),
+    Signature(releases.V2_REQUESTS, ("disallowed v2 WAL",)),
     Signature(releases.LOG_TOO_OLD, ("unmarshal should never fail",)),
     Signature(releases.DATA_NEWER, ("version 3. ... is not supported", "invalid downgrade", "cannot downgrade storage",
         "cluster cannot be downgraded", "panic: not implemented")),
@@ -286,7 +287,7 @@ OF_ETCD = (
 ABOUT_FILES = (
     *(settings.FLAG_INVALID, settings.FLAG_SET_TWICE, settings.FLAG_UNKNOWN, settings.SETTINGS_UNREADABLE),
     *(settings.DISCOVERY_FAILED, settings.OWN_NAME_MISSING, network.PROXY_BETWEEN_MEMBERS, network.PEER_SCHEME),
-    *(tls.CERTIFICATE_EXPIRED, tls.CERTIFICATE_KEY, tls.CERTIFICATE_UNREADABLE),
+    *(tls.CERTIFICATE_EXPIRED, tls.CERTIFICATE_KEY, tls.CERTIFICATE_UNREADABLE, tls.CERTIFICATE_REFUSED),
     *(disk.CLOSED_TO_ETCD, disk.WRITE_FORBIDDEN, disk.LOG_DIRECTORY_MOUNTED, LOG_DAMAGED),
     *(process.FEW_FILES, process.THREADS_REFUSED, process.PROGRAM_UNUSABLE, process.PROGRAM_INCOMPATIBLE),
     *(process.NOTICE_IGNORED, process.UNIT_COMMAND_FAILED, process.PROCESSOR_UNSUPPORTED),

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
+from pathlib import Path
 
 from backstay.doctor.checks import ALL
 from backstay.doctor.diagnosis import NONE, diagnose, run_checks
@@ -16,7 +17,7 @@ from backstay.doctor.priority import RULES
 from backstay.doctor.probes.gather import gather
 from backstay.errors import BackstayError
 from backstay.errors.findings import Finding, Severity
-from backstay.errors.suggest import OWN, Command, on_host, options, suggest, suggests
+from backstay.errors.suggest import OWN, Command, fragment, on_host, options, suggest, suggests
 from backstay.host.discovery import discover
 from backstay.recover.host.eligibility import external_etcd
 from backstay.recover.host.new_host import is_new
@@ -49,6 +50,8 @@ class HostDiagnosis:
     decision: str = ""
     next_command: str = ""
     next_command_by_ssh: str = ""
+    repair: str = ""
+    """The title of what `doctor --fix` would do there."""
     needs_other_hosts: bool = False
     """Whether the advice of this host is a recovery, or a look at another host."""
     findings: tuple[Finding, ...] = ()
@@ -66,10 +69,12 @@ class ClusterDiagnosis:
     hosts: tuple[HostDiagnosis, ...]
 
 
-def examine_host(session: Session, name: str, checks: tuple[str, ...], login: Login) -> HostDiagnosis:
+def examine_host(
+    session: Session, name: str, checks: tuple[str, ...], login: Login, data_dir: Path | None
+) -> HostDiagnosis:
     """Runs on the host: `doctor` with these checks. Changes nothing."""
     host, environment = session.host, session.environment
-    search = partial(search_for, login.settings(environment), None, None, (), host, environment)
+    search = partial(search_for, login.settings(environment), data_dir, None, (), host, environment, selects=True)
     try:
         facts = gather(search, host, session.clock, session.watch())
     except BackstayError as problem:
@@ -92,23 +97,29 @@ def examine_host(session: Session, name: str, checks: tuple[str, ...], login: Lo
         decision=diagnosis.decision,
         next_command=command,
         next_command_by_ssh=command if command.is_remote or not command.with_note("") else on_host(name, command),
+        repair=diagnosis.repair.title if diagnosis.repair is not None else "",
         needs_other_hosts=state == EMPTY or command.is_remote or is_recovery,
         findings=diagnosis.findings,
     )
 
 
-def examine_all(hosts: Hosts, checks: tuple[str, ...], login: Login) -> list[HostDiagnosis]:
+def examine_all(
+    hosts: Hosts, checks: tuple[str, ...], login: Login, data_dir: Path | None = None
+) -> list[HostDiagnosis]:
     """Examine all hosts at once."""
     answers: Mapping[str, HostDiagnosis | BackstayError] = {
         **hosts.unreachable,
-        **hosts.attempt(lambda host: host.call(examine_host, host.name, checks, login)),
+        **hosts.attempt(lambda host: host.call(examine_host, host.name, checks, login, data_dir)),
     }
     return [_failure(name, row) if isinstance(row := answers[name], BackstayError) else row for name in hosts.names]
 
 
-def diagnose_cluster(hosts: Hosts, checks: tuple[str, ...], login: Login) -> ClusterDiagnosis:
+def diagnose_cluster(
+    hosts: Hosts, checks: tuple[str, ...], login: Login, data_dir: Path | None = None
+) -> ClusterDiagnosis:
     """One answer for all hosts."""
-    diagnosis = conclude(examine_all(hosts, checks, login), hosts.option)
+    selection = fragment("{}{}", hosts.option, options("--data-dir", [data_dir] if data_dir else []))
+    diagnosis = conclude(examine_all(hosts, checks, login, data_dir), selection)
     if diagnosis.severity is not Severity.ERROR and (skew := hosts.clock_problem()) is not None:
         return ClusterDiagnosis(
             cause=skew.kind.code,
@@ -138,6 +149,8 @@ def conclude(rows: Sequence[HostDiagnosis], hosts_option: Command) -> ClusterDia
         return answer(decision=decision, next_command=on_host(first.host, suggest(OWN, "sudo backstay version")))
     if all(row.state == EMPTY for row in rows):
         return answer(decision=f"to rebuild a lost cluster on these hosts, run `{recover} --from REPO --identity KIT`")
+    if first.repair:
+        return answer(next_command=suggest(OWN, "backstay doctor {} --fix --cause {}", hosts_option, first.cause))
     if first.needs_other_hosts and (
         first.cause == "cluster-emptied" or any(row.state in (RUNS, DOWN, EMPTY) for row in rows)
     ):
@@ -158,8 +171,10 @@ def rank_of(cause: str) -> int:
 
 
 def _urgency(row: HostDiagnosis) -> tuple[int, ...]:
-    is_consequence = row.state in (API_SERVER_ONLY, SERVES)
-    return -row.severity, row.state != UNKNOWN, is_consequence, row.needs_other_hosts, rank_of(row.cause)
+    """A host that can repair itself comes first. One that only misses another member comes after that member."""
+    is_consequence = row.state in (API_SERVER_ONLY, SERVES) or row.cause == "member-unreachable"
+    own = (not row.repair, is_consequence, row.needs_other_hosts, rank_of(row.cause), bool(row.decision))
+    return -row.severity, row.state != UNKNOWN, *own
 
 
 def _state_of(facts: Facts) -> str:

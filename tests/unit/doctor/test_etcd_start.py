@@ -56,6 +56,6 @@ def test_the_wait_ends_with_the_lasting_answer_of_the_api_server(answers: list[i
     examinations = ((each, said(each)) for each in seen)
     machine: Any = SimpleNamespace(clock=RunningClock(), options=None)
     journal: Any = SimpleNamespace(served=True)
-    last = Executor(machine, lambda: next(examinations), SilentProgress())._wait_for_etcd(journal)
+    last, _ = Executor(machine, lambda: next(examinations), SilentProgress())._wait_for_etcd(journal)
     assert last.api_server == api_server(ready=answers[-1])
     assert machine.clock.seconds <= most_seconds

@@ -4,11 +4,10 @@ from __future__ import annotations
 
 import logging
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
-from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING
 
 import click
 
@@ -20,20 +19,20 @@ from backstay.cli.options.packed_snapshots import downloading, unpacking_options
 from backstay.cli.options.shared import ask_password, connection_options, given_flags
 from backstay.cli.options.statefulset import statefulset_options
 from backstay.cli.output import diagnosis as output
+from backstay.cli.output.diagnosis import report_no_repair
 from backstay.cli.output.findings import exit_status
 from backstay.cli.output.sudo import as_typed
 from backstay.doctor.checks import ALL
-from backstay.doctor.diagnosis import CAUSES, Diagnosis, diagnose, repair_for, run_checks
+from backstay.doctor.diagnosis import CAUSES, Diagnosis, diagnose, run_checks
 from backstay.doctor.facts import Facts
 from backstay.doctor.flag_table import minor_of
 from backstay.doctor.probes.gather import Search, gather
-from backstay.doctor.repairs.executor import Executor, Outcome, Verdict
-from backstay.doctor.repairs.steps import Machine, Repair
+from backstay.doctor.repairs.executor import Executor, Plan, Verdict
+from backstay.doctor.repairs.steps import Machine
 from backstay.doctor.rule import Check
 from backstay.doctor.subjects import releases
 from backstay.durable import LocalDisk
 from backstay.errors import ExitStatus
-from backstay.errors.suggest import fragment
 from backstay.host import LocalHost
 from backstay.recover.bootstrap.survivors import parse as parse_survivor
 from backstay.recover.lock import refuse_other_administrator
@@ -58,6 +57,7 @@ NAMES = {check.name: check for check in ALL}
     sudo backstay doctor --fix
     sudo backstay doctor --undo
     backstay doctor --hosts cp1,cp2,cp3
+    backstay doctor --hosts cp1,cp2,cp3 --fix
     backstay doctor --statefulset shop/etcd
     sudo backstay doctor -o json | jq -r .cause
     backstay doctor --verbose --only space,certificates
@@ -127,7 +127,8 @@ def command(
 
     --fix saves what it will change, and makes the repair. Where possible, it then compares etcd's keys with those from before. If
     etcd is then in a worse state, --fix undoes the repair. Without --cause, `--fix --yes` makes only two repairs: freeing space
-    after the alarm NOSPACE, and correcting the permissions of etcd's data and private keys.
+    after the alarm NOSPACE, and correcting the permissions of etcd's data and private keys. With --hosts, it repairs all hosts in
+    one plan, one after the other.
 
     The exit status is 0 when nothing is wrong, 3 with warnings, and 4 with errors; after --fix, it is that of a new diagnosis.
 
@@ -138,11 +139,11 @@ def command(
     if statefulset is not None:
         from backstay.cli.commands.doctor_statefulset import examine_statefulset
 
-        return examine_statefulset(call, statefulset, checks, connection, verbose=call.reporting.verbose, fix=fix)
+        return examine_statefulset(call, statefulset, checks, connection, fix=fix)
     if host_names is not None:
         from backstay.cli.commands.doctor_hosts import examine_hosts
 
-        return examine_hosts(call, host_names, checks, connection, verbose=call.reporting.verbose)
+        return examine_hosts(call, host_names, checks, connection, data_dir=data_dir, fix=fix, cause=cause)
     environment, survivors = call.environment, tuple(map(parse_survivor, seen))
     host = LocalHost(host_root(environment))
     if (fix or undo) and not call.dry_run:
@@ -179,9 +180,15 @@ def command(
 
     with call.progress() as progress:
         facts, diagnosis = examine(progress)
-    executor = Executor(Machine(host, LocalDisk(), call.clock, facts.options), examine_during_repair, SilentProgress())
-    plan = _Plan(executor.last().repair, Executor.undo) if undo else None
-    plan = _fix_plan(executor, facts, diagnosis, cause, call) if fix else plan
+    executor = Executor(
+        Machine(host, LocalDisk(), call.clock, facts.options),
+        examine_during_repair,
+        SilentProgress(),
+        data_dir=facts.selected_dir,
+    )
+    plan = Plan(executor.last().repair, Executor.undo) if undo else None
+    if fix and (plan := executor.plan(facts, diagnosis, cause=cause, is_unattended=call.yes)) is None:
+        report_no_repair(call, cause, diagnosis.cause, has_repair=diagnosis.repair is not None)
     outcome = None
     if plan is not None:
         click.echo(output.plan_text(plan.repair, diagnosis, is_undo=undo), err=True)
@@ -198,7 +205,13 @@ def command(
     call.show(
         output.as_data(facts, checks, diagnosis, plan.repair if plan is not None else None, outcome)
         | {"warning": warning or None},
-        lambda: output.as_text(facts, diagnosis, outcome, verbose=is_debug or call.reporting.verbose),
+        lambda: output.as_text(
+            facts,
+            diagnosis,
+            outcome,
+            verbose=is_debug or call.reporting.verbose,
+            prevention=plan.repair.prevention if plan is not None else "",
+        ),
     )
     status = exit_status(diagnosis.findings)
     if outcome is not None and fix and outcome.state.is_undo:
@@ -229,28 +242,3 @@ def _refuse_wrong_usage(before_upgrade: str, *, fix: bool, cause: str, undo: boo
         raise errors.USAGE.error(
             f"{cause!r} is not a valid value of --cause", next_step=f"the causes are {', '.join(sorted(CAUSES))}"
         )
-
-
-class _Plan(NamedTuple):
-    repair: Repair
-    carry_out: Callable[[Executor], Outcome]
-
-
-def _fix_plan(executor: Executor, facts: Facts, diagnosis: Diagnosis, cause: str, call: Call) -> _Plan | None:
-    """An interrupted repair was confirmed before, and must end first."""
-    if facts.open_repair:
-        return _Plan(executor.last().repair, Executor.resume)
-    if (repair := repair_for(diagnosis, facts, cause=cause, is_unattended=call.yes)) is not None:
-        return _Plan(repair, partial(Executor.fix, repair=repair, facts=facts))
-    if cause and cause != diagnosis.cause:
-        call.reporting.warn(
-            f"nothing was changed, because doctor found the cause `{diagnosis.cause}`, but --cause names `{cause}`"
-        )
-    elif diagnosis.repair is not None:
-        call.reporting.warn(
-            "nothing was changed, because --yes alone does not allow this repair; to allow it, also add "
-            f"{fragment('--cause {}', diagnosis.cause)}"
-        )
-    else:
-        call.reporting.note("--fix has nothing to repair here")
-    return None

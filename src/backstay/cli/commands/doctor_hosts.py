@@ -1,14 +1,18 @@
-"""`backstay doctor --hosts`: one diagnosis of the cluster, with a row for each host."""
+"""`backstay doctor --hosts`: one diagnosis of the cluster, with a row for each host; and one plan that repairs them all."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import asdict
+from pathlib import Path
+
+import click
 
 from backstay.cli.context import Call
-from backstay.cli.options.hosts import connected_hosts, refuse_other_options
+from backstay.cli.hangup import outliving_the_terminal
+from backstay.cli.options.hosts import administrator_of, connected_hosts, refuse_other_options
 from backstay.cli.options.shared import ask_password
-from backstay.cli.output.diagnosis import labelled
+from backstay.cli.output.diagnosis import labelled, report_no_repair
 from backstay.cli.output.findings import findings_plain, findings_table
 from backstay.cli.output.tables import columns, printable
 from backstay.doctor.diagnosis import NONE
@@ -16,25 +20,61 @@ from backstay.doctor.rule import Check
 from backstay.errors import ExitStatus
 from backstay.errors.findings import Severity
 from backstay.remote.diagnosis import ClusterDiagnosis, HostDiagnosis, diagnose_cluster
+from backstay.remote.hosts import Hosts
 from backstay.remote.login import Login
+from backstay.remote.repairs import HostRepair, RepairRequest, lock_hosts, plan_repairs, repair_hosts
 from backstay.resolve.connection_options import ConnectionSettings
+from backstay.telemetry import Progress
 
 _STATUSES = {Severity.ERROR: ExitStatus.VERIFICATION_FAILED, Severity.WARNING: ExitStatus.WARNINGS}
 
 
 def examine_hosts(
-    call: Call, host_names: str, checks: Sequence[Check], connection: ConnectionSettings, *, verbose: bool
+    call: Call,
+    host_names: str,
+    checks: Sequence[Check],
+    connection: ConnectionSettings,
+    *,
+    data_dir: Path | None,
+    fix: bool,
+    cause: str,
 ) -> int:
-    """Show the diagnosis, and return the exit status."""
-    refuse_other_options(("--only", "--skip", "--user", "--password"))
+    """Show the diagnosis, after the repairs if there are any. Returns the exit status."""
+    refuse_other_options(("--only", "--skip", "--user", "--password", "--data-dir", "--fix", "--cause"))
     connection = ask_password(connection)
+    names, login = tuple(check.name for check in checks), Login(connection.user, connection.password)
+    repairs: list[HostRepair] = []
     with call.progress() as progress, connected_hosts(call, host_names, progress) as hosts:
-        names = tuple(check.name for check in checks)
-        diagnosis = diagnose_cluster(hosts, names, Login(connection.user, connection.password))
-    return show_diagnosis(call, diagnosis, verbose=verbose)
+        if fix and not call.dry_run:
+            lock_hosts(hosts, administrator_of(call))
+        if fix:
+            request = RepairRequest(checks=names, login=login, data_dir=data_dir, cause=cause, is_unattended=call.yes)
+            repairs = confirm_and_repair(
+                call, hosts, plan_repairs(hosts, list(hosts.connected), request), request, progress
+            )
+        diagnosis = diagnose_cluster(hosts, names, login, data_dir)
+    if fix and not repairs:
+        report_no_repair(call, cause, diagnosis.cause, has_repair=any(row.repair for row in diagnosis.hosts))
+    return show_diagnosis(call, diagnosis, repairs)
 
 
-def show_diagnosis(call: Call, diagnosis: ClusterDiagnosis, *, verbose: bool, **more: object) -> int:
+def confirm_and_repair(
+    call: Call, hosts: Hosts, planned: list[HostRepair], request: RepairRequest, progress: Progress
+) -> list[HostRepair]:
+    """Show the plan, and carry it out after one question. Returns the repairs, with their outcomes unless this is a dry run."""
+    progress.finish()
+    for repair in planned:
+        steps = [f"  {number}. {step}" for number, step in enumerate(repair.steps, start=1)]
+        lines = (f"Plan for {repair.host}: {repair.title}", *steps, *repair.diff.splitlines())
+        click.echo("\n".join(map(printable, lines)), err=True)
+    if not planned or call.dry_run:
+        return planned
+    call.confirm("Do this now?")
+    with outliving_the_terminal():
+        return repair_hosts(hosts, planned, request)
+
+
+def show_diagnosis(call: Call, diagnosis: ClusterDiagnosis, repairs: Sequence[HostRepair] = (), **more: object) -> int:
     """Returns the exit status. The JSON also has the fields in `more`."""
     data = {
         **more,
@@ -43,8 +83,11 @@ def show_diagnosis(call: Call, diagnosis: ClusterDiagnosis, *, verbose: bool, **
         "decision": diagnosis.decision or None,
         "next_command": str(diagnosis.next_command),
         "hosts": [_row_plain(row) for row in diagnosis.hosts],
+        "repairs": [asdict(repair) for repair in repairs],
     }
-    call.show(data, lambda: _text(diagnosis, verbose=verbose))
+    call.show(data, lambda: _text(diagnosis, repairs, verbose=call.reporting.verbose))
+    if any(repair.state and repair.state.is_undo for repair in repairs):
+        return ExitStatus.VERIFICATION_FAILED
     return _STATUSES.get(diagnosis.severity, ExitStatus.OK)
 
 
@@ -55,13 +98,19 @@ def _row_plain(row: HostDiagnosis) -> dict[str, object]:
     return {**fields, "severity": row.severity.name.lower(), "findings": findings_plain(row.findings)}
 
 
-def _text(diagnosis: ClusterDiagnosis, *, verbose: bool) -> str:
+def _text(diagnosis: ClusterDiagnosis, repairs: Sequence[HostRepair], *, verbose: bool) -> str:
     details = [
         f"{printable(row.host)}:\n{findings_table(row.findings)}" for row in diagnosis.hosts if verbose and row.findings
     ]
     rows = [(row.host, row.member or "-", row.state, row.revision or "-", _problem(row)) for row in diagnosis.hosts]
     label = "OK" if diagnosis.cause == NONE else "CAUSE"
-    answer = [*labelled(label, diagnosis.sentence, 6), *labelled("TO DO", diagnosis.decision, 4)]
+    done = [f"{one.host}: {one.state or 'not changed'}: {one.proof}" for one in repairs if one.proof]
+    answer = [
+        *(line for text in done for line in labelled("DONE", text, 3)),
+        *labelled(label, diagnosis.sentence, 6),
+        *labelled("TO DO", diagnosis.decision, 4),
+        *labelled("NOTE", next((one.prevention for one in repairs if one.prevention), ""), 3),
+    ]
     if diagnosis.next_command:
         answer.append(f"NEXT:  {diagnosis.next_command}")
     return "\n\n".join([*details, columns(("HOST", "MEMBER", "STATE", "REVISION", "PROBLEM"), rows), "\n".join(answer)])

@@ -5,26 +5,23 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import asdict
 
-import click
-
 from backstay import errors
-from backstay.cli.commands.doctor_hosts import show_diagnosis
+from backstay.cli.commands.doctor_hosts import confirm_and_repair, show_diagnosis
 from backstay.cli.context import Call
-from backstay.cli.options.hosts import caller_of, refuse_other_options
+from backstay.cli.options.hosts import administrator_of, caller_of, refuse_other_options
 from backstay.cli.options.shared import ask_password
 from backstay.cli.options.statefulset import OPTIONS
-from backstay.cli.output.tables import bullets
 from backstay.doctor.rule import Check
 from backstay.doctor.subjects import quota
-from backstay.errors import ExitStatus
 from backstay.remote.login import Login
+from backstay.remote.repairs import HostRepair, RepairRequest, lock_hosts, plan_repairs
 from backstay.remote.statefulset.connection import Target, connect
-from backstay.remote.statefulset.diagnosis import CHECKS, diagnose_statefulset, free_space
+from backstay.remote.statefulset.diagnosis import CHECKS, diagnose_statefulset
 from backstay.resolve.connection_options import ConnectionSettings
 
 
 def examine_statefulset(
-    call: Call, target: Target, checks: Sequence[Check], connection: ConnectionSettings, *, verbose: bool, fix: bool
+    call: Call, target: Target, checks: Sequence[Check], connection: ConnectionSettings, *, fix: bool
 ) -> int:
     """Show the diagnosis, and return the exit status."""
     refuse_other_options((*OPTIONS, "--only", "--skip", "--user", "--password", "--fix"), "--statefulset")
@@ -36,19 +33,16 @@ def examine_statefulset(
     connection = ask_password(connection)
     login, names = Login(connection.user, connection.password), [check.name for check in checks]
     with call.progress() as progress, connect(target, caller_of(call, progress), lends_etcd=False) as volumes:
+        hosts, repairs = volumes.hosts, list[HostRepair]()
+        if fix and not call.dry_run:
+            lock_hosts(hosts, administrator_of(call))
         diagnosis = diagnose_statefulset(volumes, names, login)
-        host = next(iter(volumes.hosts.connected.values()))
-        repair = host.call(free_space, login, True) if fix and diagnosis.cause == quota.exceeded.cause else None
-        progress.finish()
-        if repair is not None:
-            click.echo(f"Plan: {repair.title}\n{bullets(repair.steps)}\nThese steps cannot be undone.\n", err=True)
-        elif fix:
-            call.reporting.note("--fix has nothing to repair here")
-        if repair is not None and not call.dry_run:
-            call.confirm("Do this now?")
-            repair = host.call(free_space, login, False)
+        if fix and diagnosis.cause == quota.exceeded.cause:  # the other repairs change files of a machine
+            request = RepairRequest(checks=tuple(check.name for check in CHECKS), login=login, is_unattended=True)
+            planned = plan_repairs(hosts, list(hosts.connected)[:1], request)
+            repairs = confirm_and_repair(call, hosts, planned, request, progress)
+        if repairs and not call.dry_run:
             diagnosis = diagnose_statefulset(volumes, names, login)
-    if repair is not None and repair.state is not None:
-        call.reporting.note(f"{repair.state}: {repair.proof}")
-    status = show_diagnosis(call, diagnosis, verbose=verbose, repair=asdict(repair) if repair else None)
-    return ExitStatus.VERIFICATION_FAILED if repair and repair.state and repair.state.is_undo else status
+        elif fix and not repairs:
+            call.reporting.note("--fix has nothing to repair here")
+    return show_diagnosis(call, diagnosis, repairs, repair=asdict(repairs[0]) if repairs else None)

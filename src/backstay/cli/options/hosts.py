@@ -60,6 +60,14 @@ def connected_hosts(call: Call, host_names: str, progress: Progress) -> Iterator
         yield hosts
 
 
+def administrator_of(call: Call) -> str:
+    """What a second administrator is told about this command, while it has locked the hosts."""
+    import getpass
+    import socket
+
+    return f"{getpass.getuser()}@{socket.gethostname()} began it at {call.now():%H:%M:%S} UTC"
+
+
 def caller_of(call: Call, progress: Progress) -> Caller:
     """This side of the sessions. A password for sudo is asked for once, and again only where it does not fit."""
     from backstay.remote.ssh import Caller

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from backstay.cli.context import Call
 from backstay.cli.output.findings import findings_plain, findings_table
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.line_wrap import from_here, paragraph, width, wrapped
@@ -14,6 +15,7 @@ from backstay.doctor.repairs.executor import Outcome
 from backstay.doctor.repairs.steps import Repair
 from backstay.doctor.rule import Check
 from backstay.errors.findings import Severity
+from backstay.errors.suggest import fragment
 from backstay.text.plural import counted
 
 COLUMNS = 100
@@ -22,10 +24,10 @@ LISTED_STEPS = 20
 _INDENT = " " * len("CAUSE: ")
 
 
-def as_text(facts: Facts, diagnosis: Diagnosis, outcome: Outcome | None, *, verbose: bool) -> str:
+def as_text(facts: Facts, diagnosis: Diagnosis, outcome: Outcome | None, *, verbose: bool, prevention: str = "") -> str:
     """The answer in at most 15 lines. The last line is the bare command, which is never broken."""
     command = diagnosis.next_command.with_note("")
-    task = "; ".join(filter(None, (diagnosis.decision, diagnosis.next_command.note)))
+    task = "; ".join(filter(None, (diagnosis.decision, diagnosis.next_command.note, prevention)))
     answer = [
         *labelled("DONE", f"{outcome.state}: {outcome.proof}" if outcome is not None else "", 2),
         *labelled("OK" if diagnosis.cause == NONE else "CAUSE", diagnosis.summary, 4 if outcome is None else 3),
@@ -54,6 +56,21 @@ def plan_text(repair: Repair, diagnosis: Diagnosis, *, is_undo: bool) -> str:
     return "\n".join(printable(from_here(line)) for line in (*lines, *diff))
 
 
+def report_no_repair(call: Call, wanted: str, found: str, *, has_repair: bool) -> None:
+    """Say why --fix changes nothing. `wanted` is the value of --cause, and `found` the cause that doctor has found."""
+    if wanted and wanted != found:
+        call.reporting.warn(
+            f"nothing was changed, because doctor found the cause `{found}`, but --cause names `{wanted}`"
+        )
+    elif has_repair:
+        allow = fragment("--cause {}", found)
+        call.reporting.warn(
+            f"nothing was changed, because --yes alone does not allow this repair; to allow it, also add {allow}"
+        )
+    else:
+        call.reporting.note("--fix has nothing to repair here")
+
+
 def as_data(
     facts: Facts, checks: Sequence[Check], diagnosis: Diagnosis, planned: Repair | None, outcome: Outcome | None
 ) -> dict[str, Plain]:
@@ -73,6 +90,7 @@ def as_data(
         "checks": [check.name for check in checks],
         "findings": findings_plain(diagnosis.findings),
         "plan": _steps(planned) if planned is not None else [],
+        "prevention": (planned.prevention if planned is not None else "") or None,
         "outcome": {name: str(value) for name, value in outcome._asdict().items()} if outcome is not None else None,
     }
 

@@ -9,8 +9,8 @@ from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple, TypeAlias
 
-from backstay.doctor.facts import Facts, LiveFacts, StoredFacts
-from backstay.doctor.probes import backups, disks, log_files, machine, members, store
+from backstay.doctor.facts import Facts, History, LiveFacts, StoredFacts
+from backstay.doctor.probes import backups, disks, log_files, machine, members, peer_ports, store
 from backstay.doctor.probes.deadline import Probe, Probes
 from backstay.errors.findings import Finding
 from backstay.errors.suggest import OWN, READ_ONLY, suggest
@@ -108,6 +108,7 @@ def _of_files(facts: Facts, search: Search, host: Host, progress: Progress) -> F
         private_paths=tuple(disks.private_paths(None, search.data_dir)),
         stored=stored,
         large_keys=backups.large_keys(stored, ()),
+        history=store.history(search.data_dir, log_dir, whole=True) if search.upgrade_to else History(),
         sync_seconds=disks.sync_seconds(search.data_dir) if search.probe else (),
     )
 
@@ -136,6 +137,7 @@ def _of_host(
 
     progress.begin("looking at the host and the data", None)
     running["hashes"] = probes.start("the members' hashes", lambda: members.hashes(facts, clock), _HASHES)
+    handshakes = probes.start("the other members' certificates", lambda: peer_ports.wrong_certificates(facts))
     files = probes.start("etcd's files", lambda: disks.with_disks(machine.with_files(facts, host, clock), host))
     running |= _of_services(facts, probes, host) | _of_own_member(facts, search, probes, host, progress)
     if isinstance(with_files := files.result_or_error(), Unknown):
@@ -152,6 +154,7 @@ def _of_host(
     if whole.is_data_unmounted:
         running["is_empty"] = probes.start("the keys in etcd", lambda: backups.is_etcd_empty(whole))
     last = replace(_completed(whole, running), peers=known(peers.result_or_error()))
+    last = replace(last, certificates=machine.needed_names(last), wrong_certificates=tuple(known(handshakes.result())))
     # Read the processes again at the end: an etcd that starts and fails in a loop has changed them in the meantime.
     return probes.start("the processes", lambda: machine.with_processes(last, host)).result_or_error()
 

@@ -123,7 +123,7 @@ def with_files(facts: Facts, host: Host, clock: Clock) -> Facts:
         clock=host.clock(),
         missing_programs=frozenset(name for name in PROGRAMS if not any((d / name).exists() for d in directories)),
         open_recovery=recovery,
-        open_repair=repair_journal.open_title(host, clock),
+        open_repair=repair_journal.open_title(host, clock, facts.selected_dir),
         masked_unit=masked_unit(host),
         moved_manifest=_moved_manifest(host, facts.discovery) if facts.discovery and not facts.serves else None,
         api_server=_with_readiness(facts),
@@ -139,6 +139,22 @@ def with_files(facts: Facts, host: Host, clock: Clock) -> Facts:
         changed=_last_change(etcd, etcd.data_dir),
         program_problem="" if facts.serves else _why_not_started(host, etcd),
         has_no_container=not facts.serves and log_files.lacks_container(host, etcd),
+    )
+
+
+def needed_names(facts: Facts) -> tuple[CertificateFile, ...]:
+    """The certificates, of which the peer certificate has its `wanted_names` only if they matter.
+
+    They do if other members are known, unless these serve together with this one; and after a change of this host's address.
+    """
+    peer = facts.installation.paths.get("peer-cert-file") if facts.installation is not None else None
+    is_connected = facts.serves and facts.live is not None and len(facts.live.members) > 1
+    has_moved = any(found.missing_names for found in facts.certificates if found.path != peer)
+    if has_moved or (facts.peers and not is_connected):
+        return facts.certificates
+    return tuple(
+        replace(found, wanted_names=frozenset()) if found.what == "peer certificate" else found
+        for found in facts.certificates
     )
 
 
@@ -304,7 +320,9 @@ def _certificates(facts: Facts) -> tuple[CertificateFile, ...]:
     """The certificates of etcd and its clients, and that of the API server. A file with several uses counts once."""
     first: dict[Path, CertificatePaths] = {}
     for paths in _certificate_paths(facts):
-        first.setdefault(paths.certificate, paths)
+        earlier = first.setdefault(paths.certificate, paths)
+        if not facts.serves:
+            first[paths.certificate] = replace(earlier, wanted_names=earlier.wanted_names | paths.wanted_names)
     return tuple(map(read, first.values()))
 
 
@@ -312,7 +330,7 @@ def _certificate_paths(facts: Facts) -> Iterator[CertificatePaths]:
     etcd, settings = facts.installation, facts.api_server.settings if facts.api_server is not None else None
     of_server = settings.paths if isinstance(settings, Installation) else {}
     if etcd is not None:
-        peer_urls = urls_of(etcd.flags, ADVERTISED) if etcd.member_count > 1 and not facts.serves else []
+        peer_urls = [url for url in urls_of(etcd.flags, ADVERTISED) if url.startswith("https:")]
         yield from paths_from_flags(
             etcd.paths, frozenset(map(host_of, etcd.client_urls)), frozenset(map(host_of, peer_urls))
         )

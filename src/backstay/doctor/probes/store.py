@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+import re
 import tempfile
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
@@ -16,7 +17,7 @@ from pathlib import Path
 from backstay import errors
 from backstay.doctor.facts import Facts, History, OtherStore, Part, RestoreSource, StoredFacts
 from backstay.errors import BackstayError, FormatError
-from backstay.errors.findings import Finding
+from backstay.errors.findings import Finding, Severity
 from backstay.formats import raft_snapshot, schema
 from backstay.formats.data_directory import (
     DIRECTORY_MODE_WRONG,
@@ -53,8 +54,10 @@ LOOKS = 3
 MOST_STORES = 20
 
 _DATABASE = "member/snap/db"
-_OLD_PATHS = (b"/0/members/", b"/0/version", b"/1/")
-"""Paths in requests that have the format of etcd 3.5. Only log entries that contain such a path are decoded."""
+_OLD_FIELDS = (b"\x08", b"\x12")
+"""The first byte of a request in the format of the v2 API. Only such entries are decoded."""
+_OF_CLUSTER = re.compile(r"/0/(version|members/[0-9a-f]+/attributes)")
+"""The only paths to which etcd 3.6 still applies a v2 request."""
 _USUAL_PARENTS = ("/var/lib", "/data", "/srv", "/mnt")
 _OF_RECOVERIES = (".before-recover-", ".recovered-", ".recover-")
 """`recover` keeps old and incomplete data in directories whose names contain one of these parts. etcd must not use them."""
@@ -107,14 +110,22 @@ def of_directory(data_dir: Path, log_dir: Path | None = None) -> StoredFacts:
 def history(data_dir: Path, log_dir: Path | None, *, whole: bool) -> History:
     """The content that other releases refuse. Without `whole`, only the raft snapshots are read, which never change."""
     snap = data_dir / "member" / "snap"
+    found = _in_raft_snapshot(snap)
     if not whole:
-        return History(v2_keys=_v2_keys(snap))
-    contents = Contents()
-    with contextlib.suppress(BackstayError, OSError), open_file(data_dir / _DATABASE) as store:
-        contents = contents_of(store)
+        return found
+    try:
+        found = _with_old_entries(found, snap, log_dir or data_dir / "member" / "wal")
+    except (BackstayError, OSError) as problem:
+        found = found._replace(unread=f"the write-ahead log cannot be read: {problem}")
+    try:
+        with open_file(data_dir / _DATABASE) as store:
+            contents = contents_of(store)
+    except (BackstayError, OSError) as problem:
+        return found._replace(unread=f"the database cannot be read: {problem}")
     learners = tuple(member.name or hex_id(member.id) for member in contents.members if member.is_learner)
-    old_entry = _old_entry(snap, log_dir or data_dir / "member" / "wal")
-    return History(contents.storage_version, contents.cluster_version, _v2_keys(snap), old_entry, learners)
+    return found._replace(
+        storage_version=contents.storage_version, cluster_version=contents.cluster_version, learners=learners
+    )
 
 
 def other_stores(facts: Facts, host: Host) -> tuple[OtherStore, ...]:
@@ -287,32 +298,29 @@ def _content(path: Path) -> bytes:
         raise source_error(problem, path) from problem
 
 
-def _v2_keys(snap: Path) -> tuple[str, ...]:
-    """The keys of the v2 API in the newest readable raft snapshot."""
+def _in_raft_snapshot(snap: Path) -> History:
+    """The keys of the v2 API in the newest raft snapshot that is not damaged, which is the one that etcd takes."""
     for path in sorted(snap.glob("*.snap"), reverse=True):
         try:
-            return raft_snapshot.custom_content(raft_snapshot.decode_file(path.read_bytes()).data)
+            return History(v2_keys=raft_snapshot.custom_content(raft_snapshot.decode_file(path.read_bytes()).data))
+        except PermissionError as problem:
+            return History(unread=str(problem))
         except (OSError, FormatError):
             continue
-    return ()
+    return History()
 
 
-def _old_entry(snap: Path, log_dir: Path) -> int:
-    """The index of the newest log entry that etcd 3.7 cannot read; 0 if there is none after the newest raft snapshot."""
+def _with_old_entries(found: History, snap: Path, log_dir: Path) -> History:
+    """Add the v2 requests that etcd replays at its start: those after the newest raft snapshot. Raises the errors of the log."""
     names = (raft_snapshot.parse_name(path.name) for path in snap.glob("*.snap"))
     taken = max((name.index for name in names if name is not None), default=0)
-    try:
-        log = read_segments(log_dir, taken, newest=copied)
-    except (BackstayError, OSError):
-        return 0
+    log = read_segments(log_dir, taken, newest=copied)
+    if damage := [finding for finding in log.findings if finding.severity is Severity.ERROR]:
+        found = found._replace(unread=f"the write-ahead log is damaged: {damage[0].evidence}")
     taken = max((snapshot.index for snapshot in log.usable_snapshots), default=taken)
-    for entry in reversed(log.entries):
-        if entry.index <= taken:
-            break
-        if entry.kind is EntryType.NORMAL and any(path in entry.data for path in _OLD_PATHS):
-            try:
-                if isinstance(decode_request(entry.data).body, V2Request):
-                    return entry.index
-            except FormatError:
-                continue
-    return 0
+    for entry in log.entries:
+        is_old = entry.index > taken and entry.kind is EntryType.NORMAL and entry.data[:1] in _OLD_FIELDS
+        if is_old and isinstance(request := decode_request(entry.data).body, V2Request):
+            is_allowed = request.method == "PUT" and _OF_CLUSTER.fullmatch(request.path)
+            found = found._replace(old_entry=entry.index, v2_entry=found.v2_entry if is_allowed else entry.index)
+    return found

@@ -10,6 +10,7 @@ from datetime import datetime
 
 from backstay.doctor.diagnosis import NONE, Diagnosis
 from backstay.doctor.facts import Facts
+from backstay.doctor.subjects.tls import PEER_CERTIFICATE_WRONG
 from backstay.errors.unknown import Unknown
 from backstay.host import UnitState
 from backstay.host.logs import Log, is_error
@@ -39,6 +40,13 @@ def is_in_vain(facts: Facts, diagnosis: Diagnosis, since: datetime, *, has_serve
         return bool(facts.etcd_processes) and not all(peer.listens for peer in facts.peers)
     is_old_news = diagnosis.proof is not None and diagnosis.proof.subject == log.place and not new_lines
     return diagnosis.cause not in _OF_A_START and not is_old_news
+
+
+def waits_for_other_host(facts: Facts, diagnosis: Diagnosis) -> bool:
+    """Whether etcd runs, and only the certificates of other hosts keep it from serving. No undo helps against that."""
+    is_cause = diagnosis.proof is not None and diagnosis.proof.code == PEER_CERTIFICATE_WRONG.code
+    is_waiting = bool(facts.etcd_processes) and not facts.serves
+    return is_cause and is_waiting and 2 * len(facts.wrong_certificates) > len(facts.peers)
 
 
 def _may_be_started(facts: Facts) -> bool:

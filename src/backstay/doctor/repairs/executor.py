@@ -19,21 +19,23 @@ import tempfile
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from enum import StrEnum
+from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
 from backstay import errors
-from backstay.doctor.diagnosis import Diagnosis
+from backstay.doctor.diagnosis import Diagnosis, repair_for
 from backstay.doctor.facts import Facts, StoredFacts
 from backstay.doctor.probes import members
 from backstay.doctor.repairs import journal as journals
-from backstay.doctor.repairs.etcd_start import is_in_vain, is_up
+from backstay.doctor.repairs.etcd_start import is_in_vain, is_up, waits_for_other_host
 from backstay.doctor.repairs.journal import KnownKeys, RepairJournal
 from backstay.doctor.repairs.steps import Machine, RenewKubeletCertificate, Repair, Restart, Step
 from backstay.errors import BackstayError
 from backstay.errors.suggest import advice
 from backstay.etcd.client import Client
 from backstay.host.api_server_readiness import Refusals
+from backstay.host.logs import Log
 from backstay.recover.lock import exclusive
 from backstay.recover.states import IN_ROLLBACK, Event
 from backstay.runtime.wait import poll
@@ -82,14 +84,32 @@ class Outcome(NamedTuple):
     journal: Path
 
 
+class Plan(NamedTuple):
+    """A repair, and the method of the executor that makes, finishes or undoes it."""
+
+    repair: Repair
+    carry_out: Callable[[Executor], Outcome]
+
+
 @dataclass(frozen=True, slots=True)
 class Executor:
-    """Repairs one host. `examine` runs doctor again. With `has_driver`, a command for all hosts has locked this host."""
+    """Repairs one host. `examine` runs doctor again. With `has_driver`, a command for all hosts has locked this host.
+
+    On a host with several etcds, only the repairs of the one with `data_dir` are finished or undone.
+    """
 
     machine: Machine
     examine: Callable[[], tuple[Facts, Diagnosis]]
     progress: Progress
     has_driver: bool = False
+    data_dir: Path | None = None
+
+    def plan(self, facts: Facts, diagnosis: Diagnosis, *, cause: str, is_unattended: bool) -> Plan | None:
+        """What `--fix` does. An interrupted repair was confirmed before, and must end first."""
+        if facts.open_repair:
+            return Plan(self.last().repair, Executor.resume)
+        repair = repair_for(diagnosis, facts, cause=cause, is_unattended=is_unattended)
+        return Plan(repair, partial(Executor.fix, repair=repair, facts=facts)) if repair is not None else None
 
     def fix(self, repair: Repair, facts: Facts) -> Outcome:
         """Carry out a repair. Raises `REPAIR_REFUSED`, `START_PREVENTED` and the errors of the snapshot, before any change."""
@@ -100,7 +120,13 @@ class Executor:
             self._require_restartable(repair.steps)
             keys = self._keys_before(repair, facts) if repair.affects_etcd else None
             journal = journals.create(
-                directory, repair, served=facts.serves, keys=keys, disk=self.machine.disk, clock=self.machine.clock
+                directory,
+                repair,
+                served=facts.serves,
+                keys=keys,
+                data_dir=self.data_dir and (repair.keys_from or self.data_dir),
+                disk=self.machine.disk,
+                clock=self.machine.clock,
             )
             return self._run(journal)
 
@@ -141,7 +167,9 @@ class Executor:
 
     def last(self) -> RepairJournal:
         """The newest repair that was not undone. Raises `REPAIR_REFUSED` if there is none."""
-        if (journal := journals.newest(self.machine.host, self.machine.disk, self.machine.clock)) is None:
+        if (
+            journal := journals.newest(self.machine.host, self.machine.disk, self.machine.clock, self.data_dir)
+        ) is None:
             raise errors.REPAIR_REFUSED.error(
                 "this host has no repair to undo",
                 where=str(self.machine.host.path(journals.DIRECTORY)),
@@ -173,7 +201,7 @@ class Executor:
                 step.require_restartable(self.machine)
 
     def _run(self, journal: RepairJournal) -> Outcome:
-        repair = journal.repair
+        repair, began = journal.repair, self.machine.clock.now()
         self._save_snapshot(journal)
         for number, step in enumerate(repair.steps, start=1):
             if not journal.has_step("done", number):
@@ -189,9 +217,13 @@ class Executor:
         proof = "all steps are done"
         revision = None
         if repair.affects_etcd:
-            facts = self._wait_for_etcd(journal)
+            facts, diagnosis = self._wait_for_etcd(journal)
             revision = facts.revision
             verdict, proof = self._judge(journal, facts)
+            if waits_for_other_host(facts, diagnosis):
+                verdict, proof = Verdict.APPLIED, "etcd runs, and waits until the other hosts have valid certificates"
+            elif not facts.serves and isinstance(facts.log, Log) and (error := facts.log.error_since(began)):
+                proof += f"; etcd's last error: {error}"
         _log.info("the repair `%s`: %s", repair.title, proof)
         if verdict is Verdict.UNDONE:
             return self._undo(journal, proof)
@@ -243,7 +275,7 @@ class Executor:
                     journal.add("undone", step=str(number))
         journal.advance(Event.END_ROLLBACK)
 
-        if journal.served and journal.repair.affects_etcd and not self._wait_for_etcd(journal).serves:
+        if journal.served and journal.repair.affects_etcd and not self._wait_for_etcd(journal)[0].serves:
             remaining.insert(0, "etcd does not serve after the undo")
         if remaining:
             return Outcome(state=Verdict.NOT_UNDONE, proof="; ".join([*remaining, why]), journal=journal.path)
@@ -275,7 +307,7 @@ class Executor:
         proof = f"etcd serves, and has the same {counted(after.keys, 'key')} at revision {after.revision} as before"
         return Verdict.REPAIRED, proof
 
-    def _wait_for_etcd(self, journal: RepairJournal) -> Facts:
+    def _wait_for_etcd(self, journal: RepairJournal) -> tuple[Facts, Diagnosis]:
         """The facts as soon as etcd is up, or will not come up. A full examination slows the start, so they become rarer."""
         clock = self.machine.clock
         since = clock.now()
@@ -297,12 +329,12 @@ class Executor:
             else:
                 failures_in_a_row = 0
                 pause = FIRST_PAUSE_SECONDS if refusals.may_end else min(2 * pause, LONGEST_PAUSE_SECONDS)
-            if (is_up(facts, diagnosis) and not refusals.may_end) or failures_in_a_row == 2:
-                return facts
+            has_ended = failures_in_a_row == 2 or waits_for_other_host(facts, diagnosis)
+            if (is_up(facts, diagnosis) and not refusals.may_end) or has_ended:
+                return facts, diagnosis
             options = None if facts.serves else facts.options
             examine_at = clock.monotonic() + pause
-        facts, _diagnosis = self.examine()
-        return facts
+        return self.examine()
 
     def _keys_before(self, repair: Repair, facts: Facts) -> KnownKeys | None:
         """The keys of the best copy. A database may lack the newest entries of its log, which etcd applies at its start."""

@@ -47,6 +47,8 @@ class RepairJournal(Journal):
         self.known_keys = from_json(KnownKeys, plan["known_keys"]) if plan["known_keys"] else None
         self.switches_data: bool | None = plan.get("switches_data")
         """Whether the repair gives etcd other data. Version 0.3.0 did not record this."""
+        self.data_dir: str | None = plan.get("data_dir")
+        """The etcd that was repaired, if the host has several."""
 
     @property
     def is_open(self) -> bool:
@@ -67,7 +69,14 @@ class RepairJournal(Journal):
 
 
 def create(
-    directory: Path, repair: Repair, *, served: bool, keys: KnownKeys | None, disk: Disk, clock: Clock
+    directory: Path,
+    repair: Repair,
+    *,
+    served: bool,
+    keys: KnownKeys | None,
+    disk: Disk,
+    clock: Clock,
+    data_dir: Path | None = None,
 ) -> RepairJournal:
     """Begin the journal of a repair in a new folder of `directory`."""
     number = max((int(path.parent.name.partition("-")[0]) for path in journal_lines.paths(directory)), default=0) + 1
@@ -79,22 +88,23 @@ def create(
         "served": served,
         "known_keys": to_json(keys),
         "switches_data": repair.keys_from is not None or repair.moves_data,
+        **({"data_dir": str(data_dir)} if data_dir else {}),
     }
     return RepairJournal.create(directory / f"{number:04}-{clock.now():%Y%m%dT%H%M%SZ}", disk, clock, plan=plan)
 
 
-def newest(host: Host, disk: Disk, clock: Clock) -> RepairJournal | None:
-    """The newest repair that was not undone. Raises `FORMAT_INVALID` and `OSError`."""
+def newest(host: Host, disk: Disk, clock: Clock, data_dir: Path | None = None) -> RepairJournal | None:
+    """The newest repair that was not undone, and is not of another etcd than `data_dir`. Raises `FORMAT_INVALID`, `OSError`."""
     for path in journal_lines.paths(host.path(DIRECTORY), newest_first=True):
         journal = RepairJournal.open(path, disk, clock)
-        if journal.state is not State.ROLLED_BACK:
+        if journal.state is not State.ROLLED_BACK and (data_dir is None or journal.data_dir in (None, str(data_dir))):
             return journal
     return None
 
 
-def open_title(host: Host, clock: Clock) -> str:
+def open_title(host: Host, clock: Clock, data_dir: Path | None = None) -> str:
     """The title of an interrupted repair; "" if there is none, or if the journals cannot be read."""
     with contextlib.suppress(BackstayError, OSError):
-        if (journal := newest(host, LocalDisk(), clock)) is not None and journal.is_open:
+        if (journal := newest(host, LocalDisk(), clock, data_dir)) is not None and journal.is_open:
             return journal.repair.title
     return ""

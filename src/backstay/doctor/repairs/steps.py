@@ -110,7 +110,7 @@ class Repair:
 
     `keys_from` is the data directory whose keys etcd must serve afterwards, if that is not etcd's present one. `moves_data` says
     that a step moves a file of etcd's data. `is_requested` says that the repair only completes the administrator's own change,
-    and hides no key: the printed command then does not ask again.
+    and hides no key: the printed command then does not ask again. `prevention` says what keeps the cause from returning.
     """
 
     title: str
@@ -119,11 +119,17 @@ class Repair:
     keys_from: Path | None = None
     moves_data: bool = False
     is_requested: bool = False
+    prevention: str = ""
 
     @property
     def diff(self) -> str:
         """The changes of text files as a unified diff."""
         return "\n".join(line for step in self.steps for line in step.diff())
+
+    @property
+    def is_for_cluster(self) -> bool:
+        """Whether one host makes it for all."""
+        return all(isinstance(step, Compact | Defragment | RemoveLearner) for step in self.steps)
 
     @property
     def affects_etcd(self) -> bool:

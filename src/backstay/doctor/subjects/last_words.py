@@ -147,7 +147,7 @@ def _newest_reason(log: Log, facts: Facts) -> Finding | None:
                 effect if effect and signature.proves is members.NOBODY_TO_JOIN else signature.finding(log.place, line)
             )
         elif effect is None or signature.is_about_network:
-            return signature.finding(log.place, line)
+            return tls.charged_to_its_host(signature.finding(log.place, line), line, facts)
     return effect
 
 

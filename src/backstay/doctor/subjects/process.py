@@ -13,8 +13,9 @@ from backstay.doctor.facts import Facts
 from backstay.doctor.repairs.steps import Repair, Resume, SetAccess
 from backstay.doctor.rule import Advice, Decision, Rule, check, manual, rule
 from backstay.doctor.subjects import data
+from backstay.doctor.subjects.tls import PEER_CERTIFICATE_WRONG
 from backstay.errors.findings import Finding, FindingKind, Severity, declare
-from backstay.errors.suggest import OWN, READ_ONLY, Command, advice, suggest
+from backstay.errors.suggest import NO_COMMAND, OWN, READ_ONLY, Command, advice, suggest
 from backstay.errors.unknown import Unknown
 from backstay.host.discovery import InstallationKind
 from backstay.host.discovery.urls import port_of
@@ -162,7 +163,12 @@ def processes(facts: Facts) -> Iterator[Finding]:
     healths = facts.live.healths if facts.live is not None else ()
     refusals = [(health, health.problem) for health in healths if isinstance(health.problem, REFUSALS)]
     for health, problem in refusals:
-        yield CREDENTIALS_REFUSED.at(f"member {health.endpoint}", problem.why or problem.what)
+        if (
+            isinstance(problem, errors.EndpointTls) and facts.own_answer is not None
+        ):  # one member accepts our certificates
+            yield PEER_CERTIFICATE_WRONG.at(health.endpoint.host, f"{health.endpoint}: {problem.why or problem.what}")
+        else:
+            yield CREDENTIALS_REFUSED.at(f"member {health.endpoint}", problem.why or problem.what)
     etcd, own = facts.installation, facts.etcd_processes
     if etcd is None or etcd.data_dir is None or etcd.kind is InstallationKind.STATEFULSET:
         return
@@ -315,8 +321,13 @@ command_failed = manual(
 def credentials_refused(facts: Facts, proof: Finding) -> Advice:
     """Ask for the password, or for other certificates. The files of etcd can be read without either."""
     healths = facts.live.healths if facts.live is not None else ()
-    if not any(isinstance(health.problem, REFUSED_AND_ALIVE) for health in healths):
+    if any(isinstance(health.problem, errors.CredentialsUnreadable) for health in healths) or facts.unreadable:
         return Decision(proof.remedy, service.DOCTOR)
+    if not any(isinstance(health.problem, REFUSED_AND_ALIVE) for health in healths):
+        look = service.etcd_log(facts) if facts.data_dir is not None else NO_COMMAND
+        return Decision(
+            "give certificates that etcd accepts, with --cacert, --cert and --key; its log says why it refuses", look
+        )
     task = advice(
         "give the password of an etcd user. If nobody knows one, stop etcd, start a new cluster, and copy all keys into it: "
         '`backstay restore-keys OLD-DATA-DIR --prefix ""` needs no password'

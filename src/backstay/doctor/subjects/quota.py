@@ -64,7 +64,7 @@ COMPACTION_STALLED = declare(
     "compaction-stalled",
     Severity.WARNING,
     "Nobody has compacted etcd for a long time, so the database grows with every write. Normally, the API server "
-    "compacts etcd every five minutes.",
+    "compacts etcd every five minutes. Without Kubernetes, etcd needs --auto-compaction-retention.",
     "check that an API server runs and reaches this etcd; to compact now, run `sudo backstay defragment --compact`",
 )
 ALARM_NOSPACE = declare(
@@ -106,7 +106,9 @@ def quota(facts: Facts) -> Iterator[Finding]:
     if not isinstance(facts.hashes, Unknown) and facts.hashes:
         lag = (facts.revision or 0) - max(0, *(hashed.compact_revision for hashed in facts.hashes.values()))
         if lag > STALLED_REVISIONS:
-            yield COMPACTION_STALLED.at("the cluster", f"{lag} revisions since the last compaction")
+            remedy = _who_should_compact(facts)
+            remedy = remedy and advice("{}; to compact now, run `sudo backstay defragment --compact`", remedy)
+            yield COMPACTION_STALLED.at("the cluster", f"{lag} revisions since the last compaction", remedy=remedy)
 
 
 @check("alarms", "raised alarms")
@@ -139,7 +141,12 @@ def free_space(facts: Facts) -> Repair | None:
     if live is None or not live.serves or len(live.statuses) < len(live.healths):
         return None
     steps = (Compact(min(status.header.revision for _, status in live.statuses)), Defragment(len(live.healths)))
-    return Repair("free the space of old revisions; every key keeps its value", steps, is_safe=True)
+    return Repair(
+        "free the space of old revisions; every key keeps its value",
+        steps,
+        is_safe=True,
+        prevention=_who_should_compact(facts),
+    )
 
 
 @rule(
@@ -157,6 +164,22 @@ def exceeded(facts: Facts, proof: Finding) -> Advice:
         return Decision(task, suggest(OWN, "sudo backstay keys live --sizes"))
     task = advice("start all members first; then `sudo backstay doctor --fix` frees space and disarms the alarm")
     return free_space(facts) or Decision(task, suggest(OWN, "sudo backstay ctl endpoint status --cluster -w table"))
+
+
+def _who_should_compact(facts: Facts) -> str:
+    """The setting that keeps the database from filling up again; "" if the API server of this host compacts etcd."""
+    if (
+        facts.is_pod
+        or facts.api_server is not None
+        or (facts.discovery is not None and (facts.server or facts.discovery.k0s))
+    ):
+        return ""
+    if (kept := facts.flags.get("auto-compaction-retention", "0")) != "0":
+        return f"lower --auto-compaction-retention (now {kept}) or raise --quota-backend-bytes on each member"
+    return (
+        "unless Kubernetes uses this etcd, nothing compacts it, and its database grows with every write: set "
+        "--auto-compaction-retention=1h on each member"
+    )
 
 
 def _sizes(facts: Facts) -> Iterator[tuple[str, int, int, int | None]]:

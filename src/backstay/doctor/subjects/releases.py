@@ -73,6 +73,14 @@ V2_CONTENT_AHEAD = declare(
     "before the upgrade to etcd 3.6, delete the v2 keys. To do so, run etcd with --enable-v2, and use etcdctl 3.5 with "
     'ETCDCTL_API=2. Then wait until each member has written its next raft snapshot (its log then says "saved snapshot")',
 )
+V2_REQUESTS = declare(
+    "v2-requests",
+    Severity.ERROR,
+    "etcd 3.6 does not start, because the write-ahead log has requests of the old v2 API (`detected disallowed v2 WAL`). It does "
+    "not matter whether their keys still exist.",
+    "go back to etcd 3.5, without --enable-v2, until every member has written a raft snapshot (its log then says "
+    '"saved snapshot"; a low --snapshot-count brings that about sooner). Then upgrade again',
+)
 DATA_NEWER = declare(
     "data-newer",
     Severity.ERROR,
@@ -147,6 +155,8 @@ _FIND_RELEASE = "find out which release of etcd runs, and upgrade only to the ne
 _CHANGE_FLAG = "when you upgrade, delete this flag from etcd's manifest or unit, or use its new name"
 _WHILE_ETCD_RUNS = {
     V2_CONTENT.code: V2_CONTENT_AHEAD.remedy,
+    V2_REQUESTS.code: "before the upgrade, run etcd 3.5 without --enable-v2 until every member has written a raft snapshot (its "
+    'log then says "saved snapshot"; a low --snapshot-count brings that about sooner)',
     DATA_NEWER.code: "choose the release that has written the data, or a later one; to go back by one minor version, first "
     "run `backstay ctl downgrade enable VERSION`",
     LOG_TOO_OLD.code: "before the upgrade, run etcd 3.6 until each member has written a raft snapshot (its log then says "
@@ -195,30 +205,46 @@ def data_releases(facts: Facts) -> Iterator[Finding]:
 
 @check("upgrade", "what the next release refuses (only with --before-upgrade)")
 def upgrade(facts: Facts) -> Iterator[Finding]:
-    """Report nothing unless the user has named a release."""
-    etcd, present = facts.installation, minor_of(facts.release)
-    if (wanted := minor_of(facts.upgrade_to)) is None or etcd is None:
+    """Report nothing unless the user has named a release. Whatever could not be checked is a warning."""
+    etcd, present, history = facts.installation, minor_of(facts.release), facts.history
+    if (wanted := minor_of(facts.upgrade_to)) is None:
         return
-    if present is None:
+    if facts.data_dir is None or facts.unreadable:
+        yield _not_checked("etcd's data and its write-ahead log", "doctor cannot read them here")
+    elif why := history.why if isinstance(history, Unknown) else history.unread:
+        yield _not_checked(f"the data in {facts.data_dir}", why)
+    if etcd is None or etcd.data_dir is None:
+        yield _not_checked(
+            "the flags and the present release of etcd", "doctor has not examined an installation of etcd"
+        )
+    elif present is None:
         why = "neither the name of etcd's image nor its program shows the release"
-        yield CHECK_NOT_RUN.at("the present release of etcd", why, remedy=_FIND_RELEASE)
+        yield _not_checked("the present release of etcd", why, _FIND_RELEASE)
     elif wanted[0] == present[0] and wanted[1] > present[1] + 1:
         yield MINOR_SKIPPED.at(
             "the upgrade",
             f"etcd {facts.release} runs here, and {facts.upgrade_to} is not the next minor version after it",
         )
-    for name, why in missing_in(facts.upgrade_to, etcd.typed):
-        yield FLAG_UNKNOWN.at(
-            str(etcd.found_in), f"etcd {facts.upgrade_to} has no --{name}: {why}", remedy=_CHANGE_FLAG
-        )
-    for found in () if isinstance(facts.history, Unknown) else _refused_by(wanted, facts.history, str(facts.data_dir)):
+    if etcd is not None:
+        for name, why in missing_in(facts.upgrade_to, etcd.typed):
+            yield FLAG_UNKNOWN.at(
+                str(etcd.found_in), f"etcd {facts.upgrade_to} has no --{name}: {why}", remedy=_CHANGE_FLAG
+            )
+    for found in () if isinstance(history, Unknown) else _refused_by(wanted, history, str(facts.data_dir)):
         yield replace(found, remedy=_WHILE_ETCD_RUNS[found.code])
+
+
+def _not_checked(subject: str, why: str, remedy: str = "") -> Finding:
+    remedy = remedy or "run this command with sudo on each host where etcd runs"
+    return replace(CHECK_NOT_RUN.at(subject, why, remedy=remedy), severity=Severity.WARNING)
 
 
 def _refused_by(minor: Minor, history: History, where: str) -> Iterator[Finding]:
     name = f"etcd {minor[0]}.{minor[1]}"
     if history.v2_keys and minor == (3, 6):  # etcd 3.7 does not read v2 keys, so it starts
         yield V2_CONTENT.at(where, f"the data has v2 keys below {', '.join(history.v2_keys)}, and {name} refuses them")
+    if history.v2_entry and minor == (3, 6):
+        yield V2_REQUESTS.at(where, f"log entry {history.v2_entry} is a request of the v2 API, and {name} refuses it")
     written = max(filter(None, map(minor_of, (history.storage_version, history.cluster_version))), default=minor)
     if written > minor:
         yield DATA_NEWER.at(where, f"etcd {written[0]}.{written[1]} has written the data, and {name} cannot read it")
@@ -232,9 +258,11 @@ def _refused_by(minor: Minor, history: History, where: str) -> Iterator[Finding]
         )
 
 
-@rule("wrong-release", V2_CONTENT, DATA_NEWER, LOG_TOO_OLD, LEARNERS_KEPT)
+@rule("wrong-release", V2_CONTENT, V2_REQUESTS, DATA_NEWER, LOG_TOO_OLD, LEARNERS_KEPT)
 def other_release(facts: Facts, proof: Finding) -> Advice:
     """A recovery rewrites the data of a single member for its release. In a cluster of several, the release must change."""
+    if proof.code == V2_REQUESTS.code:
+        return service.by_hand(facts, proof)
     if not facts.peers:
         return recovery.restore_alone(facts)
     wanted = "etcd 3.5.24 or later" if proof.code == LEARNERS_KEPT.code else "the release that ran here before"

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
+from dataclasses import replace
 from datetime import datetime, timedelta
 
 from backstay.cluster.certificates.inspect import CertificateFile, CertificatePaths
@@ -97,6 +99,13 @@ CERTIFICATE_REFUSED = declare(
     "other member has the reason.",
     "run `sudo backstay doctor` on the host of the other member, or read the log of its etcd",
 )
+PEER_CERTIFICATE_WRONG = declare(
+    "peer-certificate-wrong",
+    Severity.ERROR,
+    "This host cannot connect to another member, because of a certificate on that member's host. The certificates on this host "
+    "are valid.",
+    "run `sudo backstay doctor` on the host of the other member",
+)
 CERTIFICATE_NOT_LOADED = declare(
     "certificate-not-loaded",
     Severity.WARNING,
@@ -113,6 +122,7 @@ CLOCK_UNSYNCHRONIZED = declare(
 )
 
 _AUTHORITY = "certificate authority"
+_SOME_HOST = "another member"
 _OF_KUBEADM = (None, InstallationKind.STATIC_POD, InstallationKind.KUBEADM_FILES, InstallationKind.EXTERNAL)
 _RECOVERY_KUBECONFIG = (
     "/etc/kubernetes/static-pod-resources/kube-apiserver-certs/secrets/node-kubeconfigs/localhost-recovery.kubeconfig"
@@ -128,6 +138,8 @@ def certificates(facts: Facts) -> Iterator[Finding]:
             yield CERTIFICATE_USAGE.at(
                 f"{certificate.what} {certificate.path}", "its only extended key usage is serverAuth"
             )
+    for failed in facts.wrong_certificates if are_valid(facts) else ():
+        yield PEER_CERTIFICATE_WRONG.at(host_of(failed.url), f"its peer certificate at {failed.url}: {failed.why}")
     if (of_kubelet := facts.expired_kubelet_certificate) is not None:
         until = f"valid until {of_kubelet.certificate.not_valid_after_utc:%Y-%m-%d %H:%M} UTC"
         yield CERTIFICATE_EXPIRED.at(f"client certificate of the kubelet {of_kubelet.path}", until)
@@ -140,6 +152,24 @@ def clock(facts: Facts) -> Iterator[Finding]:
     """Check whether the kernel considers its clock synchronized."""
     if facts.clock is not None and facts.clock.is_synchronized is False:
         yield CLOCK_UNSYNCHRONIZED.at("this host", "the kernel reports that its clock is not synchronized")
+
+
+def are_valid(facts: Facts) -> bool:
+    """Whether all certificates of this host were read, and work. Then a TLS error in a log is about the other side."""
+    found = (finding for certificate in facts.certificates for finding in judge(certificate, facts.now))
+    harmless = (CERTIFICATE_EXPIRES_NOW.code, CERTIFICATE_EXPIRES_SOON.code)
+    is_unusable = any(_lacks_client_usage(certificate, facts) for certificate in facts.certificates)
+    return bool(facts.certificates) and not is_unusable and all(finding.code in harmless for finding in found)
+
+
+def charged_to_its_host(finding: Finding, line: str, facts: Facts) -> Finding:
+    """The `finding` of a line in etcd's log. etcd complains about the certificates that others show to it."""
+    is_of_peer = finding.code in (CERTIFICATE_NAMES.code, CERTIFICATE_USAGE.code)
+    if not is_of_peer or not facts.peers or not are_valid(facts):
+        return finding
+    words = set(re.findall(r"[\w.-]+", line))
+    host = next((peer.host for peer in facts.peers if peer.host in words), _SOME_HOST)
+    return PEER_CERTIFICATE_WRONG.at(host, finding.evidence)
 
 
 def judge(certificate: CertificateFile, now: datetime) -> Iterator[Finding]:
@@ -248,6 +278,14 @@ def wrong(facts: Facts, proof: Finding) -> Advice:
     return _signed_again(facts, proof, broken)
 
 
+@rule("member-unreachable", PEER_CERTIFICATE_WRONG, explains=(CERTIFICATE_REFUSED,))
+def of_peer(facts: Facts, proof: Finding) -> Advice:
+    """Nothing on this host has to change."""
+    known = [proof.subject] if proof.subject != _SOME_HOST else [peer.host for peer in facts.peers if peer.listens]
+    task = f"correct the certificate on {proof.subject}; doctor shows how on that host"
+    return Decision(task, service.doctor_on(next(iter(known), ""), facts))
+
+
 @rule("certificate-wrong", CERTIFICATE_REFUSED)
 def refused(facts: Facts, proof: Finding) -> Advice:
     """Only the other member's log has the reason."""
@@ -300,6 +338,15 @@ def _signed_again(facts: Facts, proof: Finding, broken: list[CertificateFile], *
         steps += [step for found in broken for step in sign_again(_paths_of(found, facts), etcd.name, facts.now)]
     if steps:
         return service.repair(facts, proof, "sign new certificates with the CA on this host", *steps)
+    authority = next((found.authority for found in broken if found.authority is not None), None)
+    if authority is not None and facts.server is None and facts.kind is not InstallationKind.OPENSHIFT:
+        task = advice(
+            "the private key of the CA is not beside {}. Sign new certificates on the host that has this key; or copy it to {}, "
+            "run `sudo backstay doctor --fix`, and delete the copy",
+            authority,
+            authority.with_suffix(".key"),
+        )
+        proof = replace(proof, remedy=task)
     directory = next((found.path.parent for found in (*broken, *facts.certificates)), None)
     return (
         Decision(proof.remedy, suggest(READ_ONLY, "sudo ls -l {}", directory))

@@ -3,14 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import partial
 
-from backstay.doctor.diagnosis import NONE, Diagnosis, diagnose, run_checks
-from backstay.doctor.facts import Facts
-from backstay.doctor.probes.gather import gather
-from backstay.doctor.repairs.executor import Executor, Verdict
-from backstay.doctor.repairs.steps import Machine
+from backstay.doctor.diagnosis import NONE
 from backstay.doctor.subjects import data, disk, installation, members, process, quorum, quota, releases, tls
 from backstay.errors.findings import Severity
 from backstay.errors.suggest import OWN, READ_ONLY, Command, fragment, suggest
@@ -29,9 +25,7 @@ from backstay.remote.diagnosis import (
 from backstay.remote.hosts import Hosts
 from backstay.remote.login import Login
 from backstay.remote.recovery.journal import read_progress, state_of_all
-from backstay.remote.session import Session
 from backstay.remote.statefulset.connection import Volumes
-from backstay.resolve.doctor_search import search_for
 
 CHECKS = (
     *(
@@ -63,16 +57,6 @@ _TASKS = {
 }
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class QuotaRepair:
-    """`state` and `proof` are set after the repair has run."""
-
-    title: str
-    steps: tuple[str, ...]
-    state: Verdict | None = None
-    proof: str = ""
-
-
 def diagnose_statefulset(volumes: Volumes, checks: Sequence[str], login: Login) -> ClusterDiagnosis:
     """One answer for all pods."""
     names = tuple(check.name for check in CHECKS if check.name in checks)
@@ -102,27 +86,6 @@ def diagnose_statefulset(volumes: Volumes, checks: Sequence[str], login: Login) 
         next_command=first.next_command,
         severity=first.severity,
     )
-
-
-def free_space(session: Session, login: Login, is_dry_run: bool) -> QuotaRepair | None:
-    """Runs in a Job: the repair of a full quota. None unless all members answer."""
-    host, environment = session.host, session.environment
-
-    def examine() -> tuple[Facts, Diagnosis]:
-        search = partial(search_for, login.settings(environment), None, None, (), host, environment)
-        facts = gather(search, host, session.clock, session.watch())
-        return facts, diagnose(run_checks(CHECKS, facts), facts)
-
-    facts, _ = examine()
-    if (repair := quota.free_space(facts)) is None:
-        return None
-    planned = QuotaRepair(title=repair.title, steps=tuple(map(str, repair.steps)))
-    if is_dry_run:
-        return planned
-    outcome = Executor(Machine(host, session.disk, session.clock, facts.options), examine, session.watch()).fix(
-        repair, facts
-    )
-    return replace(planned, state=outcome.state, proof=outcome.proof)
 
 
 def with_removal(row: HostDiagnosis, rows: Sequence[HostDiagnosis]) -> HostDiagnosis:

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import getpass
-import socket
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -19,7 +17,7 @@ from backstay.cli.commands.recover.prompts import ask_for_source, show_plan
 from backstay.cli.context import Call
 from backstay.cli.hangup import outliving_the_terminal
 from backstay.cli.options import statefulset
-from backstay.cli.options.hosts import caller_of, connected_hosts, refuse_other_options
+from backstay.cli.options.hosts import administrator_of, caller_of, connected_hosts, refuse_other_options
 from backstay.crypto.key_services import IDENTITY_WORD
 from backstay.deploy.environment import storage_variables
 from backstay.errors.suggest import fragment
@@ -100,7 +98,7 @@ def recover_hosts(call: Call, options: ClusterOptions, *, resume: bool, rollback
 @contextmanager
 def _connected(call: Call, options: ClusterOptions, progress: Progress) -> Iterator[tuple[Hosts, Request, Driver]]:
     request = _request_of(call, options)
-    administrator = f"{getpass.getuser()}@{socket.gethostname()} began it at {call.now():%H:%M:%S} UTC"
+    administrator = administrator_of(call)
     if options.statefulset is None:
         with connected_hosts(call, options.host_names, progress) as hosts:
             yield hosts, request, Driver(hosts, request, options.gone, administrator)

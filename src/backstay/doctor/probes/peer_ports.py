@@ -1,0 +1,25 @@
+"""Connects to the other members as etcd does. Only that shows whose certificate is wrong: a log has lines about both sides."""
+
+from __future__ import annotations
+
+from concurrent.futures import ThreadPoolExecutor
+
+from backstay.cluster.peer_handshake import FailedHandshake, Fault, try_peer
+from backstay.doctor.facts import Facts
+from backstay.host.discovery import HostFiles
+from backstay.recover.bootstrap.old_cluster import known_members, own_member, stored
+
+
+def wrong_certificates(facts: Facts) -> tuple[FailedHandshake, ...]:
+    """The members whose peer certificate this host's etcd would refuse. Nobody is asked while all members serve."""
+    etcd, healths = facts.installation, facts.live.healths if facts.live is not None else ()
+    if etcd is None or etcd.data_dir is None or "peer-trusted-ca-file" not in etcd.paths or facts.unreadable:
+        return ()
+    if facts.serves and not any(health.problem for health in healths):
+        return ()
+    members = known_members(etcd, stored(etcd.data_dir).members)
+    own = own_member(etcd, members)
+    others = [one.peer_urls for one in members if one.name != own.name and {*one.peer_urls}.isdisjoint(own.peer_urls)]
+    with ThreadPoolExecutor(thread_name_prefix="backstay-peer-ports") as pool:
+        failures = pool.map(lambda urls: try_peer(urls, etcd, HostFiles(facts.root)), others)
+        return tuple(failed for failed in failures if failed is not None and failed.fault is Fault.THEIR_CERTIFICATE)

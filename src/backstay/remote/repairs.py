@@ -1,0 +1,121 @@
+"""`doctor --fix` for several hosts or pods: one plan, of which each host carries out its part, one after the other.
+
+A repair may contain private keys, so only its description leaves the host. Before its turn, the host plans again.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from functools import partial
+from pathlib import Path
+
+from backstay.doctor.checks import ALL
+from backstay.doctor.diagnosis import Diagnosis, diagnose, run_checks
+from backstay.doctor.facts import Facts
+from backstay.doctor.probes.gather import gather
+from backstay.doctor.repairs.executor import Executor, Plan, Verdict
+from backstay.doctor.repairs.steps import Machine
+from backstay.remote.hosts import Hosts
+from backstay.remote.lock import lock_host
+from backstay.remote.login import Login
+from backstay.remote.session import Session
+from backstay.resolve.doctor_search import search_for
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RepairRequest:
+    """The options of `doctor --fix`. `is_unattended` is --yes."""
+
+    checks: tuple[str, ...]
+    login: Login
+    data_dir: Path | None = None
+    cause: str = ""
+    is_unattended: bool = False
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class HostRepair:
+    """The part of one host. `state` and `proof` are set after its turn; `state` stays None if nothing was done."""
+
+    host: str
+    cause: str
+    title: str
+    steps: tuple[str, ...]
+    diff: str = ""
+    prevention: str = ""
+    is_for_cluster: bool = False
+    state: Verdict | None = None
+    proof: str = ""
+
+
+def lock_hosts(hosts: Hosts, administrator: str) -> None:
+    """Keep recoveries and other repairs away until the connections end. Raises `RECOVERY_UNFINISHED`."""
+    for name in sorted(hosts.connected):
+        hosts[name].call(lock_host, administrator)
+
+
+def plan_repairs(hosts: Hosts, names: Sequence[str], request: RepairRequest) -> list[HostRepair]:
+    """The repairs of the hosts with these `names`. One that concerns the whole cluster is made only once."""
+    planned: list[HostRepair] = []
+    for repair in filter(None, hosts.run(lambda host: host.call(plan_repair, host.name, request), names).values()):
+        if not repair.is_for_cluster or all(other.title != repair.title for other in planned):
+            planned.append(repair)
+    return planned
+
+
+def repair_hosts(hosts: Hosts, planned: Sequence[HostRepair], request: RepairRequest) -> list[HostRepair]:
+    """A repair restarts etcd, so the hosts take turns. After one that had to be undone, the others stay as they are."""
+    done: list[HostRepair] = []
+    for repair in planned:
+        if failed := next((other.host for other in done if other.state and other.state.is_undo), ""):
+            done.append(replace(repair, proof=f"the repair of {failed} has failed"))
+        else:
+            done.append(hosts[repair.host].call(make_repair, repair, request))
+    return done
+
+
+def plan_repair(session: Session, name: str, request: RepairRequest) -> HostRepair | None:
+    """Runs on the host. Changes nothing."""
+    _, plan, cause = _plan(session, request)
+    return _describe(plan, name, cause) if plan is not None else None
+
+
+def make_repair(session: Session, confirmed: HostRepair, request: RepairRequest) -> HostRepair:
+    """Runs on the host. A safe repair needs no confirmation of its steps, which name the present revision."""
+    session.keep_log("repair")
+    executor, plan, cause = _plan(session, request)
+    if plan is None or not (plan.repair.is_safe or _describe(plan, confirmed.host, cause) == confirmed):
+        return replace(confirmed, proof="the host no longer needs this repair")
+    outcome = plan.carry_out(executor)
+    return replace(confirmed, state=outcome.state, proof=outcome.proof)
+
+
+def _plan(session: Session, request: RepairRequest) -> tuple[Executor, Plan | None, str]:
+    host, environment = session.host, session.environment
+    login = request.login.settings(environment)
+    search = partial(search_for, login, request.data_dir, None, (), host, environment, selects=True)
+
+    def examine(*, is_repairing: bool = True) -> tuple[Facts, Diagnosis]:
+        facts = gather(search, host, session.clock, session.watch())
+        facts = replace(facts, open_repair="") if is_repairing else facts
+        return facts, diagnose(run_checks([check for check in ALL if check.name in request.checks], facts), facts)
+
+    facts, diagnosis = examine(is_repairing=False)
+    machine = Machine(host, session.disk, session.clock, facts.options)
+    executor = Executor(machine, examine, session.watch(), has_driver=True, data_dir=facts.selected_dir)
+    plan = executor.plan(facts, diagnosis, cause=request.cause, is_unattended=request.is_unattended)
+    return executor, plan, diagnosis.cause
+
+
+def _describe(plan: Plan, name: str, cause: str) -> HostRepair:
+    repair = plan.repair
+    return HostRepair(
+        host=name,
+        cause=cause,
+        title=repair.title,
+        steps=tuple(f"{step}{'' if step.can_be_undone else ' (cannot be undone)'}" for step in repair.steps),
+        diff=repair.diff,
+        prevention=repair.prevention,
+        is_for_cluster=repair.is_for_cluster,
+    )
