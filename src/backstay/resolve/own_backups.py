@@ -8,7 +8,8 @@ from pathlib import Path
 from backstay.formats.membership import Member
 from backstay.history.last_backups import LastBackup, all_last_backups
 from backstay.history.relation import may_continue
-from backstay.host.discovery import Installation
+from backstay.host.discovery import Installation, discover
+from backstay.host.discovery.urls import DEFAULT_PEER_URL
 from backstay.recover.bootstrap.old_cluster import own_member
 from backstay.resolve.repositories import SYSTEM_STATE, Access
 
@@ -17,6 +18,13 @@ def own_backups(etcd: Installation | None, access: Access, root: Path, cluster: 
     """For each destination, the backups that list the member of `etcd`, or are of the configured `cluster`; oldest first."""
     state = state_directory_below(root, access)
     own = own_member(etcd, ()) if etcd is not None else None
+    if (
+        etcd is not None
+        and own is not None
+        and own.peer_urls == (DEFAULT_PEER_URL,)
+        and discover(root).others_than(etcd)
+    ):
+        own = None  # a default proves nothing: another etcd of this host may have it too
 
     def is_own(backup: LastBackup) -> bool:
         listed = ((member.name, set(member.peer_urls)) for member in backup.members)

@@ -10,15 +10,17 @@ from pathlib import Path
 import pytest
 
 from backstay.doctor import checks, priority, rule, signatures, subjects
-from backstay.doctor.diagnosis import run_checks
+from backstay.doctor.diagnosis import diagnose, run_checks
 from backstay.doctor.facts import BackupFacts, Facts, History
-from backstay.doctor.subjects import releases
+from backstay.doctor.subjects import quota, releases
 from backstay.errors import findings
-from backstay.errors.findings import FindingKind
+from backstay.errors.findings import FindingKind, Severity
+from backstay.errors.unknown import Unknown
 from backstay.host import Listener
+from backstay.host.discovery import InstallationKind
 from tests.support.doctor_triggers import HOUR, OTHER_URL, TRIGGERS, backups, codes
 from tests.unit.doctor import healthy
-from tests.unit.doctor.healthy import DISK, NOW, URL, facts, hashed, health, live
+from tests.unit.doctor.healthy import DISK, INSTALLATION, NOW, URL, facts, hashed, health, live
 
 OF_FILES = {
     "alarm-inside",
@@ -128,3 +130,16 @@ def test_every_rule_has_one_place_among_the_priorities_and_every_check_runs() ->
 
 def test_every_signature_leads_to_a_rule() -> None:
     assert {each.proves for each in signatures.ALL} <= {kind for each in priority.RULES for kind in each.proven_by}
+
+
+@pytest.mark.parametrize("history", [History(unread="the log is gone"), Unknown("the versions", "no answer in time")])
+def test_what_was_not_read_is_not_called_fit_for_an_upgrade(history: History | Unknown) -> None:
+    of = facts(release="3.5.35", upgrade_to="3.6", history=history)
+    (found,) = findings = run_checks([releases.upgrade], of)
+    assert (found.severity, diagnose(findings, of).cause) == (Severity.WARNING, "check-not-run")
+
+
+def test_without_kubernetes_the_repair_of_a_full_quota_names_the_setting_that_prevents_it() -> None:
+    unit = facts(installation=replace(INSTALLATION, kind=InstallationKind.SYSTEMD), api_server=None)
+    assert "--auto-compaction-retention" in quota.free_space(unit).prevention
+    assert not quota.free_space(facts()).prevention

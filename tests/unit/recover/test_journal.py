@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import fcntl
 import re
 from dataclasses import replace
 from pathlib import Path
@@ -9,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from backstay import errors
+from backstay.cli.app import run
 from backstay.durable import LocalDisk
 from backstay.errors import BackstayError
 from backstay.host import LocalHost
@@ -16,7 +18,7 @@ from backstay.recover import RecoverOptions, RecoverPlan, StandByPlan, gather_ho
 from backstay.recover.bootstrap.plan import OtherHost
 from backstay.recover.host.plan import ID_FORMAT, HostPlan
 from backstay.recover.journal import RecoveryJournal
-from backstay.recover.lock import exclusive
+from backstay.recover.lock import ADMINISTRATOR, exclusive
 from backstay.recover.states import Event, Task
 from backstay.runtime.clock import SystemClock
 from backstay.text.typed_json import from_json, to_json
@@ -219,3 +221,21 @@ def test_an_interrupted_rollback_of_a_finished_recovery_must_end_first(
 def test_a_plan_of_another_form_is_refused_with_the_field(change: dict[str, object], plan: RecoverPlan) -> None:
     with pytest.raises(ValueError, match=next(iter(change))):
         from_json(RecoverPlan, to_json(plan) | change)
+
+
+def test_no_recovery_or_repair_begins_while_a_command_for_all_hosts_is_connected(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    host = LocalHost(tmp_path)
+    host.path(ADMINISTRATOR).parent.mkdir(parents=True)
+    with host.path(ADMINISTRATOR).open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        with pytest.raises(errors.RecoveryUnfinished), exclusive(host, DISK):
+            pass
+        with exclusive(host, DISK, has_driver=True):
+            pass
+        for option in ("--fix", "--undo"):
+            assert (
+                run(["doctor", option], {"BACKSTAY_HOST_ROOT": str(tmp_path)}) == errors.RECOVERY_UNFINISHED.exit_status
+            )
+            assert "another command with --hosts" in capsys.readouterr().err

@@ -14,6 +14,7 @@ from typing import Any
 import pytest
 
 from backstay import errors
+from backstay.cli.app import run
 from backstay.cluster import start_timeouts
 from backstay.errors import BackstayError
 from backstay.host import Listener, LocalHost, Process, UnitState
@@ -289,3 +290,48 @@ def test_a_unit_that_systemd_does_not_report_prevents_the_recovery(tmp_path: Pat
     with pytest.raises(BackstayError) as refused:
         gather_host(None, LocalHost(tmp_path, units=Units(UnitState.ACTIVE)), SystemClock())
     assert refused.value.kind is errors.START_PREVENTED and "etcd.service" in refused.value.why
+
+
+@pytest.mark.usefixtures("answering")
+def test_a_rollback_of_an_old_recovery_needs_the_name(
+    node: ControlPlane, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    """The plan shows the date in any case. The last write is that of the files, because etcd does not run."""
+    host = LocalHost(node.root)
+    before, plan = files(node.root), plan_on(host, RecoverOptions(tmp_path / "etcd.db"))
+    recovery_on(host).begin(plan)
+    assert recovery_on(host).rollback_loss().writes == 0
+    database = node.data / "member/snap/db"
+    database.write_bytes(b"damaged")
+    later = database.stat().st_mtime + 21 * 24 * 3600 + 60
+    os.utime(database, (later, later))
+    with pytest.raises(errors.RollbackRefused):
+        recovery_on(host).rollback()
+    words, environment = ["recover", "--rollback", "--yes"], {"BACKSTAY_HOST_ROOT": str(node.root), "PATH": ""}
+    assert run(words, environment) == errors.ROLLBACK_REFUSED.exit_status
+    assert run([*words, "--cluster-name", node.name], environment) == 0
+    said = capsys.readouterr().err
+    assert plan.began[:10] in said and "21 days" in said
+    assert files(node.root) == before
+
+
+def test_a_failed_start_shows_what_etcd_has_logged_since(
+    node: ControlPlane, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    log = node.path("/var/log/pods/kube-system_etcd-cp_1/etcd/0.log")
+    log.parent.mkdir(parents=True)
+    lines = ['{"level":"fatal","ts":"2020-01-01T00:00:00Z","msg":"an old error"}']
+
+    def fail(work: Work[Any]) -> None:
+        log.write_text("\n".join(lines).replace("NOW", work.clock.now().isoformat()))
+        raise errors.HOST_REFUSED.error("the start has failed")
+
+    monkeypatch.setattr(verify, "wait_until_serving", fail)
+    host = LocalHost(node.root)
+    with pytest.raises(BackstayError) as failed:
+        recovery_on(host).begin(plan_on(host, RecoverOptions(tmp_path / "etcd.db")))
+    assert "an old error" not in failed.value.why
+    lines.append('{"level":"panic","ts":"NOW","msg":"a new error"}')
+    with pytest.raises(BackstayError) as failed:
+        recovery_on(host).resume()
+    assert "a new error" in failed.value.why and "with sudo" not in failed.value.next_step

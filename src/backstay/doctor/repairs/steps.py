@@ -15,7 +15,7 @@ import signal
 import stat
 from abc import ABC, abstractmethod
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, ClassVar
 
@@ -26,6 +26,7 @@ from backstay.durable import Disk, rewrite
 from backstay.durable.rename import move
 from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions
+from backstay.etcd.member_addresses import locate_members
 from backstay.host import Host
 from backstay.host.discovery import HostFiles
 from backstay.host.docker import run_compose, run_docker
@@ -34,6 +35,7 @@ from backstay.host.member.interface import HostMember
 from backstay.host.member.kubelet import Kubelet
 from backstay.host.member.unit import UnitMember
 from backstay.recover.host import kubelet_certificate
+from backstay.recover.join.comparison import compare_learner
 from backstay.runtime.clock import Clock
 from backstay.text.plural import counted
 from backstay.text.typed_json import from_json, to_json
@@ -462,7 +464,7 @@ class RemoveLearner(Step):
 
 @dataclass(frozen=True)
 class Promote(Step):
-    """Let the voter at `url` make a learner a voter too. etcd refuses that until the learner has all data."""
+    """Let the voter at `url` make a learner a voter too, unless the learner's data differs from the cluster's."""
 
     member: int
     url: str
@@ -475,6 +477,10 @@ class Promote(Step):
         with machine.membership(self.url) as membership:
             for member in membership.members():
                 if member.member_id == self.member:
+                    options = replace(machine.cluster, credentials=machine.cluster.credentials.without_login())
+                    for health in locate_members([member], options, machine.clock).values():
+                        if difference := compare_learner(membership, options.only(health.endpoint)):
+                            raise errors.MEMBERS_DISAGREE.error(f"the learner lacks data of the cluster: {difference}")
                     membership.promote(member.peer_urls, hex_id(self.member))
 
 

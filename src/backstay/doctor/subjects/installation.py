@@ -180,6 +180,10 @@ def repair_open(facts: Facts, proof: Finding) -> Advice:
 @rule("recovery-open", RECOVERY_OPEN)
 def recovery_open(facts: Facts, proof: Finding) -> Advice:
     """Finish the recovery. A host that stands by waits for a decision about the whole cluster."""
+    if facts.open_recovery == "--stand-by":
+        return suggest(
+            OWN, "sudo backstay recover --stand-by", note="the join has failed for good; this command ends it"
+        )
     if "--join" not in facts.open_recovery:
         return suggest(OWN, "sudo backstay recover {}", Command(facts.open_recovery))
     if facts.serving_peers:

@@ -1,4 +1,4 @@
-"""Compares a joining member with its cluster, by the revision and the first keys.
+"""Compares a joining member with its cluster, by the revision, the number of keys and the first keys, before it may vote.
 
 A leader whose log begins with entry 1 sends only that log, even if its database is older than the log. The new member then lacks
 data. Each function returns a proven difference in words, or an empty string. The last step of a join compares all data.
@@ -7,9 +7,9 @@ data. Each function returns a proven difference in words, or an empty string. Th
 from __future__ import annotations
 
 import contextlib
+from dataclasses import replace
 
 from backstay import errors
-from backstay.cluster.hash_check import REFUSED_AND_ALIVE
 from backstay.cluster.membership import Membership
 from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions
@@ -18,30 +18,24 @@ from backstay.runtime.wait import poll
 
 _COMPARED_KEYS = 1000
 _LEARNER_SECONDS = 10.0
-"""For the entries since its copy. A learner that needs longer is compared as a voter, like one that needs a login."""
+"""A learner that takes no clients for this long can only be compared as a voter."""
 
 
 def compare_learner(cluster: Membership, learner: ConnectionOptions) -> str:
     """A learner serves no linearizable reads, so its applied index must prove that it does not lag."""
-    try:
-        wanted, status = cluster.ask(lambda: (_first_keys(cluster.client), cluster.client.maintenance.status()))
-    except errors.BackstayError:
-        return ""
-    if status.header.member_id != wanted.header.member_id:
-        return ""  # the index of another member may be older than the keys
     for _ in poll(cluster.clock, timeout=_LEARNER_SECONDS):
+        options = replace(learner, credentials=replace(learner.credentials.without_login(), token=_token(cluster)))
+        wanted, status = cluster.ask(lambda: (_first_keys(cluster.client), cluster.client.maintenance.status()))
+        if status.header.member_id != wanted.header.member_id:
+            continue  # the index of another member may be older than the keys
         try:
-            with Client(learner, clock=cluster.clock) as own:
-                found = own.maintenance.status()
-                if (
-                    found.header.cluster_id == status.header.cluster_id
-                    and found.raft_applied_index >= status.raft_index
-                ):
+            with Client(options, clock=cluster.clock) as own:
+                if own.maintenance.status().header.cluster_id == status.header.cluster_id:
+                    _wait_applied(cluster, own, status.raft_index)
                     return _find_difference(wanted, own, serializable=True)
-        except REFUSED_AND_ALIVE:
-            break
-        except errors.BackstayError:
-            continue
+        except errors.BackstayError as problem:
+            if problem.kind is cluster.refusal:
+                raise
     return ""
 
 
@@ -52,6 +46,22 @@ def compare_voter(cluster: Membership, voter: ConnectionOptions) -> str:
     return ""
 
 
+def _token(cluster: Membership) -> str:
+    """A learner refuses every login, but accepts the token that a voter has issued."""
+    login = cluster.client.options.credentials
+    if login.user:
+        with contextlib.suppress(errors.BackstayError):  # authentication may be disabled
+            return cluster.ask(lambda: cluster.client.auth.authenticate(login.user, login.password))
+    return login.token
+
+
+def _wait_applied(cluster: Membership, learner: Client, index: int) -> None:
+    def complain() -> None:
+        raise errors.CLUSTER_UNAVAILABLE.error("the learner has not applied the whole log yet")
+
+    cluster.until(lambda: learner.maintenance.status().raft_applied_index >= index, complain, "comparing the learner")
+
+
 def _find_difference(wanted: RangeResult, own: Client, *, serializable: bool) -> str:
     revision = wanted.header.revision
     try:
@@ -59,7 +69,7 @@ def _find_difference(wanted: RangeResult, own: Client, *, serializable: bool) ->
     except errors.RevisionFuture:
         return f"it has not reached revision {revision}"
     ours, theirs = ([(item.key, item.mod_revision) for item in answer.items] for answer in (found, wanted))
-    return "" if ours == theirs else f"it has other keys at revision {revision}"
+    return "" if (ours, found.count) == (theirs, wanted.count) else f"it has other keys at revision {revision}"
 
 
 def _first_keys(client: Client, revision: int = 0, *, serializable: bool = False) -> RangeResult:
