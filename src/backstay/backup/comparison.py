@@ -166,6 +166,8 @@ class Comparer:
             return False
         state.keep_holds(repository)
         try:
+            if not known:
+                self._compare_left(new)
             self._remember(compared, new, manifest.lineage)
         except errors.BackstayError as problem:
             self.findings.append(BACKUP_NOT_REMEMBERED.at(new.id, str(problem)))
@@ -191,7 +193,18 @@ class Comparer:
     def _compare_concurrent(self, new: LastBackup, other: LastBackup) -> LastBackup:
         """Two processes of this host have made backups at once, so neither manifest names the other. Returns the older one."""
         older, newer = (new, other) if new.state.revision < other.state.revision else (other, new)
-        if find_break(newer.fingerprint(), older.fingerprint(), older.id, self._max_key_loss) is None:
+        self._release_if_continued(older, newer)
+        return older
+
+    def _compare_left(self, first: LastBackup) -> None:
+        """The first backup of a host may continue the last one of an earlier host, although nothing else connects them."""
+        left = self._state.left_by_other_host(self._cluster)
+        for backup in left.read():
+            self._release_if_continued(backup, first)
+        left.clear()
+
+    def _release_if_continued(self, older: LastBackup, newer: LastBackup) -> None:
+        earlier = older.fingerprint()
+        if earlier.keys is not None and find_break(newer.fingerprint(), earlier, older.id, self._max_key_loss) is None:
             release = Release(self._clock.now(), (older.id,), compared_with=newer.id)
             put_release(self._repository, release, self._state.signing_key(), self._entropy)
-        return older

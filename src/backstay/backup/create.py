@@ -41,11 +41,12 @@ from backstay.history.last_backups import LastBackup
 from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.repository import compression, object_names
 from backstay.repository.compression import BASE_LEVEL, pack
+from backstay.repository.lineage.commit import require_seen
 from backstay.repository.lineage.lineage_ids import lineage_id
 from backstay.repository.lineage.manifest import FileFacts, HashFacts, Manifest, require_cluster
 from backstay.repository.points.companions import CompanionsDraft, CompanionSet, StoredCompanions
 from backstay.repository.points.draft import BackupDraft, CommittedPoint, Writer
-from backstay.repository.points.incremental import BaseRule
+from backstay.repository.points.incremental import BaseRule, newest_lineage
 from backstay.repository.points.store_keys import with_store_keys
 from backstay.repository.points.writer import back_up
 from backstay.repository.records import record_of
@@ -299,6 +300,16 @@ def trusted_key(repository: Repository, state: WriterState) -> SigningKey:
             ),
         )
     return key
+
+
+def require_ready(repository: Repository, state: WriterState, cluster: str) -> None:
+    """Make the checks of `run` that need no snapshot. Raises the error with which the next backup of this host would fail."""
+    state.see_trust(repository)
+    trusted_key(repository, state)
+    if (memory := state.memory(cluster)) is None:
+        newest_lineage(repository, cluster, "")
+    else:
+        require_seen(repository, memory.lineage, memory.sequence, memory.head)
 
 
 def _missing_slots(repository: Repository, manifest: Manifest) -> list[Finding]:

@@ -11,6 +11,7 @@
     STATE/<repository>/trust-<number>                           SHA-256 of the newest trust document that a backup used
     STATE/<repository>/key-used                                 when an identity last decrypted a backup on this host
     STATE/<repository>/documents/                               copies of backstay.json and trust/, for `backstay repair`
+    STATE/<repository>/copies/<location>/                       the same for a copy, without the signing key (`StateOfCopy`)
     STATE/maintainer/<repository>/signing.key                   the key of a maintainer, if this host has one
     STATE/<repository>/merge-<row>                              a merged run that this host has proven (see `point_states`)
     STATE/<repository>/mark-<second>-<sha256>                   a commit with which this host has marked backups for deletion
@@ -23,9 +24,11 @@ from __future__ import annotations
 
 import contextlib
 import fcntl
+import hashlib
 import os
 import re
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -52,7 +55,7 @@ from backstay.repository.points.writer_state import (
 from backstay.repository.repository import Entropy, Repository, new_epoch
 
 if TYPE_CHECKING:  # commands that only read a repository do not load it
-    from backstay.history.last_backups import LastBackups
+    from backstay.history.last_backups import LastBackup, LastBackups
 
 _POINT = re.compile(rf"point-.+-{object_names.LINEAGE}-[0-9]{{16}}")
 _SEEN = re.compile(rf"seen-({object_names.LINEAGE})-([0-9]{{16}})")
@@ -87,6 +90,16 @@ class WriterState:
     def directory(self) -> Path:
         """Where the files are."""
         return self._directory
+
+    @property
+    def original(self) -> WriterState:
+        """The state that has the signing key: this one, unless it is the state of a copy."""
+        return self
+
+    def at(self, location: str) -> WriterState:
+        """The state for the repository at `location`: that of a copy, if this host has made one there."""
+        copy = StateOfCopy(self.original, location)
+        return copy if copy.directory.exists() else self.original
 
     def found(self, key: SigningKey, roots: tuple[str, ...]) -> None:
         """Store the signing key and the root keys of a repository. Raises `TARGET_EXISTS`, and the errors of writing."""
@@ -245,6 +258,12 @@ class WriterState:
         from backstay.history.last_backups import LastBackups
 
         return LastBackups(self._directory.parent, cluster, self._directory.name, self._disk)
+
+    def left_by_other_host(self, cluster: str) -> LastBackups:
+        """The backup that `admit` has read, if it may be of another etcd. A difference from it is no break."""
+        from backstay.history.last_backups import LastBackups
+
+        return LastBackups(self._directory, cluster, "left", self._disk)
 
     def remembered(self, cluster: str) -> Iterator[RememberedPoint]:
         """The last point and older ones with a higher revision, without their records. Unreadable files are skipped."""
@@ -466,6 +485,96 @@ class WriterState:
             where=str(path),
             why=problem.strerror or str(problem),
         )
+
+
+class StateOfCopy(WriterState):
+    """The state of a copy that `backstay copy` has made. It is separate, because a copy may be older than its original.
+
+    Every command uses it for that location, so the copy can take over. The keys, and what is known about the content of both, stay
+    with the original.
+    """
+
+    def __init__(self, original: WriterState, location: str) -> None:
+        where = location if "://" in location else os.path.realpath(location)
+        super().__init__(original.directory / "copies", hashlib.sha256(where.encode()).hexdigest()[:16], original._disk)
+        self._original = original
+
+    @property
+    def original(self) -> WriterState:
+        return self._original
+
+    @property
+    def maintainer(self) -> WriterState:
+        return self._original.maintainer
+
+    def found(self, key: SigningKey, roots: tuple[str, ...]) -> None:
+        self._original.found(key, roots)
+
+    def prepare(self, key: SigningKey) -> None:
+        self._original.prepare(key)
+
+    def settle(self, repository: Repository) -> None:
+        self._original.settle(repository)
+
+    def has_signing_key(self) -> bool:
+        return self._original.has_signing_key()
+
+    def signing_key(self) -> SigningKey:
+        return self._original.signing_key()
+
+    def proven_merges(self) -> frozenset[str]:
+        return super().proven_merges() | self._original.proven_merges()
+
+    def own_marks(self) -> frozenset[str]:
+        return super().own_marks() | self._original.own_marks()
+
+    def lend_epochs(self, repository: Repository) -> None:
+        super().lend_epochs(repository)
+        self._original.lend_epochs(repository)
+
+    def see_trust(self, repository: Repository) -> None:
+        """A copy may lack the trust document that has revoked a key. Then it takes no backup until it is repaired."""
+        self._original._require_trust(repository)
+        super().see_trust(repository)
+
+    @property
+    def has_backups(self) -> bool:
+        """Whether this host has made backups in the copy."""
+        return bool(self._files(_POINT))
+
+    def last_backups(self, cluster: str) -> LastBackups:
+        """Until the first backup in the copy, these begin with the last one that was copied."""
+        from backstay.history.last_backups import LastBackups
+
+        destination = f"{self._original.directory.name} {self.directory.name}"
+        state = self._original.directory.parent
+        return LastBackups(state, cluster, destination, self._disk, inherit=lambda: self._last_copied(cluster))
+
+    def remember_copied(self, source: WriterState, points: Sequence[Manifest]) -> None:
+        """Keep the fingerprint of the last of `points` that this host has made, so that the copy can get a proof for it."""
+        names = {point.id for point in points}
+        for cluster in {point.cluster for point in points}:
+            kept = self._copied(cluster)
+            before = next(reversed(kept.read()), None)
+            for last in source.last_backups(cluster).read()[-1:]:
+                if last.id in names and (before is None or before.id != last.id):
+                    state = last.fingerprint()
+                    if state.keys is not None:
+                        kept.add(replace(last, state=state), before)
+
+    def _copied(self, cluster: str) -> LastBackups:
+        from backstay.history.last_backups import LastBackups
+
+        return LastBackups(self.directory, cluster, "copied", self._disk)
+
+    def _last_copied(self, cluster: str) -> LastBackup | None:
+        last = next(reversed(self._copied(cluster).read() or self._original.last_backups(cluster).read()), None)
+        if last is None:
+            return None
+        lineage, _, sequence = last.id.partition("-")
+        if any(own == lineage and head >= int(sequence) for own, head, _ in self.seen_manifests()):
+            return last
+        return replace(last, id=f"{lineage}-0")  # the copy will give its id to another backup
 
 
 def _day_of(time: datetime) -> int:

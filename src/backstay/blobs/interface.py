@@ -212,6 +212,23 @@ def lifecycle_of(store: BlobStore) -> Lifecycle:
     return store.lifecycle() if isinstance(store, LifecycleStore) else Lifecycle()
 
 
+@runtime_checkable
+class VersionedStore(Protocol):
+    """A store that may keep deleted and overwritten objects."""
+
+    def older_versions(self) -> Sequence[BlobStore] | None:
+        """Read-only stores: the first has the last earlier version of each object, the second the one before, and so on.
+
+        None if there may be versions that cannot be listed.
+        """
+        ...
+
+
+def older_versions_of(store: BlobStore) -> Sequence[BlobStore] | None:
+    """The older versions in any store."""
+    return store.older_versions() if isinstance(store, VersionedStore) else ()
+
+
 def list_after(store: BlobStore, prefix: str, after: str) -> Sequence[Blob]:
     """The blobs of `store.list(prefix)` whose names are greater than `after`."""
     if isinstance(store, SeekingStore):

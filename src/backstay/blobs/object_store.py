@@ -26,6 +26,7 @@ from backstay.blobs.interface import (
     CHUNK_BYTES,
     Answer,
     Blob,
+    BlobStore,
     Bytes,
     Chunks,
     Content,
@@ -172,15 +173,20 @@ class ObjectBlobStore:
         return size
 
     def get(self, name: str, *, offset: int = 0, length: int | None = None) -> Chunks:
+        return self.get_version(name, "", offset=offset, length=length)
+
+    def get_version(self, name: str, version: str, *, offset: int = 0, length: int | None = None) -> Chunks:
+        """As `get`, for the version with this id, or for the current one."""
         check_range(offset, length)
         path = self._path(name)
         if length == 0:
             self.stat(name)
             return
-        whole = offset == 0 and length is None
-        wanted: Any = {"offset": offset} if length is None else (offset, offset + length)
+        options: Any = {"version": version} if version else {}
+        if offset or length is not None:
+            options["range"] = {"offset": offset} if length is None else (offset, offset + length)
         try:
-            answer = obstore.get(self._bucket, path, options=None if whole else {"range": wanted})
+            answer = obstore.get(self._bucket, path, options=options or None)
             first, behind = answer.range
             missing = behind - first
             for chunk in answer.stream(min_chunk_size=CHUNK_BYTES):
@@ -245,6 +251,10 @@ class ObjectBlobStore:
 
     def locked_until(self, name: str) -> datetime | None:
         raise unlockable(self)
+
+    def older_versions(self) -> Sequence[BlobStore] | None:
+        """obstore cannot list versions or softly deleted objects."""
+        return None
 
     def close(self) -> None:
         """Does nothing: obstore closes its connections itself."""

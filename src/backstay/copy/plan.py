@@ -24,6 +24,7 @@ from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.lineage.point_states import as_stored
 from backstay.repository.notes.write_offs import written_off
 from backstay.repository.repository import Repository, sha256_text
+from backstay.repository.retention import holds
 from backstay.retention.policy_check import every_point
 
 _STAYS = ("gc/", "pins/")
@@ -172,6 +173,8 @@ def _order(here: Mapping[str, Blob], catalogue: Catalogue, needed: Set[str]) -> 
     yield from sorted(name for name in here if name.startswith(object_names.CONFIRMATIONS))
     yield from sorted(name for name in here if object_names.slot_kind(name) is not None)
     yield from sorted(name for name in here if name in needed)
+    # An interrupted copy must not have a backup without its hold.
+    yield from sorted(name for name in here if name.startswith(holds.PREFIX))
     yield from (manifest.where for manifest in chain(catalogue) if manifest.where in here)
     others = (
         object_names.TRUST,
@@ -179,6 +182,7 @@ def _order(here: Mapping[str, Blob], catalogue: Catalogue, needed: Set[str]) -> 
         object_names.KEYS,
         object_names.RUNS,
         object_names.MANIFESTS,
+        holds.PREFIX,
     )
     yield from sorted(name for name in here if name.startswith(object_names.PREFIXES) and not name.startswith(others))
 

@@ -120,16 +120,30 @@ def check_memory(remembered: Sequence[LastBackup], pending: LastBackup | None, o
 
 
 class LastBackups:
-    """The backups of one cluster in one destination. `destination` is the id of a repository, or the location of plain files."""
+    """The backups of one cluster in one destination. `destination` is the id of a repository, or the location of plain files.
 
-    def __init__(self, state_directory: Path, cluster: str, destination: str, disk: Disk) -> None:
+    While it has none, the backup that `inherit` returns is the last one, and a new series follows it.
+    """
+
+    def __init__(
+        self,
+        state_directory: Path,
+        cluster: str,
+        destination: str,
+        disk: Disk,
+        *,
+        inherit: Callable[[], LastBackup | None] = lambda: None,
+    ) -> None:
+        self._inherit = inherit
         digest = hashlib.sha256(ascii(destination).encode()).hexdigest()[:16]
         self._directory = state_directory / "history" / cluster / digest
         self._disk = disk
 
     def read(self) -> list[LastBackup]:
         """The backups, oldest first."""
-        return _read_directory(self._directory)
+        if (own := _read_directory(self._directory)) or (inherited := self._inherit()) is None:
+            return own
+        return [replace(inherited, series=series_of(f"{self._directory.name} {inherited.id}"), number=0)]
 
     def recall(self, find_own: Callable[[Sequence[LastBackup]], Iterable[StoredBackup]]) -> Memory:
         """The memory, checked against the destination. Raises the errors of `find_own`.
@@ -174,6 +188,12 @@ class LastBackups:
             if (pending := self._pending()) is not None and pending.number <= backup.number:
                 (self._directory / _PENDING).unlink(missing_ok=True)
 
+    def clear(self) -> None:
+        """Forget all backups, as far as their files can be removed."""
+        with contextlib.suppress(OSError):
+            for path in _numbered(self._directory):
+                path.unlink()
+
     def _pending(self) -> LastBackup | None:
         path = self._directory / _PENDING
         with contextlib.suppress(*_UNREADABLE), path.open("rb") as file:
@@ -182,9 +202,10 @@ class LastBackups:
 
 
 def all_last_backups(state_directory: Path) -> list[list[LastBackup]]:
-    """The backups of each cluster in each destination, oldest first. No list is empty."""
+    """The backups of each cluster in each destination, oldest first. The list with the newest backup comes first."""
     with contextlib.suppress(OSError):
-        return list(filter(None, map(_read_directory, sorted(state_directory.glob("history/*/*")))))
+        found = filter(None, map(_read_directory, sorted(state_directory.glob("history/*/*"))))
+        return sorted(found, key=lambda backups: backups[-1].time, reverse=True)
     return []
 
 

@@ -55,12 +55,34 @@ def repository_id(store: BlobStore) -> str | None:
     return None
 
 
-def overlay_documents(view: OverlayStore, copies: Sequence[BlobStore], prefixes: Sequence[str]) -> None:
-    """Add the documents below `prefixes` that are missing or damaged in `view`, and intact in one of the `copies`."""
+def overlay_documents(view: OverlayStore, copies: Sequence[BlobStore], prefixes: Sequence[str], own_id: str) -> None:
+    """Add the documents below `prefixes` that are missing or damaged in `view`, and intact in one of the `copies`.
+
+    They must belong to the repository `own_id`: the older versions in a bucket may be those of an earlier repository.
+    """
     for copy in copies:
         for blob in (blob for prefix in prefixes for blob in copy.list(prefix)):
-            if signed_document(view, blob.name) is None and signed_document(copy, blob.name) is not None:
+            if signed_document(view, blob.name) is None and _belongs_to(copy, blob.name, own_id):
                 view.sources[blob.name] = copy
+
+
+def overlay_hidden_ends(repository: Repository, view: OverlayStore, versions: Sequence[BlobStore]) -> None:
+    """Add the deleted manifests that follow the last one of their lineage. No gap shows that they are missing."""
+    ends = {lineage: sequences[-1] for lineage, sequences in listed_manifests(repository).items()}
+    for store in versions:
+        for blob in store.list(object_names.MANIFESTS):
+            lineage, sequence = object_names.parse_manifest_name(blob.name) or ("", 0)
+            if (
+                sequence > ends.get(lineage, 0)
+                and blob.name not in view.sources
+                and _belongs_to(store, blob.name, repository.id)
+            ):
+                view.sources[blob.name] = store
+
+
+def _belongs_to(store: BlobStore, name: str, own_id: str) -> bool:
+    document = signed_document(store, name)
+    return document is not None and document.fields.get("repository") == own_id
 
 
 def overlay_manifests(

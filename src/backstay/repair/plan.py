@@ -7,6 +7,8 @@
     slot                                    it is encrypted again, if a given identity opens another slot of the same key
     hold                                    all backups get a new hold, because nobody knows which ones it protected
 
+The older versions in a bucket count as copies. A backup that an earlier repair has written off comes back with its files.
+
 Only the absence or the bytes of a file count as damage. An error of the storage ends the repair, and a missing identity leaves
 the backup as it is.
 """
@@ -20,23 +22,30 @@ from backstay import errors
 from backstay.blobs.interface import BlobStore
 from backstay.blobs.wrappers.overlay import OverlayStore
 from backstay.crypto.object_encryption import EpochId, ObjectClass
-from backstay.repair.documents import SeenManifests, lost_manifests, overlay_documents, overlay_manifests
+from backstay.repair.documents import (
+    SeenManifests,
+    lost_manifests,
+    overlay_documents,
+    overlay_hidden_ends,
+    overlay_manifests,
+)
 from backstay.repository import object_names
 from backstay.repository.archive.index import batches_in
 from backstay.repository.archive.timeline import Timeline
 from backstay.repository.damage_reports import stored_sha256
 from backstay.repository.lineage.catalogue import Catalogue, read_catalogue
+from backstay.repository.lineage.maintenance_changes import Expiry
 from backstay.repository.lineage.manifest import Manifest, RunReference
 from backstay.repository.lineage.point_states import as_stored
 from backstay.repository.losses import Losses
 from backstay.repository.notes.write_offs import written_off
-from backstay.repository.points.damage import ESSENTIAL, epoch_of_run, expected_sha256
+from backstay.repository.points.damage import ESSENTIAL, epoch_of_run, expected_sha256, lost_points
 from backstay.repository.repository import Repository, sha256_text
 from backstay.repository.retention import holds
 from backstay.repository.run.reader import RunReader
 from backstay.telemetry import Progress
 
-_NOTES = (object_names.WRITE_OFFS, object_names.CONFIRMATIONS, holds.PREFIX)
+_NOTES = (object_names.WRITE_OFFS, object_names.CONFIRMATIONS, object_names.RELEASES, holds.PREFIX)
 """The notes that are never deleted, so that one which only a copy has was lost."""
 
 
@@ -52,6 +61,8 @@ class RepairPlan:
     """Damaged runs that readers would prefer to intact runs with the same records."""
     write_off: tuple[Manifest, ...]
     drop_history: tuple[Manifest, ...]
+    bring_back: tuple[Manifest, ...]
+    """Backups that were written off, and whose files exist again."""
     losses: Losses
     intact: frozenset[str]
     """The runs and slots that are usable after the repair."""
@@ -71,7 +82,7 @@ class RepairPlan:
     @property
     def changes_anything(self) -> bool:
         """Whether there is damage that the repair can do something about."""
-        return bool(self.copy or self.new_slots or self.quarantine or self.loses_data)
+        return bool(self.copy or self.new_slots or self.quarantine or self.bring_back or self.loses_data)
 
 
 def plan_repair(
@@ -79,6 +90,7 @@ def plan_repair(
     view: OverlayStore,
     *,
     copies: Sequence[BlobStore],
+    versions: Sequence[BlobStore],
     seen: SeenManifests,
     recipients: Collection[str],
     progress: Progress,
@@ -87,7 +99,9 @@ def plan_repair(
 
     Raises the errors of the storage and of `lost_manifests`.
     """
-    overlay_documents(view, copies, _NOTES)
+    copies = (*versions, *copies)
+    overlay_hidden_ends(repository, view, versions)
+    overlay_documents(view, copies, _NOTES, repository.id)
     overlay_manifests(repository, view, copies, seen)
     accepted = written_off(repository)
     gaps = lost_manifests(repository, seen)
@@ -99,6 +113,7 @@ def plan_repair(
     progress.begin("reading every file", sum(run.size for run in runs if run.name in files.sizes))
     for point in catalogue.points:
         files.check_runs(point)
+    bring_back = _found_again(repository, catalogue, files)
     keys = _plan_keys(repository, catalogue, files, [run for run in runs if run.name in files.intact], recipients)
     usable = {run.name: run.size for run in runs if run.name in files.intact and run.name not in keys.lost_runs}
 
@@ -126,6 +141,7 @@ def plan_repair(
         quarantine=tuple(sorted(quarantine)),
         write_off=tuple(write_off),
         drop_history=tuple(drop_history),
+        bring_back=bring_back,
         losses=Losses(
             manifests=gaps,
             files=(archive.files | lost_files) - accepted.files,
@@ -181,6 +197,25 @@ class _Files:
                     self._view.sources[name] = store
                     self.sizes[name] = store.stat(name).size
                 return
+
+
+def _found_again(repository: Repository, catalogue: Catalogue, files: _Files) -> tuple[Manifest, ...]:
+    """The backups that a repair has marked, if they can be restored now and nothing has replaced them."""
+    marks = {lineage.id: lineage.states.marks for lineage in catalogue.lineages}
+    replaced = {point.original for point in catalogue.points}
+    found = []
+    for point in catalogue.expired:
+        change = marks[point.lineage][point.sequence].change
+        if isinstance(change, Expiry) and not change.plan and point.original not in replaced:
+            essential = point.of_kind(*ESSENTIAL)
+            was_lost = not written_off(repository).files.isdisjoint(run.name for run in essential)
+            if was_lost and all(files.check(run.name, run.sha256) for run in essential):
+                files.check_runs(point)
+                for slot in point.slots:
+                    files.check(slot.name, expected_sha256(repository, slot))
+                found.append(point)
+    without_key = lost_points(repository, found)
+    return tuple(point for point in found if point.id not in without_key)
 
 
 @dataclass(slots=True)

@@ -36,7 +36,7 @@ def open_remains(
     Raises `SIGNING_KEY_INVALID` for the kit of another repository, and the errors of `open_repository` and `require_seen`.
     """
     view = OverlayStore(store)
-    overlay_documents(view, list(filter(None, [state.root_documents()])), ROOT_DOCUMENTS)
+    overlay_documents(view, list(filter(None, [state.root_documents()])), ROOT_DOCUMENTS, repository_id)
     unchecked = [f"`{name}` is lost, so this host's copy of it was used" for name in view.sources]
     trust = _newest_trust(view, repository_id, tuple(roots))
     if trust is None:

@@ -1,7 +1,8 @@
 """Takes lost backups from another repository of the same cluster.
 
 The repositories of backstay.toml have different keys, and so no file in common. But `run` stores one snapshot in all of them,
-with the same time. That snapshot is restored from the other repository and stored again, in a new lineage, as an import is.
+with the same time. That snapshot is restored from the other repository and stored again. It needs a new lineage, so it
+names the lost backup, whose place in the history it takes. It also gets the holds and the proof of that backup.
 """
 
 from __future__ import annotations
@@ -15,17 +16,21 @@ from backstay.backup.changed_records import compute
 from backstay.backup.create import examine
 from backstay.crypto.object_encryption import ObjectClass
 from backstay.durable import LocalDisk, scratch_directory
+from backstay.formats.comparison import Comparison, Outcome
+from backstay.history.retained import uncompared_points
 from backstay.repair.plan import RepairPlan
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.lineage.manifest import BACKUP, FileFacts, HashFacts, Manifest
 from backstay.repository.losses import ManifestRange
+from backstay.repository.notes.releases import Release, put_release
 from backstay.repository.points.companions import CompanionsDraft, CopiedCompanions
 from backstay.repository.points.draft import BackupDraft, CommittedPoint, Writer
 from backstay.repository.points.reader import PointReader
 from backstay.repository.points.writer import back_up
 from backstay.repository.points.writer_state import WriterMemory
 from backstay.repository.repository import Repository
-from backstay.repository.retention.holds import Hold, put_hold, read_holds
+from backstay.repository.retention.break_holds import carry_hold
+from backstay.repository.retention.holds import Hold, read_holds
 from backstay.restore.restore import plan_restore, restore
 from backstay.runtime.clock import Clock
 from backstay.snapshot.opened import open_file
@@ -40,6 +45,8 @@ class Transfer:
     point: Manifest
     gaps: tuple[ManifestRange, ...]
     """The lost manifests among which the backup may have been."""
+    is_compared: bool
+    """Whether `source` has the proof on which the backup may expire."""
 
 
 def find_transfers(
@@ -52,11 +59,15 @@ def find_transfers(
     lost = {(point.cluster, point.time) for point in (*plan.write_off, *earlier)} - present
     known = {(point.cluster, point.time) for point in (*catalogue.points, *catalogue.expired, *catalogue.swept)}
     transfers = []
-    for point in read_catalogue(source).points:
+    offered = read_catalogue(source)
+    uncompared = uncompared_points(source, offered)
+    for point in offered.points:
         is_known = (point.cluster, point.time) in known
         fitting = tuple(gap for gap in gaps if not is_known and _fits(point, gap, plan))
         if fitting or (point.cluster, point.time) in lost:
-            transfers.append(Transfer(name=name, source=source, point=point, gaps=fitting))
+            transfers.append(
+                Transfer(name=name, source=source, point=point, gaps=fitting, is_compared=point.id not in uncompared)
+            )
     return transfers
 
 
@@ -82,14 +93,28 @@ def transfer_backups(
         if (cluster, transfer.point.time) in done:
             continue
         try:
-            committed = _transfer_backup(repository, transfer, previous.get(cluster), writer, clock)
+            lost = _lost_id(repository, transfer)
+            committed = _transfer_backup(repository, transfer, lost, previous.get(cluster), writer, clock)
         except errors.BackstayError as problem:
             yield transfer, problem
             continue
         previous[cluster] = committed.memory
         done.add((cluster, transfer.point.time))
         _copy_holds(repository, committed.manifest, transfer.gaps, writer)
+        if transfer.is_compared:
+            release = Release(writer.now, (committed.manifest.id,), compared_with=f"a later backup in {transfer.name}")
+            put_release(repository, release, writer.key, writer.entropy)
         yield transfer, committed.manifest
+
+
+def _lost_id(repository: Repository, transfer: Transfer) -> str:
+    """The id of the backup that `transfer` replaces. The sequence is 0 if several lost manifests may have been this backup."""
+    for point in read_catalogue(repository).expired:
+        if (point.cluster, point.time) == (transfer.point.cluster, transfer.point.time):
+            return "{}-{}".format(*point.original)
+    for gap in transfer.gaps:
+        return f"{gap.lineage}-{gap.first if len(transfer.gaps) == 1 and gap.first == gap.last else 0}"
+    return ""
 
 
 def _copy_holds(repository: Repository, new: Manifest, gaps: Sequence[ManifestRange], writer: Writer) -> None:
@@ -110,7 +135,7 @@ def _copy_holds(repository: Repository, new: Manifest, gaps: Sequence[ManifestRa
     )
     for hold in active:
         if not lost.isdisjoint(hold.points):
-            put_hold(repository, [new], hold.reason, hold.until, writer.key, now=writer.now, entropy=writer.entropy)
+            carry_hold(repository, hold, new, writer.key, entropy=writer.entropy)
 
 
 def _held_sequences(holds: Sequence[Hold]) -> set[int]:
@@ -118,7 +143,7 @@ def _held_sequences(holds: Sequence[Hold]) -> set[int]:
 
 
 def _transfer_backup(
-    repository: Repository, transfer: Transfer, previous: WriterMemory | None, writer: Writer, clock: Clock
+    repository: Repository, transfer: Transfer, lost: str, previous: WriterMemory | None, writer: Writer, clock: Clock
 ) -> CommittedPoint:
     """Restore one backup, and store it in `repository` after the `previous` one. Raises the errors of both steps."""
     point = PointReader(transfer.source, transfer.point)
@@ -145,6 +170,7 @@ def _transfer_backup(
                 tags=point.facts.tags,
                 companions=_companions(point),
                 lineage=writer.entropy(8).hex(),
+                comparison=Comparison(Outcome.REPLACES, lost),
             )
             return back_up(repository, store, classification, draft, previous, replace(writer, now=transfer.point.time))
 

@@ -24,7 +24,7 @@ from backstay.policy.three_two_one import CopyStorage
 from backstay.repository.repository import Documents, Repository
 from backstay.resolve.hints import require_mounted
 from backstay.resolve.identities import with_recipient_files
-from backstay.resolve.repositories import Access, opened_repository, opened_store
+from backstay.resolve.repositories import Access, opened_repository, opened_store, state_of
 from backstay.rotate.compress_encrypt import Sealing
 from backstay.rotate.destination import Destination
 from backstay.runtime.clock import SystemClock
@@ -128,7 +128,7 @@ class Wiring:
 
     def _state_of(self, repository: Repository) -> WriterState:
         trusted = (key for key in self.keys if repository.trust.writer(key.public) is not None)
-        return WriterState(self.access.state_directory, repository.id, LocalDisk(), next(trusted, None))
+        return state_of(self.access, repository, next(trusted, None))
 
 
 def promised_to(cluster: Cluster, times: float = 1) -> Promised:

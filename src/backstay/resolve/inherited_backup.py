@@ -1,42 +1,73 @@
-"""Lets a newly admitted host remember the newest backup of its cluster, which another host or an earlier installation has made.
+"""Compares the backups that other hosts, or an earlier installation of this one, have left.
 
-A reinstalled host may run an empty etcd. Without a fingerprint it would see no break, and the good backups would expire. The
-recovery kit is at hand only during `admit`, so the backup is read then.
+A new host remembers no backup, so it would see no break, and the last backup of the earlier host would stay for ever. The recovery
+kit is at hand only during `admit`, so these backups are read then.
 """
 
 from __future__ import annotations
 
 import os
+from contextlib import suppress
 from dataclasses import replace
+from functools import lru_cache
 from pathlib import Path
 
+from backstay.crypto.signatures import SigningKey
 from backstay.durable import LocalDisk, scratch_directory
-from backstay.errors import BackstayError
-from backstay.history.fingerprint import fingerprint_of
+from backstay.errors import BackstayError, KeyUnavailable
+from backstay.formats.comparison import Outcome
+from backstay.history.breaks import find_break
+from backstay.history.fingerprint import Fingerprint, fingerprint_of
 from backstay.history.last_backups import LastBackup
+from backstay.history.retained import uncompared_points
 from backstay.host.discovery import discover
+from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.recover.bootstrap.old_cluster import own_member
-from backstay.repository.lineage.catalogue import facts_of, read_catalogue
+from backstay.repository.lineage.catalogue import DAMAGE, facts_of, listed_manifests, read_catalogue, read_manifest
 from backstay.repository.lineage.manifest import Manifest
+from backstay.repository.notes.releases import Release, put_release
 from backstay.repository.points.reader import PointReader
 from backstay.repository.repository import Repository
+from backstay.repository.retention.break_holds import open_breaks
 from backstay.repository.retention.pins import reserved
 from backstay.resolve.clusters import host_root
-from backstay.resolve.repositories import Access, opened_repository, state_of
+from backstay.resolve.repositories import Access, opened_repository, read_root_key, state_of
+from backstay.resolve.retention_policy import with_entry_of
 from backstay.restore.restore import plan_restore, restore
 from backstay.runtime.clock import Clock
 from backstay.snapshot.members import members_of
 from backstay.snapshot.opened import open_file
-from backstay.telemetry import Progress, Reporter
+from backstay.telemetry import Progress, Reporter, SilentReporter
 
 
-def inherit_last_backup(
+def inherit_backups(
     location: str, access: Access, kit: Path, clock: Clock, reporter: Reporter, progress: Progress
-) -> None:
-    """Remember the newest backup of each configured cluster, if it is of an etcd that this host runs or is to back up.
+) -> tuple[str, ...]:
+    """Remember the newest backup, and release the earlier ones that the cluster continues. Returns the ids of these.
 
-    Does nothing if the host remembers a backup already. A failure is only a warning, because the host is admitted.
+    A failure is only a warning, because the host is admitted.
     """
+    access = with_entry_of(location, access)
+    with_kit = replace(access, identity_files=(*access.identity_files, str(kit)))
+    try:
+        # An unencrypted repository has no identity in its kit.
+        with opened_repository(location, access, SilentReporter(), read_only=True) as repository:
+            if not listed_manifests(repository):
+                return ()
+            access = with_kit if repository.is_sealed else access
+        with opened_repository(location, access, SilentReporter()) as repository:
+            _remember_newest(repository, access, clock, progress)
+            return release_continued(repository, access, read_root_key(kit), clock, progress)
+    except BackstayError as problem:
+        progress.finish()
+        reporter.warn(f"the first backup of this host cannot be compared with the earlier ones: {problem}")
+        return ()
+    finally:
+        progress.finish()
+
+
+def _remember_newest(repository: Repository, access: Access, clock: Clock, progress: Progress) -> None:
+    """For each configured cluster, or for the only one, unless the host remembers a backup already."""
     named = access.named
     clusters = named.configuration.clusters_of(named.entry.name) if named is not None else ()
     endpoints = {cluster.name: set(cluster.endpoints) for cluster in clusters}
@@ -44,29 +75,56 @@ def inherit_last_backup(
         (member.name, member.peer_urls)
         for member in (own_member(etcd, ()) for etcd in discover(host_root(access.environment)).found)
     }
-    if not endpoints and not own:
+    newest = {point.cluster: point for point in read_catalogue(repository).points}
+    if not endpoints and not own and len(newest) > 1:
         return
-    try:
-        with opened_repository(
-            location, replace(access, identity_files=(*access.identity_files, str(kit))), reporter
-        ) as repository:
-            newest = {point.cluster: point for point in read_catalogue(repository).points}
-            for cluster in newest.keys() & (endpoints or newest).keys():
-                remembered = state_of(access, repository).last_backups(cluster)
-                if remembered.read():
-                    continue
-                backup = _read(repository, newest[cluster], access.scratch(), clock, progress)
-                urls = {facts_of(repository, newest[cluster]).source.get("endpoint")}
-                urls.update(url for member in backup.members for url in member.client_urls)
-                is_member = any((member.name, member.peer_urls) in own for member in backup.members)
-                # Every control plane has its etcd at 127.0.0.1, so an endpoint decides only on a host without an etcd.
-                if is_member or (not own and urls & endpoints[cluster]):
-                    remembered.add(backup, None)
-    except BackstayError as problem:
-        progress.finish()
-        reporter.warn(f"the first backup of this host cannot be compared with the earlier ones: {problem}")
-    finally:
-        progress.finish()
+    for cluster in newest.keys() & (endpoints or newest).keys():
+        state = state_of(access, repository)
+        if state.last_backups(cluster).read():
+            continue
+        backup = _read(repository, newest[cluster], access.scratch(), clock, progress)
+        urls = {facts_of(repository, newest[cluster]).source.get("endpoint")}
+        urls.update(url for member in backup.members for url in member.client_urls)
+        is_member = any((member.name, member.peer_urls) in own for member in backup.members)
+        # Every control plane has its etcd at 127.0.0.1, so an endpoint decides only on a host without an etcd.
+        if is_member or (not own and urls & endpoints.get(cluster, set())):
+            state.last_backups(cluster).add(backup, None)
+        else:
+            state.left_by_other_host(cluster).add(backup, None)
+
+
+def release_continued(
+    repository: Repository, access: Access, key: SigningKey, clock: Clock, progress: Progress
+) -> tuple[str, ...]:
+    """Compare each backup that lacks a proof with the next one, and with the newest. Returns the ids of those without a break.
+
+    A backup that is held for a break, or that cannot be read, stays as it is. Raises the errors of the storage.
+    """
+    catalogue = read_catalogue(repository).require_sound()
+    held = {point for hold in open_breaks(repository) for point in hold.points}
+    waiting = uncompared_points(repository, catalogue) - held
+
+    @lru_cache(maxsize=3)
+    def state_in(position: int) -> Fingerprint | None:
+        with suppress(KeyUnavailable, *DAMAGE):
+            return _read(repository, catalogue.points[position], access.scratch(), clock, progress).state
+        return None
+
+    released = []
+    for position, point in enumerate(catalogue.points):
+        if point.id not in waiting:
+            continue
+        configured = access.named.configuration.clusters.get(point.cluster) if access.named is not None else None
+        limit = MAX_KEY_LOSS if configured is None else configured.max_key_loss
+        later = [at for at, other in enumerate(catalogue.points) if at > position and other.cluster == point.cluster]
+        for at in dict.fromkeys((*later[:1], *later[-1:])):
+            earlier = state_in(position)
+            if earlier and (state := state_in(at)) and find_break(state, earlier, point.id, limit) is None:
+                release = Release(clock.now(), (point.id,), compared_with=catalogue.points[at].id)
+                put_release(repository, release, key, os.urandom)
+                released.append(point.id)
+                break
+    return tuple(released)
 
 
 def _read(repository: Repository, point: Manifest, scratch: Path, clock: Clock, progress: Progress) -> LastBackup:
@@ -82,5 +140,16 @@ def _read(repository: Repository, point: Manifest, scratch: Path, clock: Clock, 
                 location=repository.store.location,
                 time=point.time,
                 members=members_of(store),
-                state=fingerprint_of(store),
+                state=replace(fingerprint_of(store), previous_revision=_previous_revision(repository, point)),
             )
+
+
+def _previous_revision(repository: Repository, point: Manifest) -> int:
+    """The revision of the backup that `point` continues; 0 if that is unknown."""
+    comparison = point.comparison
+    if comparison is None or comparison.outcome is not Outcome.CONTINUES:
+        return 0
+    lineage, _, sequence = comparison.other.partition("-")
+    with suppress(KeyUnavailable, *DAMAGE):
+        return facts_of(repository, read_manifest(repository, lineage, int(sequence), None)).revision
+    return 0

@@ -250,7 +250,7 @@ def opened_repository(
                 "this repository is NOT encrypted: anyone who can read the storage can read the backups, which may "
                 "contain Secrets in plain text"
             )
-        seen = seen_state(access, repository)
+        seen = state_of(access, repository)
         seen.require_seen(repository)
         more = asked_identities(access, repository)
         if more:
@@ -259,7 +259,7 @@ def opened_repository(
         if may_pin:
             repository.pin_store = writable
         if not access.is_given:  # with a key of the user, success must prove that this key opens the backup
-            state_of(access, repository).lend_epochs(repository)
+            seen.lend_epochs(repository)
         if cache is not None and repository.is_sealed and parse_location(location).scheme != "file":
             from backstay.blobs.wrappers.cache import CachingStore
             from backstay.repository import object_names
@@ -385,12 +385,17 @@ def read_root_key(path: Path) -> SigningKey:
     return read_signing_key(read_identity(path, "--root-key", errors.SIGNING_KEY_INVALID), str(path))
 
 
-def state_of(access: Access, repository: Repository) -> WriterState:
-    """The state that this host keeps of the repository."""
+def state_of(access: Access, repository: Repository, key: SigningKey | None = None) -> WriterState:
+    """The state that this host keeps of the repository at its location. `key` signs if the state has no signing key."""
+    return state_at(access, repository.id, repository.store.location, key)
+
+
+def state_at(access: Access, repository_id: str, location: str, key: SigningKey | None = None) -> WriterState:
+    """As `state_of`, for a repository that cannot be opened yet."""
     from backstay.backup.host_state import WriterState
     from backstay.durable import LocalDisk
 
-    return WriterState(access.state_directory, repository.id, LocalDisk())
+    return WriterState(access.state_directory, repository_id, LocalDisk(), key).at(location)
 
 
 def remember_trust(access: Access, repository: Repository) -> None:
@@ -402,43 +407,6 @@ def remember_trust(access: Access, repository: Repository) -> None:
 
     with suppress(errors.BackstayError):
         state_of(access, repository).see_trust(open_repository(repository.store, ()))
-
-
-def copy_state(access: Access, repository: Repository, location: str = "") -> WriterState:
-    """The state that this host keeps of a copy. It is separate, because a copy may be older than the original.
-
-    `repository` is the copy, or the original if the copy at `location` is just being created.
-    """
-    return _copy_state(access, repository.id, location or repository.store.location)
-
-
-def _copy_state(access: Access, repository_id: str, where: str) -> WriterState:
-    import hashlib
-
-    from backstay.backup.host_state import WriterState
-    from backstay.durable import LocalDisk
-
-    where = where if "://" in where else os.path.realpath(where)
-    name = hashlib.sha256(where.encode()).hexdigest()[:16]
-    return WriterState(access.state_directory / repository_id / "copies", name, LocalDisk())
-
-
-def seen_state(access: Access, repository: Repository) -> WriterState:
-    """The state with which to compare `repository`.
-
-    If this host created `repository` as a copy of another repository, the result is the state of the copy. Otherwise it is the
-    state that `state_of` returns.
-    """
-    return state_at(access, repository.id, repository.store.location)
-
-
-def state_at(access: Access, repository_id: str, location: str) -> WriterState:
-    """As `seen_state`, for a repository that cannot be opened yet."""
-    from backstay.backup.host_state import WriterState
-    from backstay.durable import LocalDisk
-
-    copy = _copy_state(access, repository_id, location)
-    return copy if copy.directory.exists() else WriterState(access.state_directory, repository_id, LocalDisk())
 
 
 def usual_state_directory(environment: Mapping[str, str], configuration: Configuration | None) -> Path:

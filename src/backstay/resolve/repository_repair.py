@@ -7,7 +7,8 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace
 
 from backstay import errors
-from backstay.blobs.interface import BlobStore
+from backstay.backup.host_state import StateOfCopy, WriterState
+from backstay.blobs.interface import BlobStore, older_versions_of
 from backstay.blobs.wrappers.overlay import OverlayStore
 from backstay.config.model import Form
 from backstay.crypto.key_slots import recipient_id
@@ -23,10 +24,8 @@ from backstay.resolve.hints import explain_location
 from backstay.resolve.repositories import (
     Access,
     asked_identities,
-    copy_state,
     opened_repository,
     opened_store,
-    seen_state,
     state_at,
     state_of,
 )
@@ -41,7 +40,9 @@ class PlannedRepair:
     plan: RepairPlan
     transfers: tuple[Transfer, ...]
     is_copy: bool
-    """Whether `backstay copy` has made the repository. Then a commit would make it differ from its original."""
+    """Whether `backstay copy` has made the repository, and it has not taken over. Then it must get no commit."""
+    hides_versions: bool
+    """Whether the storage may have older versions of the files, which cannot be listed."""
 
 
 @contextmanager
@@ -52,29 +53,41 @@ def planned_repair(
     with ExitStack() as stack:
         view = OverlayStore(stack.enter_context(opened_store(location, access)))
         copies = [stack.enter_context(opened_store(copy, access, read_only=True)) for copy in copy_locations]
+        versions = older_versions_of(view)
         try:
-            repository = _open_with_replacements(view, copies, access)
+            repository = _open_with_replacements(view, copies, versions or (), access)
         except errors.BackstayError as problem:
             explain_location(problem, location, may_be_new=False)
             raise
-        state = seen_state(access, repository)
+        state = state_of(access, repository)
         state.require_same_trust(repository)
-        state_of(access, repository).lend_epochs(repository)
+        state.lend_epochs(repository)
         plan = plan_repair(
             repository,
             view,
             copies=copies,
+            versions=versions or (),
             seen={lineage: (sequence, sha256) for lineage, sequence, sha256 in state.seen_manifests()},
             recipients={recipient_id(identity.public) for identity in access.identities()},
             progress=progress,
         )
-        is_copy = copy_state(access, repository).directory.exists()
+        is_copy = _is_copy(state, access)
         transfers = () if is_copy else _transfers(repository, plan, access, reporter, stack)
-        yield PlannedRepair(repository=repository, plan=plan, transfers=transfers, is_copy=is_copy)
+        yield PlannedRepair(
+            repository=repository, plan=plan, transfers=transfers, is_copy=is_copy, hides_versions=versions is None
+        )
 
 
-def _open_with_replacements(view: OverlayStore, copies: Sequence[BlobStore], access: Access) -> Repository:
-    if (own_id := repository_id(view)) is not None:
+def _is_copy(state: WriterState, access: Access) -> bool:
+    """A copy has taken over if it has got a backup, or if backstay.toml sends the backups of a cluster there."""
+    is_in_use = access.named is not None and access.named.configuration.clusters_of(access.named.entry.name)
+    return isinstance(state, StateOfCopy) and not state.has_backups and not is_in_use
+
+
+def _open_with_replacements(
+    view: OverlayStore, copies: Sequence[BlobStore], versions: Sequence[BlobStore], access: Access
+) -> Repository:
+    if (own_id := next(filter(None, map(repository_id, (view, *versions))), None)) is not None:
         for copy in copies:
             if repository_id(copy) != own_id:
                 raise errors.COPY_DIVERGED.error(
@@ -82,8 +95,11 @@ def _open_with_replacements(view: OverlayStore, copies: Sequence[BlobStore], acc
                     where=copy.location,
                     next_step="give --copy only for an exact copy; the other repositories of backstay.toml are used anyway",
                 )
-        on_host = state_at(access, own_id, view.location).root_documents()
-        overlay_documents(view, [*filter(None, [on_host]), *copies], (*ROOT_DOCUMENTS, holds.PREFIX))
+        state = state_at(access, own_id, view.location)
+        on_host = state.root_documents()
+        overlay_documents(view, [*filter(None, [on_host]), *versions, *copies], (*ROOT_DOCUMENTS, holds.PREFIX), own_id)
+        if not _is_copy(state, access):  # a copy that takes over may lack the last changes of the trust
+            overlay_documents(view, [*filter(None, [state.original.root_documents()])], ROOT_DOCUMENTS, own_id)
     identities = access.identities()
     try:
         repository = open_repository(view, identities, services=access.services)

@@ -31,6 +31,12 @@ def read_lifecycle(requests: BucketRequests, prefix: str) -> Lifecycle:
     )
 
 
+def has_never_had_versions(requests: BucketRequests) -> bool:
+    """Whether the bucket says that versioning was never enabled. A suspended one still has its versions."""
+    versioning = _read_setting(requests, "versioning=", "VersioningConfiguration")
+    return versioning is not None and not versioning.findtext("{*}Status")
+
+
 def _read_setting(requests: BucketRequests, query: str, tag: str) -> Element | None:
     try:
         answer = requests.ask("GET", "", query)

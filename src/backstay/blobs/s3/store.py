@@ -8,7 +8,7 @@ The parts of an interrupted upload may stay and cost money. A lifecycle rule of 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import TYPE_CHECKING
@@ -17,11 +17,12 @@ from obstore.store import S3Store
 
 from backstay import errors
 from backstay.blobs.error_responses import ServiceCodes
-from backstay.blobs.interface import Answer, Bytes, Content, Features, Lifecycle, can_repeat, locked, pieces
+from backstay.blobs.interface import Answer, BlobStore, Bytes, Content, Features, Lifecycle, can_repeat, locked, pieces
 from backstay.blobs.object_store import PART_ATTEMPTS, ObjectBlobStore, client_options, retry_config
 from backstay.blobs.s3.lifecycle import read_lifecycle
 from backstay.blobs.s3.object_lock import ObjectLocks
 from backstay.blobs.s3.signed_requests import BucketRequests, bucket_address, listed, service_address, virtual_host
+from backstay.blobs.s3.versions import read_versions
 from backstay.https.aws_credentials import AwsCredentials
 from backstay.https.self_signed import Relay, is_own_authority
 from backstay.runtime.clock import SystemClock
@@ -144,6 +145,9 @@ class S3BlobStore(ObjectBlobStore):
 
     def lifecycle(self) -> Lifecycle:
         return read_lifecycle(self._requests, self._above)
+
+    def older_versions(self) -> Sequence[BlobStore] | None:
+        return read_versions(self, self._requests, self._above)
 
     def _put_large(self, name: str, content: Content, stream: Iterator[Bytes]) -> int:
         try:

@@ -5,7 +5,16 @@ from __future__ import annotations
 from collections.abc import Sequence
 from datetime import datetime
 
-from backstay.blobs.interface import Blob, BlobStore, Chunks, Content, Features, Lifecycle, lifecycle_of
+from backstay.blobs.interface import (
+    Blob,
+    BlobStore,
+    Chunks,
+    Content,
+    Features,
+    Lifecycle,
+    lifecycle_of,
+    older_versions_of,
+)
 
 
 class ForwardingStore:
@@ -44,6 +53,9 @@ class ForwardingStore:
 
     def lifecycle(self) -> Lifecycle:
         return lifecycle_of(self._inner)
+
+    def older_versions(self) -> Sequence[BlobStore] | None:
+        return older_versions_of(self._inner)
 
     def close(self) -> None:
         self._inner.close()

@@ -14,7 +14,7 @@ from backstay.cli.options.repository import RepositoryCall, repository_command, 
 from backstay.cli.options.shared import switch_option
 from backstay.errors.suggest import OWN, suggest
 from backstay.repository.trust.documents import require_label
-from backstay.resolve.inherited_backup import inherit_last_backup
+from backstay.resolve.inherited_backup import inherit_backups
 from backstay.resolve.repositories import read_root_key, remember_trust
 
 
@@ -44,6 +44,9 @@ def admit(call: RepositoryCall, *, root_key: Path, writer: str, maintainer: bool
     Each host signs its backups with its own key, so that you can revoke one host (`backstay revoke`) and keep the others. On a
     revoked host, this command creates a new key. If `backstay maintainers` has limited who may delete backups, this command grants
     that right only with --maintainer.
+
+    The last backup of a host that is gone does not expire by itself. This command compares it with the later backups, and releases
+    it if they continue it. It does so on a host that is already admitted, too.
     """
     root = read_root_key(root_key)
     label = require_label(writer or (socket.gethostname() or "this host") + ("-maintainer" if maintainer else ""))
@@ -57,8 +60,12 @@ def admit(call: RepositoryCall, *, root_key: Path, writer: str, maintainer: bool
                     where=opened.store.location,
                     next_step="nothing to do: this host can already sign with this key",
                 )
-            text = f"This host is already admitted as {known.label}; nothing was changed"
-            call.show({"label": known.label, "key": known.key, "changed": False}, lambda: text)
+            released = _inherit(call, root_key, maintainer=maintainer)
+            text = f"This host is already admitted as {known.label}" + ("" if released else "; nothing was changed")
+            call.show(
+                {"label": known.label, "key": known.key, "released": [*released], "changed": bool(released)},
+                lambda: text,
+            )
             return
         plan = plan_admission(opened, label, may_number=not writer, is_maintainer=maintainer, entropy=os.urandom)
         if plan.writer.label != label:
@@ -70,10 +77,23 @@ def admit(call: RepositoryCall, *, root_key: Path, writer: str, maintainer: bool
             put_key(opened, state, root, plan, now=call.now(), entropy=os.urandom)
             remember_trust(call.access, opened)
             state.pin(opened.description.root)
-    if not call.dry_run and not maintainer:
-        inherit_last_backup(call.location, call.access, root_key, call.clock, call.reporting, call.reporting.watch())
+    released = _inherit(call, root_key, maintainer=maintainer)
     word, admitted = "Would admit" if call.dry_run else "Admitted", plan.writer
     call.show(
-        {"label": admitted.label, "key": None if call.dry_run else admitted.key, "changed": not call.dry_run},
-        lambda: f"{word} {admitted.label}; its key is kept in {state.directory}",
+        {
+            "label": admitted.label,
+            "key": None if call.dry_run else admitted.key,
+            "released": [*released],
+            "changed": not call.dry_run,
+        },
+        lambda: f"{word} {admitted.label}; its key is kept in {state.original.directory}",
     )
+
+
+def _inherit(call: RepositoryCall, kit: Path, *, maintainer: bool) -> tuple[str, ...]:
+    if call.dry_run or maintainer:
+        return ()
+    released = inherit_backups(call.location, call.access, kit, call.clock, call.reporting, call.reporting.watch())
+    for name in released:
+        call.reporting.note(f"a later backup continues {name}, which can now expire")
+    return released

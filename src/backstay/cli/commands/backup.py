@@ -202,13 +202,13 @@ def command(
                 opened, store, options, state,
                 clock=clock, entropy=os.urandom, spill=scratch_dir, progress=progress, proven=proven, computing=computing,
             )  # fmt: skip
+            is_held = bool(why) and _held(opened, report, why, state.signing_key(), clock, call.reporting)
             locked: tuple[Finding, ...] = ()
             if configured is not None and call.access.named is not None and call.access.named.entry.lock:
                 from backstay.retention.object_lock import lock
 
                 policy = call.access.named.entry.retention(configured.tier)
                 locked = lock(opened, report.point.manifest, report.point.new_runs, policy)
-            is_held = bool(why) and _held(opened, report, why, state.signing_key(), clock, call.reporting)
             if report.broken is not None:
                 call.reporting.warn(f"since the last backup, {report.broken}", code=HISTORY_BREAK.code)
                 warn_of_breaks(opened, call.access, options.cluster, call.reporting)

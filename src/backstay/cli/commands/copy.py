@@ -2,20 +2,26 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
+from datetime import datetime
 from pathlib import Path
 
 import click
 
+from backstay import errors
+from backstay.backup.host_state import StateOfCopy
 from backstay.cli.options.repository import RepositoryCall, repository_command
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.tables import pairs
 from backstay.copy.plan import CopyPlan, make_plan
-from backstay.copy.transfer import copy_repository
+from backstay.copy.transfer import CopyReport, copy_repository
 from backstay.errors import ExitStatus
+from backstay.errors.findings import Finding
 from backstay.errors.suggest import OWN, suggest
 from backstay.repository.lineage.catalogue import read_catalogue
-from backstay.resolve.repositories import copy_state, opened_store
-from backstay.resolve.repository_names import look_up
+from backstay.resolve.repositories import opened_store
+from backstay.resolve.repository_names import Named, look_up
+from backstay.retention.object_lock import lock_again, lock_copy, lock_earlier, lock_held
 from backstay.text.values import size_text
 
 
@@ -32,8 +38,10 @@ def command(call: RepositoryCall, *, target: str) -> int:
 
     Only missing files are copied, and each one is verified on its way. Encrypted backups stay encrypted, and no identity is needed.
     An interrupted copy continues where it ended. Delete old backups in REPO, not in TARGET. After the next copy,
-    `backstay retention sweep TARGET --only-declared` deletes the same backups in TARGET. The exit status is 3 if a damaged file of
-    the archive was left out.
+    `backstay retention sweep TARGET --only-declared` deletes the same backups in TARGET. Holds and locks are copied too. If REPO is
+    lost, change its location in backstay.toml to TARGET: the backups go on there.
+
+    The exit status is 3 if a damaged file of the archive was left out, or if TARGET has `lock = true` and could not be locked.
     """
     found = look_up(target, call.access.config, call.access.environment, Path())
     with (
@@ -47,7 +55,7 @@ def command(call: RepositoryCall, *, target: str) -> int:
             call.show(_plain(plan, changed=False), lambda: _text(plan, "Would copy"))
             return ExitStatus.OK
         # This host records the copy before it writes the first object, so that an unfinished copy does not look like a rollback.
-        state = copy_state(call.access, opened, destination.location)
+        state = StateOfCopy(call.state(opened).original, destination.location)
         report = copy_repository(
             opened, destination, progress=progress, begin=lambda: state.pin(opened.description.root)
         )
@@ -55,8 +63,18 @@ def command(call: RepositoryCall, *, target: str) -> int:
         for lineage in report.catalogue.lineages:
             if lineage.head is not None:
                 state.see(lineage.head)
+        with suppress(errors.BackstayError):  # then one backup more stays in the copy, if it ever takes over
+            state.remember_copied(call.state(opened), report.catalogue.points)
+        unlocked = lock_copy(opened, report.target, call.now())
+        is_lock_required = found is not None and found.entry.lock
+        if found is not None and is_lock_required:
+            unlocked = unlocked or _lock_by_policy(report, found, call.now())
     plan = report.plan
     call.show(_plain(plan, changed=bool(plan.missing)), lambda: _text(plan, "Copied"))
+    for finding in unlocked:
+        call.reporting.warn(
+            f"the backups in the copy are not locked against deletion: {finding.evidence}", code=finding.code
+        )
     if plan.absent:
         call.reporting.warn(
             f"the source repository lacks files that its backups need (number of missing files: {len(plan.absent)}), so the "
@@ -67,7 +85,18 @@ def command(call: RepositoryCall, *, target: str) -> int:
             f"damaged files of the archive were not copied ({len(damaged)} in all, such as `{damaged[0]}`); to see whether any "
             f"changes are lost, run `{suggest(OWN, 'backstay verify {} --all --identity FILE', target)}`"
         )
-    return ExitStatus.WARNINGS if damaged else ExitStatus.OK
+    return ExitStatus.WARNINGS if damaged or (unlocked and is_lock_required) else ExitStatus.OK
+
+
+def _lock_by_policy(report: CopyReport, target: Named, now: datetime) -> tuple[Finding, ...]:
+    """Lock the backups in a copy that has `lock = true`, whether or not its source has locks."""
+    for name, cluster in target.configuration.clusters.items():
+        if points := [point for point in report.catalogue.points if point.cluster == name]:
+            policy = target.entry.retention(cluster.tier)
+            failures = lock_earlier(report.target, points, policy, now=now)
+            if failures := failures or lock_again(report.target, points[-1], policy, now=now):
+                return failures
+    return lock_held(report.target, now)
 
 
 def _plain(plan: CopyPlan, *, changed: bool) -> dict[str, Plain]:

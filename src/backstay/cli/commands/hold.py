@@ -13,14 +13,19 @@ from backstay.cli.options.shared import given_time, switch_option
 from backstay.cli.output.backups import time_plain
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.tables import columns
+from backstay.errors import ExitStatus
+from backstay.errors.findings import Finding
 from backstay.errors.suggest import advice
 from backstay.history.retained import uncompared_points
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.notes.releases import Release, put_release
 from backstay.repository.points.selection import choose_point
 from backstay.repository.repository import Repository
+from backstay.repository.retention.break_holds import same_holds
 from backstay.repository.retention.holds import LONGEST_REASON, Hold, put_hold, read_holds, release_hold
+from backstay.resolve.retention_policy import with_entry_of
 from backstay.retention.mark import require_maintainer
+from backstay.retention.object_lock import lock_held
 
 
 def _hold_plain(hold: Hold, now: datetime) -> dict[str, Plain]:
@@ -82,14 +87,17 @@ def _parse_until(text: str, now: datetime) -> datetime:
     metavar="TIME",
     help="When the protection ends. Without this option, only `backstay hold remove` ends it.",
 )
-def add(call: RepositoryCall, *, at: str, cluster: str, reason: str, until: str) -> None:
+def add(call: RepositoryCall, *, at: str, cluster: str, reason: str, until: str) -> int:
     """Protect one backup of REPO from deletion, until a date or until `backstay hold remove`. No rule of retention
     deletes it.
+
+    If backstay.toml says `lock = true`, the storage locks the backup and the hold too. The exit status is 3 if that fails.
     """
     now = call.now()
     end = _parse_until(until, now) if until else None
     if not reason.strip() or len(reason) > LONGEST_REASON:
         raise errors.USAGE.error(f"the text of --reason must have 1 to {LONGEST_REASON} characters")
+    unlocked: tuple[Finding, ...] = ()
     with call.opened() as opened:
         points = read_catalogue(opened).require_sound().of_cluster(cluster)
         point = choose_point(opened, points, at)
@@ -99,11 +107,16 @@ def add(call: RepositoryCall, *, at: str, cluster: str, reason: str, until: str)
             key = call.state(opened).signing_key()
             hold = put_hold(opened, [point], reason, end, key, now=now, entropy=os.urandom)
             call.state(opened).keep_holds(opened)
+            named = with_entry_of(call.location, call.access).named
+            unlocked = lock_held(opened, now) if named is not None and named.entry.lock else ()
     word = "Would hold" if call.dry_run else f"Hold {hold.id}:"
     call.show(
         {**_hold_plain(hold, now), "changed": not call.dry_run},
         lambda: f"{word} {point.id}, {_state_text(hold, now)}",
     )
+    for finding in unlocked:
+        call.reporting.warn(finding.sentence, code=finding.code)
+    return ExitStatus.WARNINGS if unlocked else ExitStatus.OK
 
 
 @repository_command(
@@ -155,7 +168,8 @@ def remove(call: RepositoryCall, *, hold: str, reason: str) -> None:
         if "-" in hold:
             _release_backup(call, opened, hold, reason)
             return
-        found = [candidate for candidate in read_holds(opened) if candidate.id == hold]
+        every = read_holds(opened)
+        found = [candidate for candidate in every if candidate.id == hold]
         if not found or not found[0].is_active(now):
             raise errors.USAGE.error(
                 f"no backup is protected by a hold with the id `{hold}`",
@@ -165,6 +179,8 @@ def remove(call: RepositoryCall, *, hold: str, reason: str) -> None:
         ended = found[0]
         if not call.dry_run:
             key = call.state(opened).maintaining_key()
+            for other in same_holds(ended, every):
+                release_hold(opened, other, reason, key, now=now, entropy=os.urandom)
             ended = release_hold(opened, ended, reason, key, now=now, entropy=os.urandom)
     word = "Would release" if call.dry_run else "Released"
     call.show(

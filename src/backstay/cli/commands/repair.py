@@ -15,14 +15,15 @@ from backstay.backup.create import BackupOptions
 from backstay.cli.commands.backup import USUAL_CLUSTER, opened_source
 from backstay.cli.commands.verify import store_fact
 from backstay.cli.options.repository import RepositoryCall, repository_command
-from backstay.cli.options.shared import connection_options
+from backstay.cli.options.shared import connection_options, switch_option
 from backstay.cli.output.backups import time_plain
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.tables import bullets
 from backstay.durable import scratch_directory
 from backstay.errors import ExitStatus
-from backstay.errors.findings import Severity
+from backstay.errors.findings import Finding, Severity
 from backstay.errors.suggest import advice
+from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.repair.apply import replace_files, write_off_backups, write_off_files
 from backstay.repair.transfer import transfer_backups
 from backstay.repository import object_names
@@ -36,12 +37,13 @@ from backstay.repository.retention.break_holds import HISTORY_BREAK, break_findi
 from backstay.repository.retention.holds import read_holds
 from backstay.resolve.clusters import host_root
 from backstay.resolve.connection_options import ConnectionSettings
+from backstay.resolve.inherited_backup import release_continued
 from backstay.resolve.repositories import opened_store
 from backstay.resolve.repository_names import configured_cluster, connection_to, look_up
 from backstay.resolve.repository_repair import PlannedRepair, planned_repair
 from backstay.restore.verify import verify
-from backstay.retention.mark import require_maintainer
-from backstay.retention.object_lock import lock
+from backstay.retention.mark import require_maintainer, undelete
+from backstay.retention.object_lock import lock_again, lock_held
 from backstay.snapshot.verify import Level
 from backstay.sources import LIVE
 from backstay.telemetry import Progress
@@ -82,16 +84,27 @@ class _Result:
     help="The source of the full backup. Default: the running etcd that backstay.toml or --endpoints names.",
 )
 @click.option("--cluster", default="", metavar="NAME", help="The cluster of the full backup, if REPO has several.")
+@switch_option(
+    "--versions-checked",
+    help="Write off lost files although the bucket's older versions cannot be listed: you have looked, and they are not there.",
+)
 def command(
-    call: RepositoryCall, *, copies: tuple[str, ...], source: str, cluster: str, connection: ConnectionSettings
+    call: RepositoryCall,
+    *,
+    copies: tuple[str, ...],
+    source: str,
+    cluster: str,
+    versions_checked: bool,
+    connection: ConnectionSettings,
 ) -> int:
     """Repair REPO: read every file, take damaged ones from other copies, write off what is lost, and make a full backup.
 
-    Run it on a host that makes the backups. Files come from that host and from --copy. Whole backups come from the other
-    repositories in backstay.toml, which needs --identity. The command names everything that it would write off, and asks first.
-    It destroys nothing: a replaced file stays in the folder `quarantine`, and a lost backup is only marked for deletion.
+    Run it on a host that makes the backups. Files come from that host, from older versions in an S3 bucket, and from --copy.
+    Whole backups come from the other repositories in backstay.toml, which needs --identity. The command names everything that it
+    would write off, and asks first. It destroys nothing: a replaced file stays in the folder `quarantine`, and a lost backup is
+    only marked for deletion.
 
-    The exit status is 4 if damage is left, and 3 if a new backup could not be made or etcd has lost data.
+    The exit status is 4 if damage is left, and 3 if a new backup could not be made, the next one would fail, or etcd has lost data.
     """
     if cluster:
         require_cluster(cluster)
@@ -102,7 +115,7 @@ def command(
     ):
         progress.finish()
         if planned.plan.loses_data:
-            _warn_before_write_off(call, planned)
+            _warn_before_write_off(call, planned, versions_checked=versions_checked)
         result = _Result(left=_unrepairable(planned))
         if not call.dry_run:
             cluster = cluster or _only_cluster(call, planned)
@@ -112,8 +125,10 @@ def command(
                     _repair_backups(call, repository, planned, result, progress)
                     if planned.plan.changes_anything or source:
                         _back_up(call, repository, cluster, source, connection, result, progress)
-                    _lock_new_backups(call, repository, result)
+                    _lock_new_files(call, repository, planned, result)
                     _verify_again(call, repository, result, progress)
+                    _replace_lost_proofs(call, repository, planned, progress)
+                    _check_next_backup(call, repository, cluster, result)
     call.show(_as_data(planned, result, is_done=not call.dry_run), lambda: _as_text(planned, result, call))
     for warning in (*result.warnings, *result.left):
         call.reporting.warn(warning)
@@ -140,7 +155,7 @@ def _unrepairable(planned: PlannedRepair) -> list[str]:
         f"the key file `{name}` is damaged; run the command again with another key as --identity, such as the recovery kit"
         for name in planned.plan.needs_identity
     ]
-    if planned.is_copy and (planned.plan.loses_data or planned.plan.new_slots):
+    if planned.is_copy and (planned.plan.loses_data or planned.plan.new_slots or planned.plan.bring_back):
         raise errors.USAGE.error(
             "this copy of a repository is damaged, and only files of its original can repair it",
             where=planned.repository.store.location,
@@ -149,11 +164,14 @@ def _unrepairable(planned: PlannedRepair) -> list[str]:
     return left
 
 
-def _warn_before_write_off(call: RepositoryCall, planned: PlannedRepair) -> None:
-    if planned.repository.store.location.startswith(("s3://", "az://", "gs://")):
-        call.reporting.warn(
-            "if this bucket has locks or keeps versions, the lost files probably still exist, as older versions or behind delete "
-            "markers. This command cannot see those: bring them back first (docs/reference/storages.md, Locks)"
+def _warn_before_write_off(call: RepositoryCall, planned: PlannedRepair, *, versions_checked: bool) -> None:
+    if planned.hides_versions and not versions_checked:
+        raise errors.OBJECT_MISSING.error(
+            "files are lost, but the storage may still have them as older versions, so nothing was changed",
+            where=planned.repository.store.location,
+            why=f"backstay cannot list the versions in this storage. It would do this:\n\n{_plan_text(planned)}",
+            next_step="bring the files back with the storage's own tools, or allow s3:ListBucketVersions in S3, and run the "
+            "command again. If the storage does not have them, add --versions-checked",
         )
     lost = {point.id for point in planned.plan.write_off}
     for hold in () if planned.plan.lost_holds else read_holds(planned.repository):
@@ -165,7 +183,7 @@ def _repair_files(call: RepositoryCall, planned: PlannedRepair, cluster: str, pr
     """Ask, and then do everything that is needed before the repository opens in the usual way."""
     plan = planned.plan
     key = None
-    if plan.loses_data or plan.new_slots:
+    if plan.loses_data or plan.new_slots or plan.bring_back:
         key = call.state(planned.repository).maintaining_key()
         require_maintainer(planned.repository, key)
     if plan.loses_data:
@@ -184,6 +202,11 @@ def _repair_backups(
     state = call.state(repository)
     if plan.write_off or plan.drop_history:
         state.remember_marks(write_off_backups(repository, plan, state.maintaining_key(), now=call.now()))
+    if plan.bring_back:
+        catalogue, reason = read_catalogue(repository), "`backstay repair` has found its files again"
+        undelete(
+            repository, catalogue, plan.bring_back, reason, state.maintaining_key(), now=call.now(), clock=call.clock
+        )
     repository.damage_reports.remove(plan.intact.intersection(repository.damage_reports.read()))
     if not planned.transfers:
         return
@@ -236,7 +259,10 @@ def _back_up(
             ) as (store, described, proven),
         ):
             rule = BaseRule(forced="the repository was repaired")
-            options = BackupOptions(cluster=cluster, source=described, rule=rule, companions=companions)
+            limit = MAX_KEY_LOSS if configured is None else configured.max_key_loss
+            options = BackupOptions(
+                cluster=cluster, source=described, rule=rule, companions=companions, max_key_loss=limit
+            )
             report = create_backup.run(
                 repository,
                 store,
@@ -260,14 +286,42 @@ def _back_up(
             call.reporting.warn(found.sentence, code=found.code)
 
 
-def _lock_new_backups(call: RepositoryCall, repository: Repository, result: _Result) -> None:
+def _lock_new_files(call: RepositoryCall, repository: Repository, planned: PlannedRepair, result: _Result) -> None:
+    """Lock the new backups, and those with a replaced file: a lock belongs to one version of a file."""
     named = call.access.named
     if named is None or not named.entry.lock:
         return
-    for point in filter(None, (*result.transferred, result.full_backup)):
-        if (cluster := configured_cluster(named, point.cluster)) is not None:
-            findings = lock(repository, point, [run.name for run in point.runs], named.entry.retention(cluster.tier))
-            result.warnings += [finding.sentence for finding in findings]
+    replaced = {*planned.plan.copy, *planned.plan.new_slots}
+    new = {point.id for point in filter(None, (*result.transferred, *planned.plan.bring_back, result.full_backup))}
+    findings: list[Finding] = []
+    for point in read_catalogue(repository).points:
+        names = [point.where, *(file.name for file in point.objects)]
+        cluster = configured_cluster(named, point.cluster)
+        if cluster is not None and (point.id in new or not replaced.isdisjoint(names)):
+            findings += lock_again(repository, point, named.entry.retention(cluster.tier), now=call.now())
+    if planned.plan.changes_anything or new:
+        findings += lock_held(repository, call.now(), anew=True)
+    result.warnings += dict.fromkeys(finding.sentence for finding in findings)
+
+
+def _replace_lost_proofs(
+    call: RepositoryCall, repository: Repository, planned: PlannedRepair, progress: Progress
+) -> None:
+    """A lost manifest had the proof for the backup before it. If that one can be decrypted, compare it again."""
+    state = call.state(repository)
+    if (planned.plan.losses.manifests or planned.transfers) and state.has_signing_key():
+        release_continued(repository, call.access, state.signing_key(), call.clock, progress)
+
+
+def _check_next_backup(call: RepositoryCall, repository: Repository, cluster: str, result: _Result) -> None:
+    """The repair has succeeded only if the backups go on. A host that makes none here has nothing to check."""
+    state, named = call.state(repository), call.access.named
+    configured = [own.name for own in named.configuration.clusters_of(named.entry.name)] if named is not None else []
+    for name in configured or ([cluster] if cluster and state.has_signing_key() else []):
+        try:
+            create_backup.require_ready(repository, state, name)
+        except errors.BackstayError as problem:
+            result.warnings.append(f"the next backup of {name} on this host would fail: {problem}; {problem.next_step}")
 
 
 def _verify_again(call: RepositoryCall, repository: Repository, result: _Result, progress: Progress) -> None:
@@ -299,6 +353,7 @@ def _as_data(planned: PlannedRepair, result: _Result, *, is_done: bool) -> dict[
         "new_key_files": [*sorted(plan.new_slots)],
         "quarantined": [*plan.quarantine],
         "written_off": [point.id for point in plan.write_off],
+        "brought_back": [point.id for point in plan.bring_back],
         "history_dropped": [point.id for point in plan.drop_history],
         "lost_files": [*map(str, plan.losses.manifests), *sorted(plan.losses.files)],
         "archive_gaps_after": [*sorted(plan.losses.archives)],
@@ -317,6 +372,7 @@ def _plan_text(planned: PlannedRepair) -> str:
         "Replace these files": [f"{name}, from {store.location}" for name, store in sorted(plan.copy.items())],
         "Encrypt these key files again": sorted(plan.new_slots),
         f"Move these files to {object_names.QUARANTINE}, because others have the same data": list(plan.quarantine),
+        "Bring back these backups, whose files exist again": list(map(_backup_text, plan.bring_back)),
         "Write off these files": [*map(str, plan.losses.manifests), *sorted(plan.losses.files)],
         "Write off these backups": list(map(_backup_text, plan.write_off)),
         "Keep these backups without their older revisions": list(map(_backup_text, plan.drop_history)),

@@ -13,6 +13,8 @@ from backstay.policy.retention.policy import Policy
 
 MARGIN = timedelta(days=2)
 LOG_LOCK = timedelta(days=2)
+HOLD_LOCK = timedelta(days=45)
+"""Three quarters of it are longer than the time between two monthly runs."""
 
 
 def lock_until(kind: str, committed: datetime, policy: Policy) -> datetime:
@@ -22,3 +24,14 @@ def lock_until(kind: str, committed: datetime, policy: Policy) -> datetime:
     if kind == "history":
         return committed + policy.all_within + MARGIN
     return committed + policy.window
+
+
+def renewed_lock(
+    locked: datetime | None, now: datetime, length: timedelta, end: datetime | None = None
+) -> datetime | None:
+    """The new end of a lock that must last until somebody decides, or until `end`. None if the lock `locked` is still long enough.
+
+    A lock cannot be shortened, so it is set for `length`, and renewed when a quarter of that has passed.
+    """
+    until = min(filter(None, (now + length, end))).replace(microsecond=0)
+    return until if locked is None or locked < min(until, now + 0.75 * length) else None

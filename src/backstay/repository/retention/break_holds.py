@@ -51,9 +51,33 @@ def put_break_hold(
     return put_hold(repository, points, reason, None, key, now=now, entropy=entropy, name=head + _mark(head))
 
 
+def carry_hold(repository: Repository, hold: Hold, point: Manifest, key: SigningKey, *, entropy: Entropy) -> Hold:
+    """Repeat `hold`, of any kind, for the `point` that replaces one of its backups. Raises as `put_hold` does."""
+    name = _carried_id(hold, point.id)
+    return put_hold(repository, [point], hold.reason, hold.until, key, now=hold.time, entropy=entropy, name=name)
+
+
+def same_holds(hold: Hold, holds: Iterable[Hold]) -> list[Hold]:
+    """The other ones of `holds` that `carry_hold` has made of `hold`, or of which it has made `hold`. They end together."""
+
+    def repeats(copy: Hold, original: Hold) -> bool:
+        return any(copy.id == _carried_id(original, point) for point in copy.points[:1])
+
+    return [other for other in holds if other.release is None and (repeats(other, hold) or repeats(hold, other))]
+
+
+def _carried_id(hold: Hold, point: str) -> str:
+    digits = hashlib.sha256(f"{hold.id} {point}".encode()).hexdigest()
+    return digits[:8] + _mark(digits[:8]) if _is_for_break(hold.id) else digits[:16]
+
+
+def _is_for_break(name: str) -> bool:
+    return name[8:] == _mark(name[:8])
+
+
 def read_break_holds(repository: Repository) -> list[Hold]:
     """All holds for breaks, oldest first, also those that were released. Raises as `read_holds` does."""
-    return list(read_holds(repository, is_wanted=lambda name: name[8:] == _mark(name[:8])))
+    return list(read_holds(repository, is_wanted=_is_for_break))
 
 
 def open_breaks(repository: Repository, cluster: str = "") -> list[Hold]:
