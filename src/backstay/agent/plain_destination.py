@@ -6,7 +6,7 @@ good one. Several clusters may share a place; the `.json` names the cluster of e
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
@@ -21,7 +21,7 @@ from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.policy.plain_retention import Retention, Whose
 from backstay.policy.retention.policy import Policy
 from backstay.policy.three_two_one import CopyStorage
-from backstay.rotate.breaks import SavedState, break_findings, revert_findings, store_compared
+from backstay.rotate.breaks import SavedState, break_findings, released_files, revert_findings, store_compared
 from backstay.rotate.cleanup import clean
 from backstay.rotate.compress_encrypt import Sealing
 from backstay.rotate.destination import Destination, examine, flaw_of_bytes, origin_at
@@ -160,6 +160,10 @@ class OpenPlainCopy:
             host = LastBackups(copy.state_directory, copy.cluster, self._destination.store.location, copy.disk)
             findings += revert_findings(self._destination, copy.name, host)
         return tuple(findings)
+
+    def released(self) -> Collection[str]:
+        """The names of the backups that a person has given up."""
+        return released_files(self._destination, self._cluster)
 
     def check_and_mark(self, now: datetime, last: datetime | None) -> CheckResult:
         """Read some backups back and compare their SHA-256, and delete old backups."""

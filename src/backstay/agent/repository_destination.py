@@ -35,6 +35,7 @@ from backstay.backup.host_state import WriterState
 from backstay.blobs.capability_probe import lifecycle_findings
 from backstay.crypto.signatures import SigningKey
 from backstay.errors.findings import Finding, Severity
+from backstay.history.retained import released_backups
 from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.policy.retention.policy import Policy
 from backstay.policy.three_two_one import CopyStorage
@@ -152,6 +153,10 @@ class OpenRepositoryCopy:
         if unheld := unheld_break(self._repository, self._state, self._copy.cluster):
             findings.append(HISTORY_BREAK.at(self._copy.name, unheld, remedy=AFTER_UNHELD_BREAK))
         return tuple(findings)
+
+    def released(self) -> Collection[str]:
+        """The ids of the backups that a person has given up."""
+        return released_backups(self._repository)
 
     def store(self, source: ReadCluster, taken: datetime) -> Stored:
         tools = self._copy.tools

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Iterable, Mapping
 from functools import partial
+from operator import methodcaller
 from pathlib import Path
+from typing import TypeVar
 
 from backstay import errors
 from backstay.agent.journal import RunJournal
@@ -12,7 +14,6 @@ from backstay.backup.host_state import furthest_point
 from backstay.config.model import Cluster
 from backstay.doctor.probes.gather import Search
 from backstay.durable import LocalDisk
-from backstay.errors.findings import Finding
 from backstay.errors.suggest import advice
 from backstay.etcd.connection_options import ConnectionOptions, Endpoint
 from backstay.history.fingerprint import Fingerprint
@@ -35,6 +36,7 @@ from backstay.runtime.workers import ThreadedWorkers
 from backstay.telemetry import SilentReporter
 
 _BREAKS_SECONDS = 6.0
+T = TypeVar("T")
 
 
 def search_for(
@@ -109,7 +111,8 @@ def search_for(
         remembered_members=remembered_members(remembered),
         former_members=former_members(remembered),
         max_key_loss=cluster.max_key_loss if cluster else MAX_KEY_LOSS,
-        read_breaks=partial(_read_breaks, cluster, access, host) if cluster else tuple,
+        read_breaks=partial(_ask_copies, cluster, access, host, methodcaller("breaks")) if cluster else tuple,
+        read_released=partial(_ask_copies, cluster, access, host, methodcaller("released")) if cluster else tuple,
     )
 
 
@@ -150,13 +153,13 @@ def _before_upgrade(cluster: Cluster | None, access: Access) -> tuple[LastBackup
     return (last,)
 
 
-def _read_breaks(cluster: Cluster, access: Access, host: Host) -> tuple[Finding, ...]:
-    """The breaks in the repositories that answer soon. `backstay status` reports the others."""
+def _ask_copies(cluster: Cluster, access: Access, host: Host, ask: Callable[[object], Iterable[T]]) -> tuple[T, ...]:
+    """What `ask` finds in the repositories that answer soon. `backstay status` reports the others."""
     from backstay.resolve.destinations import ConfiguredCopy, Wiring, promised_to, usual_tools
 
-    def read(copy: ConfiguredCopy) -> tuple[Finding, ...]:
+    def read(copy: ConfiguredCopy) -> tuple[T, ...]:
         with copy.open() as opened:
-            return opened.breaks()
+            return tuple(ask(opened))
 
     copies = Wiring(access, SilentReporter(), usual_tools(access, SilentReporter())).copies(
         cluster, promised_to(cluster)
@@ -164,4 +167,4 @@ def _read_breaks(cluster: Cluster, access: Access, host: Host) -> tuple[Finding,
     silent = silent_repositories(cluster, host)
     copies = [copy for copy in copies if copy.name not in silent]
     answers = ThreadedWorkers().work({copy.name: partial(read, copy) for copy in copies}, _BREAKS_SECONDS)
-    return tuple(finding for answer in answers.values() if isinstance(answer, tuple) for finding in answer)
+    return tuple(found for answer in answers.values() if isinstance(answer, tuple) for found in answer)

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import contextlib
 import heapq
-from collections.abc import Iterable
+from collections.abc import Callable, Collection, Iterable
 from dataclasses import replace
 from pathlib import Path
 
@@ -52,8 +52,13 @@ def large_keys(stored: StoredFacts | None, backups: Iterable[BackupFacts]) -> tu
     return ()
 
 
-def earlier_history(facts: Facts, max_key_loss: float = MAX_KEY_LOSS) -> EarlierHistory | None:
-    """The backup of this cluster after which the running etcd has a break; None if there is none, or if etcd does not serve."""
+def earlier_history(
+    facts: Facts, max_key_loss: float = MAX_KEY_LOSS, read_released: Callable[[], Collection[str]] = tuple
+) -> EarlierHistory | None:
+    """The backup of this cluster after which the running etcd has a break; None if there is none, or if etcd does not serve.
+
+    `read_released` returns the names of the backups after which a person has accepted a break, on any host.
+    """
     own = facts.own_answer
     files = [file for file in facts.own_backups if not file.problem and (file.revision or 0) > FIRST_REVISION]
     if own is None or not own.serves or not (facts.last_backups or files):
@@ -65,7 +70,7 @@ def earlier_history(facts: Facts, max_key_loss: float = MAX_KEY_LOSS) -> Earlier
             last.location: find_break(running, last.fingerprint(), last.id, max_key_loss) for last in facts.last_backups
         }
         # A backup of backstay 0.3.0 has no id here, so a deliberate restore after it cannot be told from a loss.
-        if not all(breaks.values()) or (own.is_restored and not newest.id):
+        if not all(breaks.values()) or (own.is_restored and not newest.id) or newest.name in read_released():
             return None
         return EarlierHistory(
             newest.state.revision, f"{newest.name} in {newest.location}", str(breaks[newest.location])

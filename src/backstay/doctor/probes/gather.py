@@ -61,6 +61,7 @@ class Search:
     former_members: frozenset[str] = frozenset()
     max_key_loss: float = MAX_KEY_LOSS
     read_breaks: Callable[[], tuple[Finding, ...]] = tuple
+    read_released: Callable[[], tuple[str, ...]] = tuple
     probe: bool = False
     upgrade_to: str = ""
     seen: tuple[Survivor, ...] = ()
@@ -148,7 +149,8 @@ def _of_host(
     running = {
         "large_keys": probes.start("the largest keys", lambda: backups.large_keys(stored, known(whole.backups))),
         "earlier": probes.start(
-            "the origin of the backups", lambda: backups.earlier_history(whole, search.max_key_loss)
+            "the origin of the backups",
+            lambda: backups.earlier_history(whole, search.max_key_loss, search.read_released),
         ),
     }
     if whole.is_data_unmounted:

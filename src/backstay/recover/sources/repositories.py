@@ -16,6 +16,7 @@ from backstay import errors
 from backstay.crypto.key_slots import AgeIdentity
 from backstay.crypto.object_encryption import ObjectClass
 from backstay.durable import LocalDisk
+from backstay.history.retained import released_backups
 from backstay.recover.sources.candidate import Candidate, Kind, LocalSource, NewDirectory, unreachable
 from backstay.recover.sources.source_options import SourceOptions
 from backstay.recover.sources.unread_backup import open_unread
@@ -59,14 +60,14 @@ class Backups:
 
     def candidates(self) -> Iterator[Candidate]:
         """The candidates, newest history first. Raises the errors of the storage."""
-        held, released = set[str](), set[str]()
+        held, released = set[str](), released_backups(self.repository, rolled_back=self.rolled_back)
         with suppress(*DAMAGE):  # `status` reports that
             for hold in read_break_holds(self.repository):
-                is_open = hold.release is None or recovery_that_released(hold) in self.rolled_back
-                (held if is_open else released).update(hold.points)
+                if hold.release is None or recovery_that_released(hold) in self.rolled_back:
+                    held.update(hold.points)
         for number, history in enumerate(reversed(self._histories())):
             # If the last backup of a history was held, the cluster has left that history.
-            is_settled = number > 0 and history[-1].id in released - held
+            is_settled = number > 0 and history[-1].id in released
             backups = replace(self, is_last_resort=self.is_last_resort or is_settled)
             later: Candidate | None = None
             for age, point in enumerate(reversed(history)):
@@ -123,6 +124,9 @@ class Backups:
             histories = {point.id: point.lineage for point in self.points}
         found: dict[Hashable, list[Manifest]] = {}
         for point in self.points:
+            if (lineage := point.original[0]) != point.lineage:  # a repair has stored it in place of a lost one
+                beside = [other for other in self.points if other.lineage == lineage] or [point]
+                histories[point.id] = histories[min(beside, key=lambda other: abs(other.time - point.time)).id]
             found[histories[point.id]] = history = found.pop(histories[point.id], [])
             history.append(point)
         return list(found.values())
