@@ -47,6 +47,8 @@ SET_UP = (
     "config init --cluster payments-fra --to mnt/backups --to mnt/nas --schedule 02:00 --timezone UTC --keep-daily 30"
 )
 PIPE = "pipe"
+DOCTOR = "doctor --skip clock,space,exposure,backups,releases"
+"""These checks judge the machine that runs the tests, or the calendar."""
 KEY = "-i usb/operator.key"
 
 _STATIC_POD = """\
@@ -177,6 +179,17 @@ def first_day(host: Host) -> Iterator[tuple[str, str]]:
     yield "deploy-systemd", host.screen("deploy systemd --start")
 
 
+def outage(host: Host) -> Iterator[tuple[str, str]]:
+    """The screens of `doctor`, before and after a disk has damaged the database."""
+    (host.root / "var/backups").mkdir()
+    host.do("snapshot save var/backups/etcd.db")
+    healthy = host.screen(DOCTOR)
+    host.etcd.stop()
+    with (host.root / "var/lib/etcd/member/snap/db").open("r+b") as database:
+        database.write(b"\xff" * 16384)
+    yield "doctor", f"{healthy}\n{host.screen(DOCTOR)}"
+
+
 def day_30(host: Host) -> Iterator[tuple[str, str]]:
     """The screens after thirty nights. Only the last night has the whole run, because its drills take seconds."""
     host.now = LAST_NIGHT - timedelta(days=NIGHTS)
@@ -217,7 +230,7 @@ def day_30(host: Host) -> Iterator[tuple[str, str]]:
 def screens(tmp_path_factory: pytest.TempPathFactory) -> dict[str, str]:
     """Every screen by its name."""
     made: dict[str, str] = {}
-    for story in (first_day, day_30):
+    for story in (first_day, outage, day_30):
         with control_plane(tmp_path_factory.mktemp(story.__name__)) as host:
             made.update(story(host))
     if os.environ.get("WRITE_SCREENS"):

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import json
+import shutil
 from pathlib import Path
 from typing import Any
 
@@ -12,7 +14,7 @@ from backstay.recover.step_context import Act, Result, Work
 from backstay.recover.tasks import PROCEDURES
 from tests.support import peers
 from tests.support.recoveries import fill
-from tests.support.three_hosts import Hosts, command, joining, recover, refused
+from tests.support.three_hosts import Hosts, accepts, command, joining, quickly, recover, refused
 
 pytestmark = pytest.mark.integration
 
@@ -74,3 +76,32 @@ def test_a_cluster_with_passwords_comes_back(version: str, tmp_path: Path, monke
             state = plane.path("/var/lib/backstay")
             assert "RUNNING -> FINISHED" in (state / "log/recover.log").read_text()
             assert not any(PASSWORD.encode() in file.read_bytes() for file in state.rglob("*") if file.is_file())
+
+
+def test_a_learner_that_lacks_keys_never_votes_and_its_join_is_not_resumed(tmp_path: Path) -> None:
+    """The first member was once started without its log, so it sends only the later writes."""
+    with Hosts(tmp_path, peers.newest(), 2) as hosts:
+        first, second = hosts
+        hosts.power_cut()
+        for plane in hosts:
+            shutil.rmtree(plane.data / "member", ignore_errors=True)
+            for name in (API_SERVER, *CONTROLLERS):
+                (plane.manifests / f"{name}.yaml").unlink()
+        first.write_manifest("etcd", first.etcd_command())
+        hosts.power_on("cp1")
+        with quickly(first) as client:
+            first.wait_for(lambda: accepts(client, b"/early"), "cp1 does not serve")
+            first.kubelet.pause()
+            first.kubelet.stop_all()
+            shutil.rmtree(first.data / "member/wal")
+            hosts.power_on("cp1")
+            first.wait_for(lambda: accepts(client, b"/later"), "cp1 does not serve again")
+        with first.client() as client:
+            client.auth.add_user("root", PASSWORD)
+            client.auth.grant_role("root", "root")
+            client.auth.enable()
+        hosts.power_on("cp2")
+        assert "members-disagree" in refused(second, "--join", first.endpoint, *ROOT)
+        assert "promote member" not in (first.root / "etcd.log").read_text()
+        assert "recover --stand-by" in json.loads(command(second, "doctor", "-o", "json", *ROOT)[1])["next_command"]
+        assert "cannot be resumed" in refused(second, "--resume", *ROOT)

@@ -348,6 +348,12 @@ class ControlPlane:
             certificate.private_key_pem.write_to_path(str(pki / f"{name}.key"))
             (pki / f"{name}.key").chmod(0o600)
 
+    def give_authority_key(self) -> None:
+        """Put the key of etcd's CA where kubeadm has it."""
+        key = self.path(f"{PKI}/etcd/ca.key")
+        key.touch(0o600)
+        key.write_bytes(self._authority.private_key_pem.bytes())
+
     def _write_secrets(self) -> None:
         """What a real API server and real controllers need besides."""
         if self._real_api_server is None:

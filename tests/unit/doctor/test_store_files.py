@@ -5,6 +5,7 @@ from __future__ import annotations
 import fcntl
 import os
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -14,6 +15,7 @@ from backstay.cli.app import run
 from backstay.doctor.facts import Part, RestoreSource
 from backstay.doctor.probes import store
 from backstay.errors.findings import Severity
+from backstay.formats.raft import EntryType
 from backstay.snapshot.inspect import inspect
 from backstay.telemetry import SilentProgress
 from tests.support import golden
@@ -148,3 +150,29 @@ def test_concurrent_writes_of_a_running_etcd_are_not_damage(
     assert not stored.is_damaged
     assert (stored.problem is None) is rests
     assert rests or (stored.problem is not None and stored.problem.kind is errors.DIRECTORY_IN_USE)
+
+
+@pytest.mark.parametrize(
+    ("method", "path", "is_refused"),
+    [
+        ("PUT", "/0/version", False),
+        ("PUT", "/0/members/1f/attributes", False),
+        ("DELETE", "/1/old", True),
+        ("SYNC", "", True),
+    ],
+)
+def test_the_v2_requests_after_the_raft_snapshot_are_judged(
+    method: str, path: str, is_refused: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    data = golden.unpack("3.5.35/killed", tmp_path / "data")
+    request = b"\x08\x01\x12%c%b\x1a%c%b\x28\x00" % (len(method), method.encode(), len(path), path.encode())
+    log = store.read_segments(data / "member/wal", 1 << 62)
+    entry = SimpleNamespace(index=log.last_index + 1, kind=EntryType.NORMAL, data=request)
+    longer = SimpleNamespace(entries=[entry], findings=(), usable_snapshots=log.usable_snapshots)
+    monkeypatch.setattr(store, "read_segments", lambda *arguments, newest: longer)
+    history = store.history(data, None, whole=True)
+    assert (history.old_entry, bool(history.v2_entry), history.unread) == (entry.index, is_refused, "")
+
+
+def test_a_log_that_cannot_be_read_is_not_called_free_of_v2_requests(tmp_path: Path) -> None:
+    assert store.history(golden.unpack("3.5.35/killed", tmp_path / "data"), tmp_path / "absent", whole=True).unread

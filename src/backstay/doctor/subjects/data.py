@@ -101,7 +101,10 @@ def database(facts: Facts) -> Iterator[Finding]:
         stop = advice(_STOP_FIRST) if isinstance(problem, errors.DirectoryInUse) else ""
         yield CHECK_NOT_RUN.at("database and log", str(problem), remedy=stop)
     elif problem is not None and not isinstance(problem, errors.SourceNotFound):
-        yield DATABASE_DAMAGED.at(where, str(problem), remedy=remedy)
+        evidence = (
+            problem.what if problem.where == str(stored.path) else str(problem)
+        )  # `snapshot verify` has the details
+        yield DATABASE_DAMAGED.at(where, evidence, remedy=remedy)
     if damage := [finding for finding in stored.findings if finding.severity is Severity.ERROR]:
         more = f"; {len(damage)} problems in all" if len(damage) > 1 else ""
         evidence = f"{damage[0].code}: {damage[0].sentence}{more}"
