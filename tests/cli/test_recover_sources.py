@@ -213,7 +213,8 @@ def test_the_backup_of_an_installation_with_another_authority_is_not_chosen(host
 @pytest.mark.parametrize(
     ("line", "why"),
     [
-        ("last=1,5 revision=60 hash=0 compacted=7 data=whole", ""),
+        # With another compaction, no hash shows that this log is of the same history.
+        ("last=1,5 revision=60 hash=0 compacted=7 data=whole", "only the logs of 1 of 3 members could be compared"),
         ("last=1,5 revision=1 hash=0 compacted=7 data=whole", "only the logs of 1 of 3 members could be compared"),
         ("last=1,5 revision=0 hash=0 compacted=-1 data=damaged", "only the logs of 1 of 3 members could be compared"),
         ("last={term},5 revision=0 hash=0 compacted=-1 data=damaged log=whole", ""),

@@ -57,7 +57,9 @@ def assert_typed(commands: Iterable[str], empty: Path, *, least: int = 1) -> Non
 def renamed(value: Any) -> Any:
     """`value` with awkward names for members and repositories, and awkward directories."""
     if dataclasses.is_dataclass(value) and not isinstance(value, type):
-        return replace(value, **{each.name: renamed(getattr(value, each.name)) for each in dataclasses.fields(value)})
+        return replace(
+            value, **{each.name: renamed(getattr(value, each.name)) for each in dataclasses.fields(value) if each.init}
+        )
     if isinstance(value, Path):
         return Path("/", AWKWARD, *value.parts[1:]) if value.is_absolute() and len(value.parts) > 1 else value
     if isinstance(value, str):

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from backstay.host.control_plane import API_SERVER, CONTROLLERS
-from backstay.recover.bootstrap.old_cluster import accepts
+from backstay.recover.peers import accepts
 from tests.support import peers
 from tests.support.kubelet import PKI, ControlPlane
 from tests.support.laptop import Laptop

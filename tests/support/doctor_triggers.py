@@ -32,6 +32,7 @@ from backstay.etcd.health import EndpointHealth
 from backstay.etcd.messages.results import Alarm, AlarmType, Header
 from backstay.formats.membership import Member as RaftMember
 from backstay.formats.wal import Metadata
+from backstay.history.fingerprint import Fingerprint
 from backstay.host import ClockState, Connection, Listener, LockHolder, Process
 from backstay.host.discovery import Discovery, Installation, InstallationKind, KubernetesServer, StaticPod
 from backstay.host.discovery.search import INSTALLATION_UNREADABLE
@@ -41,6 +42,7 @@ from backstay.repository.retention.break_holds import HISTORY_BREAK
 from backstay.snapshot.contents import Contents
 from backstay.snapshot.inspect import Inspection
 from backstay.text.values import ClusterId, MemberId, Revision
+from backstay.verdict.state import HERE, ClusterState, Source
 from tests.unit.doctor import healthy
 from tests.unit.doctor.healthy import (
     DISK,
@@ -230,7 +232,15 @@ TRIGGERS: dict[str, Callable[[], Facts]] = {
     "manifest-unsealed": lambda: facts(
         installation=replace(INSTALLATION, flags={"initial-cluster": "a=https://10.0.0.1:2380,b=https://10.0.0.2:2380"})
     ),
-    "hashes-differ": lambda: facts(hashes={URL: hashed(1), OTHER_URL: hashed(2)}),
+    "hashes-differ": lambda: facts(
+        live=live([health(), health(OTHER_URL, header=Header(ClusterId(1), MemberId(3), Revision(5000), 3))]),
+        hashes={URL: hashed(1), OTHER_URL: hashed(2)},
+    ),
+    "member-ahead": lambda: down(
+        stored=own_files(revision=900),
+        peers=(peer("cp2", OTHER_URL, True, True, frozenset({2, 3}), revision=1),),
+        compared=ClusterState(members=(), sources=(Source.of_member(HERE, Fingerprint(revision=900)),)),
+    ),
     "open-client-port": lambda: flags(name="control-plane"),
     "no-client-certificate": lambda: replace(
         flags(name="control-plane"), listeners=(Listener("127.0.0.1", 2379, 100),)

@@ -71,8 +71,8 @@ def _known_files(facts: Facts) -> Iterator[None]:
 def _diagnose(findings: tuple[Finding, ...], facts: Facts) -> Diagnosis:
     codes = {finding.code for finding in findings}
     if facts.survivors:  # the user gave lines of `recover --look`, so most members are lost
-        lost = Diagnosis("quorum-lost", recovery.describe_survivors(facts), findings)
-        return _advised(lost, recovery.bootstrap_from_survivors(facts), codes & SYMPTOMS)
+        summary, given = recovery.from_survivors(facts)
+        return _advised(Diagnosis("quorum-lost", summary, findings), given, codes & SYMPTOMS)
     if facts.blocked is not None and disk.CHECKS_UNFINISHED.code in codes:
         unfinished = Diagnosis(disk.CHECKS_UNFINISHED.code, "doctor could not finish its checks in time", findings)
         return _advised(unfinished, facts.blocked, codes)

@@ -20,7 +20,7 @@ from backstay.errors.findings import Finding, Severity, worst
 from backstay.errors.unknown import Maybe, Unknown, known
 from backstay.etcd.connection_options import ConnectionOptions
 from backstay.etcd.health import EndpointHealth
-from backstay.etcd.messages.results import HashKV, Member, MemberStatus
+from backstay.etcd.messages.results import Member, MemberStatus
 from backstay.formats.membership import Member as StoredMember
 from backstay.formats.wal import Metadata
 from backstay.history.last_backups import LastBackup
@@ -31,13 +31,19 @@ from backstay.host.logs import Log
 from backstay.host.member.kubelet import ClientCertificate
 from backstay.host.service_commands import ServiceManager
 from backstay.host.silent_mounts import Mount
-from backstay.recover.bootstrap.old_cluster import FIRST_REVISION
 from backstay.recover.bootstrap.survivors import NO_LOG, LogEnd, Survivor
 from backstay.restore.backup_files import BackupFacts, BackupFile
 from backstay.snapshot.inspect import Inspection
 from backstay.text.values import hex_id
+from backstay.verdict.state import FIRST_REVISION, ClusterState, DataHash
 
 _PODS = (InstallationKind.STATIC_POD, InstallationKind.OPENSHIFT, InstallationKind.KUBEADM_FILES)
+_RECOVERABLE = (
+    InstallationKind.STATIC_POD,
+    InstallationKind.SYSTEMD,
+    InstallationKind.KUBEADM_FILES,
+    InstallationKind.STATEFULSET,
+)
 _WITHOUT_KUBERNETES = (InstallationKind.SYSTEMD, InstallationKind.CONTAINER, InstallationKind.SETTINGS_FILE)
 
 
@@ -52,6 +58,7 @@ class Answer:
     revision: int
     raft_index: int
     members: tuple[Member, ...]
+    member_id: int = 0
 
     @property
     def ids(self) -> frozenset[int]:
@@ -67,13 +74,6 @@ class Answer:
     def is_restored(self) -> bool:
         """Whether the cluster began with a restore: every other revision needs an entry in the raft log."""
         return self.raft_index < self.revision
-
-    def is_in_other_cluster_than(self, other: Answer) -> bool:
-        """A recovered cluster may have the old id, but other members. Hosts that each restored a backup differ only in names."""
-        if not (self.members and other.members):
-            return False
-        has_other_members = self.ids.isdisjoint(other.ids) or set(self.names).isdisjoint(other.names)
-        return has_other_members or self.cluster_id != other.cluster_id
 
 
 @dataclass(frozen=True, slots=True)
@@ -337,10 +337,14 @@ class Facts:
 
     # The members
     live: LiveFacts | None = None
-    hashes: Maybe[Mapping[str, HashKV]] = field(default_factory=dict)
+    hashes: Maybe[Mapping[str, DataHash]] = field(default_factory=dict)
     peers: tuple[Peer, ...] = ()
     wrong_certificates: tuple[FailedHandshake, ...] = ()
     """The connections to other members that fail because of their peer certificates."""
+    compared: Maybe[ClusterState] | None = None
+    """The data of this host's member and of the others, if they serve without it."""
+    saved: Maybe[ClusterState] | None = None
+    """The files of a member that does not serve and its newest backup, if doctor has to name one of them."""
     survivors: tuple[Survivor, ...] = ()
     """This host's member, and those in the lines of --seen. Empty without such lines."""
 
@@ -381,6 +385,14 @@ class Facts:
     def is_data_unmounted(self) -> bool:
         """Whether etcd's data exists only inside its container."""
         return self.installation is not None and "data-dir" in self.installation.unmounted
+
+    @property
+    def is_recoverable(self) -> bool:
+        """Whether `recover` can stop and start this etcd."""
+        etcd = self.installation
+        if etcd is not None and etcd.container:
+            return not self.is_data_unmounted and not etcd.stop_problem
+        return etcd is not None and etcd.kind in _RECOVERABLE and not etcd.process
 
     @property
     def is_pod(self) -> bool:

@@ -88,6 +88,7 @@ RULES = (
     members.emptied,
     members.removed,
     members.list_damaged,
+    members.ahead,
     # The network
     network.peer_scheme,
     network.peer_port_local,

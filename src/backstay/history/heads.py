@@ -31,7 +31,7 @@ class KnownState:
     """Whether records may be missing, as in a salvage. A key that it lacks may never have been deleted."""
     is_doubtful: bool = False
     """Whether it may belong to a clone of the cluster. Then it replaces nothing."""
-    _relations: dict[KnownState, Relation] = field(default_factory=dict)
+    _relations: dict[KnownState, Relation] = field(default_factory=dict, init=False)
 
     def relation_to(self, other: KnownState) -> Relation:
         """`compare`, computed once."""

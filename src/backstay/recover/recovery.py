@@ -127,8 +127,14 @@ class Recovery:
         )
 
     @contextlib.contextmanager
-    def planning(self) -> Iterator[None]:
-        """If the block fails because another recovery has begun to move files, raise `RECOVERY_UNFINISHED` instead."""
+    def planning(self, *, ignores_join: bool = False) -> Iterator[None]:
+        """If the block fails because another recovery has begun to move files, raise `RECOVERY_UNFINISHED` instead.
+
+        A command for all hosts `ignores_join`: a join cannot be finished once its cluster is lost.
+        """
+        if ignores_join and isinstance(self.stopped(), JoinPlan):
+            yield
+            return
         self.refuse_unfinished()
         try:
             yield
@@ -203,6 +209,11 @@ class Recovery:
         if journal is None or journal.task is not Task.BOOTSTRAP:
             return False
         return journal.state in UNFINISHED and is_of_several(journal.plan)
+
+    def has_failed_for_good(self) -> bool:
+        """Whether this host has an unfinished join that cannot be resumed."""
+        journal = self._newest()
+        return journal is not None and journal.state is State.RUNNING and bool(journal.final_failure)
 
     def stands_by(self) -> bool:
         """Whether this host waits for its cluster to be recovered elsewhere."""

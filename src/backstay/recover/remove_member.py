@@ -16,8 +16,8 @@ from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions, Credentials
 from backstay.etcd.member_addresses import locate_members
 from backstay.etcd.messages.results import Member
-from backstay.recover.bootstrap.old_cluster import with_short_deadline
 from backstay.recover.host.facts import HostFacts
+from backstay.recover.peers import with_short_deadline
 from backstay.runtime.clock import Clock
 from backstay.text.values import MemberId, hex_id
 

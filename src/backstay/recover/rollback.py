@@ -19,12 +19,13 @@ from backstay.etcd.client import Client
 from backstay.etcd.connection_options import Credentials
 from backstay.etcd.member_addresses import own_urls_first
 from backstay.host.control_plane import is_locked
-from backstay.recover.bootstrap.old_cluster import accepts, stored, with_short_deadline
+from backstay.recover.bootstrap.old_cluster import stored
 from backstay.recover.bootstrap.plan import RecoverPlan
 from backstay.recover.host.bootstrap_guard import has_log
 from backstay.recover.host.plan import HostPlan
 from backstay.recover.join.plan import JoinPlan
 from backstay.recover.journal import RecoveryJournal
+from backstay.recover.peers import accepts, with_short_deadline
 from backstay.recover.standby import StandByPlan
 from backstay.recover.states import IN_ROLLBACK
 from backstay.runtime.clock import Clock

@@ -16,12 +16,13 @@ from pathlib import Path
 from backstay import errors
 from backstay.errors.suggest import OWN, advice, suggest
 from backstay.formats.membership import Member
-from backstay.recover.bootstrap.old_cluster import known_members, name_of, stored
+from backstay.recover.bootstrap.old_cluster import known_members, stored
 from backstay.recover.bootstrap.survivors import BOUND, RECOVERING, STANDING_BY, Survivor
 from backstay.recover.host.facts import HostFacts, of_host, stop_title
 from backstay.recover.host.plan import HostPlan, PlannedStep
 from backstay.recover.remove_member import LeavePlan
 from backstay.recover.votes import seconds_of
+from backstay.verdict.membership import name_of
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -1,7 +1,4 @@
-"""`doctor --hosts`: each host examines itself, and one of their causes becomes the cause of the cluster.
-
-A fault that a host can repair by itself comes first, because its repair loses nothing. What remains needs `recover --hosts`.
-"""
+"""`doctor --hosts`: each host examines itself, and the verdict on their members says whose cause is that of the cluster."""
 
 from __future__ import annotations
 
@@ -11,10 +8,14 @@ from functools import partial
 from pathlib import Path
 
 from backstay.doctor.checks import ALL
-from backstay.doctor.diagnosis import NONE, diagnose, run_checks
+from backstay.doctor.cluster_state import state_of
+from backstay.doctor.diagnosis import NONE, Diagnosis, diagnose, run_checks
 from backstay.doctor.facts import Facts
 from backstay.doctor.priority import RULES
 from backstay.doctor.probes.gather import gather
+from backstay.doctor.subjects.installation import recovery_open
+from backstay.doctor.subjects.members import two_clusters
+from backstay.doctor.subjects.quorum import diverged
 from backstay.errors import BackstayError
 from backstay.errors.findings import Finding, Severity
 from backstay.errors.suggest import OWN, Command, fragment, on_host, options, suggest, suggests
@@ -23,9 +24,15 @@ from backstay.recover.host.eligibility import external_etcd
 from backstay.recover.host.new_host import is_new
 from backstay.remote.hosts import Hosts
 from backstay.remote.login import Login
+from backstay.remote.recovery.journal import last_progress, unfinished_work
 from backstay.remote.session import Session
 from backstay.resolve.doctor_search import search_for
 from backstay.text.values import hex_id
+from backstay.verdict.description import describe
+from backstay.verdict.membership import serving_clusters
+from backstay.verdict.state import ClusterState, Data, MemberState, Status, Unfinished
+from backstay.verdict.table import decide
+from backstay.verdict.verdicts import Bootstrap, Choose, Conflict, Finish, Healthy, Join, Repair, Start
 
 SERVES, RUNS, DOWN = "serves", "does not serve", "down"
 API_SERVER_ONLY, EMPTY, UNKNOWN = "API server only", "empty host", "unknown"
@@ -55,6 +62,8 @@ class HostDiagnosis:
     needs_other_hosts: bool = False
     """Whether the advice of this host is a recovery, or a look at another host."""
     findings: tuple[Finding, ...] = ()
+    seen: MemberState | None = None
+    """Its member, for the verdict."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -79,10 +88,16 @@ def examine_host(
         facts = gather(search, host, session.clock, session.watch())
     except BackstayError as problem:
         failure = _failure(name, problem)
-        return replace(failure, state=EMPTY, needs_other_hosts=True) if is_new(discover(host.root)) else failure
+        empty = MemberState(host=name, name=name, status=Status.STOPPED, is_examined=True, data=Data.NONE)
+        return (
+            replace(failure, state=EMPTY, needs_other_hosts=True, seen=empty)
+            if is_new(discover(host.root))
+            else failure
+        )
     diagnosis = diagnose(run_checks([check for check in ALL if check.name in checks], facts), facts)
     state, command = _state_of(facts), diagnosis.next_command
     is_recovery = any(suggests(text, "recover") for text in (command, diagnosis.decision))
+    needs_other_hosts = state == EMPTY or command.is_remote or is_recovery
     own = facts.own_answer if state != API_SERVER_ONLY else None
     return HostDiagnosis(
         host=name,
@@ -98,7 +113,10 @@ def examine_host(
         next_command=command,
         next_command_by_ssh=command if command.is_remote or not command.with_note("") else on_host(name, command),
         repair=diagnosis.repair.title if diagnosis.repair is not None else "",
-        needs_other_hosts=state == EMPTY or command.is_remote or is_recovery,
+        needs_other_hosts=needs_other_hosts,
+        seen=_member_of(name, facts, diagnosis, needs_other_hosts=needs_other_hosts)
+        if state != API_SERVER_ONLY
+        else None,
         findings=diagnosis.findings,
     )
 
@@ -119,7 +137,9 @@ def diagnose_cluster(
 ) -> ClusterDiagnosis:
     """One answer for all hosts."""
     selection = fragment("{}{}", hosts.option, options("--data-dir", [data_dir] if data_dir else []))
-    diagnosis = conclude(examine_all(hosts, checks, login, data_dir), selection)
+    diagnosis = conclude(
+        examine_all(hosts, checks, login, data_dir), selection, unfinished_work(last_progress(hosts).values())
+    )
     if diagnosis.severity is not Severity.ERROR and (skew := hosts.clock_problem()) is not None:
         return ClusterDiagnosis(
             cause=skew.kind.code,
@@ -131,15 +151,28 @@ def diagnose_cluster(
     return diagnosis
 
 
-def conclude(rows: Sequence[HostDiagnosis], hosts_option: Command) -> ClusterDiagnosis:
-    """The answer for the cluster. Pure."""
+def conclude(rows: Sequence[HostDiagnosis], hosts_option: Command, unfinished: Unfinished | None) -> ClusterDiagnosis:
+    """The answer for the cluster. `unfinished` is what is open of the last plan for all hosts. Pure."""
     recover = suggest(OWN, "backstay recover {}", hosts_option)
-    first = min(rows, key=_urgency)
-    answer = partial(ClusterDiagnosis, severity=first.severity, hosts=tuple(rows))
-    if sentence := describe_split(rows):
-        return answer(cause="two-clusters", sentence=sentence, next_command=recover, severity=Severity.ERROR)
-    if first.severity is Severity.NOTE and first.cause == NONE:
-        return answer(cause=NONE, sentence=first.sentence)
+    members = (replace(row.seen, unfinished=unfinished) for row in rows if row.seen is not None)
+    verdict = decide(ClusterState(members=tuple(members)))
+    verdict = verdict.otherwise if isinstance(verdict, Start) else verdict  # the rows of silent hosts come first below
+    answer = partial(ClusterDiagnosis, severity=Severity.ERROR, hosts=tuple(rows))
+    if isinstance(verdict, Finish):
+        finish = fragment("{}{}", recover, Command(" --rollback" if unfinished is Unfinished.ROLLBACK else " --resume"))
+        return answer(cause=recovery_open.cause, sentence="A recovery is not finished", next_command=finish)
+    if isinstance(verdict, Choose) and verdict.conflict is Conflict.CLUSTERS:
+        hosts = " and ".join(cluster[0].host for cluster in serving_clusters(verdict.members))
+        return answer(cause=two_clusters.cause, sentence=f"{hosts} serve different clusters", next_command=recover)
+    concerned = {member.host for member in verdict.members} if isinstance(verdict, Repair) else set()
+    first = min(rows, key=lambda row: (row.state != UNKNOWN, row.host not in concerned, *_urgency(row)))
+    answer = partial(answer, severity=max(row.severity for row in rows))
+    if first.cause == NONE and isinstance(verdict, Healthy):
+        return answer(
+            cause=NONE,
+            sentence=first.sentence,
+            next_command=first.next_command_by_ssh if first.severity > Severity.NOTE else "",
+        )
     alike = [row.host for row in rows if (row.cause, row.severity) == (first.cause, first.severity)]
     answer = partial(answer, cause=first.cause, sentence=f"{', '.join(alike)}: {first.sentence}")
     if first.cause == "host-unreachable":
@@ -149,19 +182,19 @@ def conclude(rows: Sequence[HostDiagnosis], hosts_option: Command) -> ClusterDia
         return answer(decision=decision, next_command=on_host(first.host, suggest(OWN, "sudo backstay version")))
     if all(row.state == EMPTY for row in rows):
         return answer(decision=f"to rebuild a lost cluster on these hosts, run `{recover} --from REPO --identity KIT`")
+    needs_data = isinstance(verdict, Choose | Join | Bootstrap) and first.state != UNKNOWN
+    if needs_data and first.cause == NONE:  # no host can see it alone
+        return answer(
+            cause=two_clusters.cause,
+            sentence=describe(verdict).capitalize(),
+            next_command=recover,
+            severity=Severity.ERROR,
+        )
+    if needs_data and any(row.needs_other_hosts for row in rows):
+        return answer(next_command=recover)
     if first.repair:
         return answer(next_command=suggest(OWN, "backstay doctor {} --fix --cause {}", hosts_option, first.cause))
-    if first.needs_other_hosts and (
-        first.cause == "cluster-emptied" or any(row.state in (RUNS, DOWN, EMPTY) for row in rows)
-    ):
-        return answer(next_command=recover)
     return answer(decision=first.decision, next_command=first.next_command_by_ssh)
-
-
-def describe_split(rows: Sequence[HostDiagnosis]) -> str:
-    """A sentence if the hosts serve more than one cluster; otherwise empty."""
-    serving = {(row.cluster, row.members): row.host for row in rows if row.state == SERVES and row.members}
-    return f"{' and '.join(serving.values())} serve different clusters" if len(serving) > 1 else ""
 
 
 def rank_of(cause: str) -> int:
@@ -174,7 +207,16 @@ def _urgency(row: HostDiagnosis) -> tuple[int, ...]:
     """A host that can repair itself comes first. One that only misses another member comes after that member."""
     is_consequence = row.state in (API_SERVER_ONLY, SERVES) or row.cause == "member-unreachable"
     own = (not row.repair, is_consequence, row.needs_other_hosts, rank_of(row.cause), bool(row.decision))
-    return -row.severity, row.state != UNKNOWN, *own
+    return -row.severity, *own
+
+
+def _member_of(host: str, facts: Facts, diagnosis: Diagnosis, *, needs_other_hosts: bool) -> MemberState:
+    """Each host has hashed another revision, so what it has found by comparing counts as a break of its member."""
+    member, cause = replace(state_of(facts).members[0], host=host, hash=None), diagnosis.cause
+    if member.serves:
+        return replace(member, open_break=member.open_break or (cause if cause == diverged.cause else ""))
+    is_own_fault = cause != NONE and (diagnosis.repair is not None or not needs_other_hosts)
+    return replace(member, obstacle=cause if is_own_fault else "")
 
 
 def _state_of(facts: Facts) -> str:
@@ -196,4 +238,5 @@ def _failure(name: str, problem: BackstayError) -> HostDiagnosis:
         severity=Severity.ERROR,
         decision=problem.next_step,
         needs_other_hosts=suggests(problem.next_step, "recover"),
+        seen=MemberState(host=name, name=name, status=Status.SILENT),
     )

@@ -9,6 +9,7 @@ import contextlib
 from collections.abc import Sequence
 from contextlib import ExitStack
 from dataclasses import replace
+from datetime import UTC, datetime
 from functools import cached_property, partial
 from pathlib import Path
 from typing import NamedTuple
@@ -38,7 +39,6 @@ from backstay.recover.sources.candidate import (
 from backstay.recover.sources.directories import of_directory
 from backstay.recover.sources.reader import caught
 from backstay.recover.sources.repositories import Backups
-from backstay.recover.sources.source_options import SourceOptions
 from backstay.repository.archive.timeline import State
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.lineage.manifest import Manifest
@@ -74,7 +74,9 @@ from backstay.snapshot.save.member_choice import running_source
 from backstay.sources.open import LIVE, open_direct
 from backstay.sources.repository import open_point
 from backstay.telemetry import Progress, Reporter
+from backstay.verdict.source_options import SourceOptions
 
+_NEVER = datetime.min.replace(tzinfo=UTC)
 _IMPATIENT = RetryPolicy(attempts=3, total_seconds=30.0)
 """For a search: the control plane is down, and another source may be as good."""
 
@@ -263,14 +265,16 @@ class RecoverySources(Closing):
         return Found(list(backups.candidates()), is_exact=False)
 
     def at_time(self, urls: Sequence[str]) -> Found:
-        """The state that --at names, from the first repository of backstay.toml that has it. Raises as `named` does."""
-        problems = []
-        for place in self._places(urls):
-            if place.named.entry.form is Form.REPOSITORY:
-                state = caught(partial(self._state_in, place))
-                if not isinstance(state, BackstayError):
-                    return Found([state], is_exact=True)
-                problems.append(state)
+        """The state that is nearest to --at, among all repositories of backstay.toml. Raises as `named` does."""
+        places = [place for place in self._places(urls) if place.named.entry.form is Form.REPOSITORY]
+        answers = {place.named.entry.name: caught(partial(self._state_in, place)) for place in places}
+        problems = [answer for answer in answers.values() if isinstance(answer, BackstayError)]
+        if states := [answer for answer in answers.values() if isinstance(answer, Candidate)]:
+            for name, answer in answers.items():
+                if isinstance(answer, BackstayError) and not isinstance(answer, errors.PointNotFound):
+                    self._reporter.warn(f"{name} may have a later state for --at, but cannot be read: {answer}")
+            # Each state is the last one of its repository before that time. Of equal ones, the first repository wins.
+            return Found([max(states, key=lambda state: (state.time or _NEVER, state.revision or 0))], is_exact=True)
         raise next(iter(problems), None) or errors.USAGE.error(
             "--at chooses a backup in a repository, but this host knows no repository",
             next_step="specify the repository or the file with --from",

@@ -9,6 +9,7 @@ from __future__ import annotations
 import base64
 import dataclasses
 import typing
+from array import array
 from collections.abc import Mapping
 from enum import Enum
 from pathlib import Path
@@ -18,17 +19,24 @@ from typing import Any, TypeVar
 T = TypeVar("T")
 
 
+class _ArrayOf:
+    """Stands for `array` in annotations, because `array[int]` cannot be evaluated before Python 3.12."""
+
+    def __class_getitem__(cls, item: type) -> type:
+        return array
+
+
 def to_json(value: object) -> Any:
     """`value` as dictionaries, lists, strings and numbers."""
     if dataclasses.is_dataclass(value):
-        return {field.name: to_json(getattr(value, field.name)) for field in dataclasses.fields(value)}
+        return {field.name: to_json(getattr(value, field.name)) for field in dataclasses.fields(value) if field.init}
     if isinstance(value, Mapping):
         return {name: to_json(item) for name, item in value.items()}
     if isinstance(value, list | tuple):
         return [to_json(item) for item in value]
     if isinstance(value, Enum):
         return value.value
-    if isinstance(value, bytes):
+    if isinstance(value, bytes | bytearray | array):
         return base64.b64encode(value).decode()
     if isinstance(value, Path):
         return str(value)
@@ -49,6 +57,8 @@ def _decode(kind: Any, value: Any, where: str) -> Any:
     if origin in (UnionType, typing.Union):
         (present,) = set(arguments) - {NoneType}
         return None if value is None else _decode(present, value, where)
+    if kind is array:  # of 64-bit numbers; all supported machines are little-endian
+        return array("Q", _decode(bytes, value, where))
     if origin is tuple:
         return _decode_tuple(arguments, value, where)
     if origin in (dict, Mapping):
@@ -59,8 +69,8 @@ def _decode(kind: Any, value: Any, where: str) -> Any:
         return kind(*_decode_tuple(tuple(typing.get_type_hints(kind).values()), value, where))
     if issubclass(kind, Enum):
         return kind(value)
-    if kind is bytes:
-        return base64.b64decode(_expect(str, value, where))
+    if kind in (bytes, bytearray):
+        return kind(base64.b64decode(_expect(str, value, where)))
     if kind is Path:
         return Path(_expect(str, value, where))
     if kind is float and isinstance(value, int):
@@ -80,7 +90,7 @@ def _decode_tuple(kinds: tuple[Any, ...], value: Any, where: str) -> tuple[Any, 
 def _decode_dataclass(kind: Any, values: dict[str, Any], where: str) -> Any:
     if unknown := values.keys() - {field.name for field in dataclasses.fields(kind)}:
         raise ValueError(f"{where} has the unknown field {min(unknown)}")
-    kinds = typing.get_type_hints(kind)
+    kinds = typing.get_type_hints(kind, localns={"array": _ArrayOf})
     fields = {name: _decode(kinds[name], value, f"{where}.{name}") for name, value in values.items()}
     try:
         return kind(**fields)

@@ -13,13 +13,14 @@ from backstay.doctor.facts import Answer, ApiServerFacts, Facts, LiveFacts, Peer
 from backstay.errors.unknown import Unknown
 from backstay.etcd.connection_options import Credentials, Endpoint
 from backstay.etcd.health import EndpointHealth
-from backstay.etcd.messages.results import HashKV, Header, Member, MemberStatus
+from backstay.etcd.messages.results import Header, Member, MemberStatus
 from backstay.host import ClockState, Connection, DiskSpace, Listener, Process
 from backstay.host.discovery import Discovery, Installation, InstallationKind
 from backstay.host.discovery.urls import host_of
 from backstay.host.logs import Log, parse_log
 from backstay.restore.backup_files import BackupFacts, BackupFile
 from backstay.text.values import ClusterId, MemberId, Revision
+from backstay.verdict.state import DataHash
 
 NOW = datetime(2026, 11, 20, 18, 30, tzinfo=UTC)
 DATA_DIR = Path("/var/lib/etcd")
@@ -85,9 +86,9 @@ def health(endpoint: str = URL, **changes: Any) -> EndpointHealth:
     return EndpointHealth(Endpoint.parse(endpoint), status(**changes))
 
 
-def hashed(value: int, *, revision: int = 5000, compact_revision: int = 4000) -> HashKV:
+def hashed(value: int, *, revision: int = 5000, compact_revision: int = 4000) -> DataHash:
     """One member's answer to HashKV."""
-    return HashKV(value, Revision(compact_revision), Revision(revision), Revision(revision))
+    return DataHash(revision, compact_revision, value)
 
 
 def member(number: int, *, name: str = "control-plane", is_learner: bool = False, peer: str = "") -> Member:

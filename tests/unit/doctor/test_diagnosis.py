@@ -16,6 +16,7 @@ from backstay.host import UnitState
 from backstay.host.control_plane import KUBELET
 from backstay.host.discovery import Discovery, InstallationKind
 from backstay.recover.bootstrap.survivors import parse
+from backstay.verdict.state import HERE, ClusterState, Source, at_revision
 from tests.support.doctor_failures import DAMAGED, DEAD
 from tests.support.doctor_triggers import TRIGGERS, no_answer
 from tests.support.doctor_units import repaired, said
@@ -180,12 +181,13 @@ def test_an_etcd_that_listens_and_says_nothing_starts_or_waits_for_the_others(
     assert advice in diagnose(run_checks(checks.ALL, found), found).next_command
 
 
-def test_a_new_cluster_of_one_joins_the_cluster_that_still_lists_its_host() -> None:
-    found = said(facts(peers=(peer("cp2", "https://cp2:2379", True, True, {2, 77}, 2, 900),)))
+def test_a_new_cluster_without_keys_joins_the_cluster_that_still_lists_its_host() -> None:
+    empty = ClusterState(members=(), sources=(Source.of_member(HERE, at_revision(1)),))
+    found = said(facts(peers=(peer("cp2", "https://cp2:2379", True, True, {2, 77}, 2, 900),), compared=empty))
     assert found.next_command.startswith("sudo backstay recover --join https://cp2:2379 ")
 
 
-@pytest.mark.parametrize(("ids", "revision"), [({77}, 10**10), ({2, 77}, 1)])
+@pytest.mark.parametrize(("ids", "revision"), [({77}, 10**10), ({2, 77}, 900)])
 def test_a_person_decides_which_of_two_clusters_stays(ids: set[int], revision: int) -> None:
     """An emptied first host founds one with the old id of its member. A restore raises the revision, so that decides nothing."""
     found = said(facts(peers=(peer("cp2", "https://cp2:2379", True, True, ids, 2, revision),)))

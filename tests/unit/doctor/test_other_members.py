@@ -12,6 +12,7 @@ from backstay.doctor.probes.deadline import Probes
 from backstay.formats.membership import Member
 from backstay.host import LocalHost
 from backstay.host.discovery import discover
+from backstay.recover import peers
 from backstay.runtime.clock import SystemClock
 from backstay.text.values import MemberId
 from tests.unit.doctor.healthy import facts
@@ -34,7 +35,7 @@ def test_a_single_member_in_the_store_is_another_one_if_the_settings_list_it(
     installation = discover(tmp_path).chosen
     assert installation is not None
     monkeypatch.setattr(members, "present_store", lambda *given: SimpleNamespace(members=(left,)))
-    monkeypatch.setattr(members, "accepts", lambda url: False)
+    monkeypatch.setattr(peers, "accepts", lambda url: False)
     found = members.ask_peers(
         facts(installation=installation, api_server=None), Probes(), LocalHost(tmp_path), SystemClock()
     )

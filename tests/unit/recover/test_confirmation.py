@@ -14,17 +14,28 @@ from backstay.errors import BackstayError
 from backstay.formats.membership import Member
 from backstay.formats.wal import Metadata
 from backstay.recover import parse_survivor, refuse_unasked, wants_name
-from backstay.recover.bootstrap.old_cluster import PresentStore, RunningMember
+from backstay.recover.bootstrap.old_cluster import PresentStore
 from backstay.recover.bootstrap.survivors import Survivor
 from backstay.recover.first_member import NEVER, RELEASED, VALID_SECONDS, Vote, Voter
+from backstay.recover.sources.choice import NO_OTHER_HOSTS
 from backstay.recover.votes import votes_of
 from backstay.text.values import MemberId, Revision
+from backstay.verdict.state import MemberState, Status
 from tests.unit.doctor.healthy import INSTALLATION
 
 NOW = 1_800_000_000
 SECOND, THIRD = (Member(MemberId(number), (f"http://cp{number}:2380",), f"cp{number}") for number in (2, 3))
 ALL_GONE = ("cp2", "cp3")
-WAITING = RunningMember(SECOND, serves=False)
+WAITING = MemberState(host="cp2", name="cp2", status=Status.RUNS, url="http://cp2:2379")
+
+
+def source(revision: int = 10, *ids: int) -> Any:
+    members = tuple(Member(MemberId(number), ()) for number in ids) or (SECOND, THIRD)
+    return SimpleNamespace(revision=revision, compact_revision=1, description="the source", members=members)
+
+
+def serving(member: Member, **answer: Any) -> MemberState:
+    return MemberState(host=member.name, name=member.name, status=Status.SERVES, peer_urls=member.peer_urls, **answer)
 
 
 def facts(**changed: Any) -> Any:
@@ -40,12 +51,14 @@ def facts(**changed: Any) -> Any:
         "now": NOW,
         "voter": Voter("cp1"),
         "adopts_log": False,
-        "compares_all_logs": False,
+        "agreeing": (),
         "etcd": INSTALLATION,
         "old": SimpleNamespace(others=(SECOND, THIRD), was_emptied=False, log_owner=Metadata(1, 7)),
-        "source": SimpleNamespace(revision=10, description="a snapshot", members=(SECOND, THIRD)),
+        "source": source(),
         "own_data": None,
-        "choice": SimpleNamespace(is_named=False),
+        "choice": SimpleNamespace(
+            is_named=False, name="the source", known=(), max_key_loss=0.5, elsewhere=NO_OTHER_HOSTS
+        ),
     }
     return SimpleNamespace(**found | changed)
 
@@ -56,9 +69,10 @@ def refused(found: Any, typed: str = "", gone: tuple[str, ...] = ()) -> Backstay
     return refusal.value
 
 
+LINE = "cp2 member=2 cluster=1 last=2,9 revision=10 hash=1 compacted=1 data=whole state=standing-by"
 GIVEN_UP = [
     ({"running": (WAITING,)}, errors.MEMBERS_RUNNING),
-    ({"disagreeing": ("cp2",)}, errors.DIRECTORY_OUTDONE),
+    ({"disagreeing": ("cp2",), "seen": (parse_survivor(LINE),)}, errors.DIRECTORY_OUTDONE),
     ({"is_healthy": True, "why_healthy": "it answers"}, errors.CLUSTER_HEALTHY),
 ]
 
@@ -84,10 +98,8 @@ def test_a_snapshot_is_refused_while_a_host_has_newer_data() -> None:
         line = f"cp2 member=7 cluster=1 last=2,9 revision={revision} hash=1 compacted=1 data=whole state=standing-by"
         return parse_survivor(line)
 
-    members = (SimpleNamespace(id=7),)
     for revision, is_refused in ((9, False), (10, False), (11, True)):
-        source = SimpleNamespace(revision=10, description="a snapshot", members=members)
-        found = facts(seen=(other(revision),), source=source)
+        found = facts(seen=(other(revision),), source=source(10, 7))
         assert wants_name(found) is is_refused
         if is_refused:
             problem = refused(found, gone=ALL_GONE)
@@ -142,8 +154,7 @@ def test_all_hosts_must_agree_only_after_a_standby_without_a_target_host() -> No
 def test_members_that_serve_are_to_be_joined_unless_their_disks_were_emptied(
     revisions: tuple[int, ...], is_emptied: bool
 ) -> None:
-    serving = tuple(RunningMember(SECOND, serves=True, revision=Revision(each)) for each in revisions)
-    found = facts(running=(WAITING, *serving), source=SimpleNamespace(revision=1000, description="a snapshot"))
+    found = facts(running=(WAITING, *(serving(SECOND, revision=each) for each in revisions)), source=source(1000))
     problem = refused(found, gone=ALL_GONE)
     assert problem.kind is errors.CLUSTER_HEALTHY
     assert ("--join" in problem.next_step) is not is_emptied
@@ -153,7 +164,8 @@ def test_members_that_serve_are_to_be_joined_unless_their_disks_were_emptied(
     ("lists", "cluster", "is_own"), [({1, 2, 3}, 7, True), ({9, 2, 3}, 7, False), ({1, 2, 3}, 8, False)]
 )
 def test_the_typed_name_ends_only_the_cluster_of_this_member(lists: set[int], cluster: int, is_own: bool) -> None:
-    running = tuple(RunningMember(member, True, frozenset(lists), cluster, 50) for member in (SECOND, THIRD))
+    listed = tuple(Member(MemberId(number), ()) for number in lists)
+    running = tuple(serving(member, lists=listed, cluster_id=cluster, revision=50) for member in (SECOND, THIRD))
     assert ("--cluster-name" in refused(facts(running=running)).next_step) is is_own
     with contextlib.nullcontext() if is_own else pytest.raises(errors.ClusterHealthy):
         refuse_unasked(facts(running=running), "cp1", ())
@@ -211,13 +223,12 @@ def survivor(member: int, index: int, revision: int = 10, founder: str = "") -> 
 def test_among_members_with_equal_data_the_lowest_id_bootstraps(
     other: Survivor, gone: tuple[str, ...], founds: bool
 ) -> None:
-    members = (SimpleNamespace(id=3), SimpleNamespace(id=5), SimpleNamespace(id=7))
     found = facts(
         adopts_log=True,
         last_entry=(2, 9),
         seen=(other,),
         old=SimpleNamespace(others=(SECOND, THIRD), own=SimpleNamespace(id=5)),
-        source=SimpleNamespace(revision=10, description="a directory", members=members),
+        source=source(10, 3, 5, 7),
     )
     problem = refused(found, gone=gone)
     assert problem.kind is errors.MEMBERS_UNACCOUNTED
@@ -237,8 +248,7 @@ def test_among_members_with_equal_data_the_lowest_id_bootstraps(
 def test_a_directory_is_refused_while_a_host_has_a_longer_log_of_the_same_cluster(
     other: Survivor, is_better: bool
 ) -> None:
-    source = SimpleNamespace(revision=10, description="a directory", members=(SimpleNamespace(id=7),))
-    found = facts(adopts_log=True, last_entry=(2, 9), seen=(other,), source=source)
+    found = facts(adopts_log=True, last_entry=(2, 9), seen=(other,), source=source(10, 7))
     assert wants_name(found) is is_better
     if is_better:
         assert refused(found, gone=ALL_GONE).kind is errors.DIRECTORY_OUTDONE
@@ -246,12 +256,22 @@ def test_a_directory_is_refused_while_a_host_has_a_longer_log_of_the_same_cluste
         refuse_unasked(found, "", ALL_GONE)
 
 
-def test_a_longer_log_beside_a_damaged_database_counts_if_backups_are_rolled_forward() -> None:
-    source = SimpleNamespace(revision=10, description="a directory", members=(SimpleNamespace(id=7),))
+@pytest.mark.parametrize("is_named", [False, True])
+def test_a_longer_log_beside_a_damaged_database_counts_also_if_the_directory_is_named(is_named: bool) -> None:
     seen = (replace(survivor(7, 10), data="damaged", revision=Revision(0)),)
-    found = {"adopts_log": True, "last_entry": (2, 9), "seen": seen, "source": source}
-    refuse_unasked(facts(**found), "", ALL_GONE)
-    assert refused(facts(**found, compares_all_logs=True), gone=ALL_GONE).kind is errors.DIRECTORY_OUTDONE
+    found = facts(adopts_log=True, last_entry=(2, 9), seen=seen, source=source(10, 7))
+    found.choice.is_named = is_named
+    assert refused(found, gone=ALL_GONE).kind is errors.DIRECTORY_OUTDONE
+
+
+def test_the_long_log_of_an_emptied_member_is_not_the_better_data() -> None:
+    found = facts(adopts_log=True, last_entry=(2, 9), seen=(survivor(7, 50, revision=1),), source=source(10, 7))
+    refuse_unasked(found, "", ALL_GONE)
+
+
+def test_a_shorter_log_with_more_revisions_has_another_history() -> None:
+    found = facts(adopts_log=True, last_entry=(2, 50), seen=(survivor(7, 9, revision=101),), source=source(3, 7))
+    assert "contradicts the data of cp2" in refused(found, gone=ALL_GONE).what
 
 
 def test_a_majority_is_not_enough_after_a_standby_without_a_target_host() -> None:

@@ -19,9 +19,10 @@ from backstay.formats.membership import Member
 from backstay.host import LocalHost
 from backstay.recover import RecoverOptions, gather_facts, refuse_healthy, refuse_unasked
 from backstay.recover.bootstrap import facts as own_member
-from backstay.recover.bootstrap.old_cluster import RunningMember, present_store, who_runs
+from backstay.recover.bootstrap.old_cluster import present_store, who_runs
 from backstay.telemetry import SilentProgress
 from backstay.text.values import MemberId
+from backstay.verdict.state import MemberState, Status
 from tests.support import golden
 from tests.support.kubelet import ControlPlane
 from tests.support.peers import Peer
@@ -53,7 +54,7 @@ def test_a_member_that_waits_for_others_runs() -> None:
     clock = SteppingClock()
     with socket.create_server(("127.0.0.1", 0)) as listener:
         (found,) = who_runs([member := waiting_member(listener)], INSTALLATION, clock)
-    assert (found.member, found.serves) == (member, False)
+    assert (found.name, found.serves) == (member.name, False)
     assert clock.seconds >= LASTING_SECONDS
 
 
@@ -133,7 +134,10 @@ def test_most_of_a_cluster_elects_a_leader_before_anything_is_said_of_it(
     named = ",".join(f"{each.name}={each.peer_urls[0]}" for each in others)
     node.write_manifest("etcd", node.etcd_command(initial_cluster=f"{node.name}={node.peer_url},{named}"))
     said = iter(
-        [[RunningMember(each, serves=serves, revision=revision) for each in others] for serves in (False, True)]
+        [
+            [MemberState(host=each.name, name=each.name, status=status, revision=revision) for each in others]
+            for status in (Status.RUNS, Status.SERVES)
+        ]
     )
     monkeypatch.setattr(own_member, "who_runs", lambda members, etcd, clock: next(said))
     snapshot = node.root.parent / "etcd.db"

@@ -7,9 +7,10 @@ import pytest
 from backstay.formats.membership import Member
 from backstay.recover import parse_survivor
 from backstay.recover.bootstrap import old_cluster
-from backstay.recover.bootstrap.old_cluster import OldCluster, RunningMember, with_remembered
+from backstay.recover.bootstrap.old_cluster import OldCluster, with_remembered
 from backstay.runtime.clock import SystemClock
 from backstay.text.values import MemberId
+from backstay.verdict.state import MemberState, Status
 
 FIRST, SECOND, THIRD = (Member(MemberId(number), (f"https://cp{number}:2380",), f"cp{number}") for number in (1, 2, 3))
 OLD = OldCluster(own=FIRST, others=(SECOND,), fence=None, was_emptied=True)
@@ -32,5 +33,7 @@ def test_a_host_that_stands_by_for_this_one_has_to_join_but_is_no_voter(
 def test_a_remembered_member_that_runs_alone_belongs_unless_it_has_left(
     former: tuple[str, ...], others: tuple[Member, ...], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(old_cluster, "who_runs", lambda *_: (RunningMember(THIRD, serves=True, names=("cp3",)),))
+    monkeypatch.setattr(
+        old_cluster, "who_runs", lambda *_: (MemberState(host="cp3", name="cp3", status=Status.SERVES, lists=(THIRD,)),)
+    )
     assert with_remembered(OLD, (THIRD,), former, (), None, SystemClock()).others == others

@@ -93,7 +93,9 @@ def show_diagnosis(call: Call, diagnosis: ClusterDiagnosis, repairs: Sequence[Ho
 
 def _row_plain(row: HostDiagnosis) -> dict[str, object]:
     fields = {
-        name: value for name, value in asdict(row).items() if name not in ("next_command_by_ssh", "needs_other_hosts")
+        name: value
+        for name, value in asdict(row).items()
+        if name not in ("next_command_by_ssh", "needs_other_hosts", "seen")
     }
     return {**fields, "severity": row.severity.name.lower(), "findings": findings_plain(row.findings)}
 

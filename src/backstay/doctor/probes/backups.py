@@ -23,7 +23,6 @@ from backstay.history.breaks import find_break
 from backstay.history.fingerprint import Fingerprint, KeyTable, fingerprint_of, recoveries_of
 from backstay.host.discovery import Installation
 from backstay.policy.key_loss import MAX_KEY_LOSS
-from backstay.recover.bootstrap.old_cluster import FIRST_REVISION
 from backstay.recover.sources.authority import AUTHORITY_FLAG, PUBLISHED
 from backstay.restore.backup_files import BackupFacts, BackupFile
 from backstay.snapshot.opened import open_file
@@ -31,6 +30,7 @@ from backstay.sources import Selection, key_text
 from backstay.sources.live import LiveSource
 from backstay.sources.open import open_direct
 from backstay.text.values import Revision
+from backstay.verdict.state import FIRST_REVISION
 
 LISTED_KEYS = 5
 COMPARED_FILES = 5

@@ -157,6 +157,9 @@ def _of_host(
         running["is_empty"] = probes.start("the keys in etcd", lambda: backups.is_etcd_empty(whole))
     last = replace(_completed(whole, running), peers=known(peers.result_or_error()))
     last = replace(last, certificates=machine.needed_names(last), wrong_certificates=tuple(known(handshakes.result())))
+    running = {"compared": probes.start("the data of the members", lambda: members.compare_data(last, clock))}
+    running["saved"] = probes.start("the data in the newest backup", lambda: members.own_sources(last))
+    last = _completed(last, running)
     # Read the processes again at the end: an etcd that starts and fails in a loop has changed them in the meantime.
     return probes.start("the processes", lambda: machine.with_processes(last, host)).result_or_error()
 

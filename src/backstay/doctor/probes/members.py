@@ -14,8 +14,8 @@ from functools import partial
 from pathlib import Path
 
 from backstay import errors
-from backstay.cluster.start_timeouts import lasts
-from backstay.doctor.facts import Answer, Facts, LiveFacts, Peer
+from backstay.doctor.cluster_state import members_of
+from backstay.doctor.facts import Answer, Facts, LiveFacts, Peer, StoredFacts
 from backstay.doctor.probes import machine
 from backstay.doctor.probes.deadline import Probes
 from backstay.errors import BackstayError
@@ -24,26 +24,26 @@ from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions, Endpoint
 from backstay.etcd.health import EndpointHealth, check_health
 from backstay.etcd.member_addresses import own_urls_first
-from backstay.etcd.messages.results import HashKV
+from backstay.etcd.messages.results import Member as ListedMember
 from backstay.formats.membership import Member
+from backstay.history.fingerprint import Fingerprint, fingerprint_of
+from backstay.history.heads import KnownState
 from backstay.host import Host
 from backstay.host.discovery import Installation
 from backstay.host.discovery.urls import ADVERTISED, DEFAULT_PEER_URL, host_of, urls_of
-from backstay.https.loopback import is_loopback
 from backstay.recover import JoinPlan, RecoverPlan
-from backstay.recover.bootstrap.old_cluster import (
-    accepts,
-    client_url_of,
-    known_members,
-    name_of,
-    present_store,
-    still_belongs,
-)
+from backstay.recover.bootstrap.old_cluster import known_members, present_store, still_belongs
+from backstay.recover.observation import files_of_member, read_member, with_data
+from backstay.recover.peers import accepts, ask_member, client_hash_at, client_url_of
 from backstay.recover.states import (
     State,
 )
 from backstay.runtime.clock import Clock
-from backstay.text.values import MemberId, Revision
+from backstay.snapshot.members import members_in_log
+from backstay.snapshot.opened import open_file
+from backstay.text.values import MemberId
+from backstay.verdict.membership import name_of
+from backstay.verdict.state import HERE, ClusterState, DataHash, Log, Source, Status
 
 DIAL_SECONDS = 2.0
 COMMAND_SECONDS = 3.0
@@ -75,19 +75,51 @@ def without_answer(options: ConnectionOptions, why: str) -> LiveFacts:
     return LiveFacts(tuple(EndpointHealth(endpoint, problem=problem) for endpoint in options.endpoints))
 
 
-def hashes(facts: Facts, clock: Clock) -> Mapping[str, HashKV]:
-    """The HashKV of each member that serves, at the lowest of their newest revisions. Raises the errors of the calls."""
+def hashes(facts: Facts, clock: Clock) -> Mapping[str, DataHash]:
+    """The hash of each member that serves, at the highest of their revisions. Raises the errors of the calls."""
     serving = [(health, status) for health, status in facts.live.statuses if not health.problem] if facts.live else []
     if not serving or facts.options is None:
         return {}
-    options, revision = _hurried(facts.options), min(status.header.revision for _, status in serving)
+    options, revision = _hurried(facts.options), max(status.header.revision for _, status in serving)
 
-    def hash_of(endpoint: Endpoint) -> tuple[str, HashKV]:
+    def hash_of(endpoint: Endpoint) -> tuple[str, DataHash | None]:
         with Client(options.only(endpoint), clock=clock) as client:
-            return str(endpoint), client.maintenance.hash_kv(Revision(revision))
+            return str(endpoint), client_hash_at(revision, client)
 
     with ThreadPoolExecutor(len(serving), thread_name_prefix="backstay-hashes") as pool:
-        return dict(pool.map(hash_of, (health.endpoint for health, _ in serving)))
+        found = pool.map(hash_of, (health.endpoint for health, _ in serving))
+        return {endpoint: hashed for endpoint, hashed in found if hashed is not None}
+
+
+def compare_data(facts: Facts, clock: Clock) -> ClusterState | None:
+    """The data of this host's member beside that of the members that serve without it; None if there are no such members."""
+    etcd = facts.installation
+    if etcd is None or etcd.data_dir is None or facts.unreadable:
+        return None
+    if facts.options is not None:
+        etcd = replace(etcd, credentials=facts.options.credentials.with_defaults(etcd.credentials))
+    state = with_data(members_of(facts), etcd, clock, facts.last_backups)
+    return state if state.sources or state.members[0].log != Log() else None
+
+
+def own_sources(facts: Facts) -> ClusterState | None:
+    """None unless there are two sources, and plain `recover` would not compare them."""
+    etcd, backup = facts.installation, facts.newest_backup
+    has_own = isinstance(facts.stored, StoredFacts) and facts.stored.source is not None
+    if (
+        etcd is None
+        or backup is None
+        or not has_own
+        or facts.serving_peers
+        or (facts.is_recoverable and not facts.named_backups)
+    ):
+        return None
+    member, own = read_member(members_of(facts)[0], files_of_member(etcd))
+    saved = Fingerprint(revision=backup.revision or 0)
+    with contextlib.suppress(BackstayError), open_file(backup.path) as snapshot:  # it may be packed
+        saved = fingerprint_of(snapshot)
+    sources = [Source(host=HERE, name=str(backup.path), state=KnownState(fingerprint=saved))]
+    return ClusterState(members=(member,), sources=(*([Source.of_member(HERE, own)] if own else []), *sources))
 
 
 def ask_peers(facts: Facts, probes: Probes, host: Host, clock: Clock) -> tuple[Peer, ...]:
@@ -134,7 +166,9 @@ def ask_peers(facts: Facts, probes: Probes, host: Host, clock: Clock) -> tuple[P
 
 def _in_data(etcd: Installation, data_dir: Path, clock: Clock) -> tuple[Member, ...]:
     """The members in the data, else in the settings. If the data has one, and the settings list it too, it may be another host."""
-    present = present_store(etcd, data_dir, clock).members
+    present = present_store(etcd, data_dir, clock).members or members_in_log(
+        data_dir / "member", files_of_member(etcd).log
+    )
     urls = {url for member in present for url in member.peer_urls}
     return known_members(etcd, present) or tuple(m for m in known_members(etcd, ()) if urls & {*m.peer_urls})
 
@@ -165,41 +199,32 @@ def _elsewhere(members: Iterable[Member], etcd: Installation, without: Iterable[
     found = []
     for member in (member for member in members if not member.is_unstarted_learner):
         marks = _marks(member, etcd)
-        if seen.isdisjoint(marks) and (member.peer_urls or _client_url(member, etcd)):
+        if seen.isdisjoint(marks) and (member.peer_urls or client_url_of(member, etcd)):
             found.append(member)
         seen |= marks
     return found
 
 
 def _marks(member: Member, etcd: Installation) -> set[str]:
-    return {member.name, _client_url(member, etcd), *member.peer_urls} - {""}
-
-
-def _client_url(member: Member, etcd: Installation) -> str:
-    """The client address of another member; "" if that address leads to this host's member, or if there is none."""
-    own = [*etcd.client_urls, *urls_of(etcd.flags, "advertise-client-urls")]
-    is_local = all(is_loopback(host_of(url)) for url in own)
-    is_remote = not all(is_loopback(host_of(url)) for url in member.peer_urls)
-    url = "" if is_local and is_remote and not member.client_urls else client_url_of(member, etcd)
-    return url if url not in own else ""
+    return {member.name, client_url_of(member, etcd), *member.peer_urls} - {""}
 
 
 def _ask_peer(member: Member, etcd: Installation, clock: Clock) -> Peer:
-    url = _client_url(member, etcd)
-    why = "its client port accepts no connection" if url else "it serves only clients on its own host"
-    if url and accepts(url):
-        options = _hurried(ConnectionOptions.of([url], etcd.credentials))
-        (health,) = check_health(options, clock=clock)
-        if (answer := _answer(name_of(member), health, options, clock)) is not None:
-            return replace(_peer(member, etcd, ""), listens=True, answer=replace(answer, url=url))
+    found = ask_member(member, etcd, clock)
+    if found.serves or found.cluster_id:
+        listed = tuple(ListedMember(m.id, m.name, m.peer_urls, m.client_urls, m.is_learner) for m in found.lists)
+        answer = Answer(
+            found.name, found.url, found.serves, found.cluster_id, found.revision, found.log.last[1], listed, found.id
+        )
+        return replace(_peer(member, etcd, ""), listens=True, answer=answer)
+    why = "its client port accepts no connection" if found.url else "it serves only clients on its own host"
+    if found.status is Status.RUNS and found.url and accepts(found.url):
         why = "it accepts connections, but does not answer"
-    # Without a quorum, etcd opens only its peer port. An etcd that starts and fails in a loop opens it only for a moment.
-    open_url = next(filter(accepts, member.peer_urls or [url]), "")
-    return replace(_peer(member, etcd, why), listens=bool(open_url) and lasts(lambda: accepts(open_url), clock))
+    return replace(_peer(member, etcd, why), listens=found.status is Status.RUNS)
 
 
 def _peer(member: Member, etcd: Installation, why: str) -> Peer:
-    url, name = _client_url(member, etcd), name_of(member)
+    url, name = client_url_of(member, etcd), name_of(member)
     host = host_of(next(iter(member.peer_urls), url))
     return Peer(
         name, host, url, False, Unknown(f"the state of {name}", why, is_of_peers=True), is_unstarted=not member.name
@@ -210,7 +235,8 @@ def _are_twins(one: Maybe[Answer], other: Maybe[Answer]) -> bool:
     """Whether two clusters have the same id. A host with another id was rather removed, and is now used for something else."""
     if isinstance(one, Unknown) or isinstance(other, Unknown):
         return False
-    return one.cluster_id == other.cluster_id and one.is_in_other_cluster_than(other)
+    are_apart = one.ids.isdisjoint(other.ids) or set(one.names).isdisjoint(other.names)
+    return one.cluster_id == other.cluster_id and bool(one.members and other.members) and are_apart
 
 
 def _hurried(options: ConnectionOptions) -> ConnectionOptions:
@@ -235,7 +261,14 @@ def _answer(name: str, health: EndpointHealth, options: ConnectionOptions, clock
         return None
     header, members = health.status.header, ()
     answer = Answer(
-        name, name, not health.problem, header.cluster_id, header.revision, health.status.raft_index, members
+        name,
+        name,
+        not health.problem,
+        header.cluster_id,
+        header.revision,
+        health.status.raft_index,
+        members,
+        header.member_id,
     )
     with contextlib.suppress(BackstayError), Client(options.only(health.endpoint), clock=clock) as client:
         return replace(answer, members=client.cluster.members(linearizable=False).members)

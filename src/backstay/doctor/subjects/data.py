@@ -25,10 +25,10 @@ from backstay.formats.wal import reader
 from backstay.host.bootstrap_guard_manifest import is_guarded
 from backstay.host.discovery import HostFiles, Installation, InstallationKind
 from backstay.host.discovery.urls import ADVERTISED, DEFAULT_PEER_URL, urls_of
-from backstay.recover.bootstrap.old_cluster import FIRST_REVISION
 from backstay.recover.bootstrap.survivors import NO_LOG
 from backstay.snapshot.consistency import ALARM_INSIDE, VALUES_SEALED
 from backstay.snapshot.opened.downloads import shown
+from backstay.verdict.state import FIRST_REVISION
 
 DATABASE_DAMAGED = declare(
     "database-damaged",
@@ -271,7 +271,7 @@ def elsewhere(facts: Facts, proof: Finding) -> Advice:
     is_unproven = (
         bool(known(facts.breaks)) or max(saved, default=0) > other.revision or (facts.repositories and not saved)
     )
-    if is_unproven and recovery.is_recoverable(facts):
+    if is_unproven and facts.is_recoverable:
         return recovery.restore(facts)
     is_newest = not is_unproven and all((backup.revision or 0) <= other.revision for backup in facts.own_backups)
     is_only = sum(not store.is_restored for store in known(facts.other_stores)) <= 1

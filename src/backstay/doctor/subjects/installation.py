@@ -192,7 +192,7 @@ def recovery_open(facts: Facts, proof: Finding) -> Advice:
             peer.ids and facts.identity.node_id and facts.identity.node_id not in peer.ids
         ):  # so it is not the old cluster
             return suggest(OWN, "sudo backstay recover --join {} --founder {}", peer.url, hex_id(min(peer.ids)))
-        return recovery.join(facts, peer)
+        return recovery.restore(facts)
     alone = suggest(OWN, "sudo backstay recover{}", options("--gone", [peer.name for peer in facts.peers]))
     task = advice(
         "this host stands by: run the --join command from the report of the first recovered host; if no other host is left, "

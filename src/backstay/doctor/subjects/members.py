@@ -7,11 +7,12 @@ from collections.abc import Iterator
 from itertools import combinations
 
 from backstay.doctor import recovery, service
+from backstay.doctor.cluster_state import state_of
 from backstay.doctor.facts import Answer, EarlierHistory, Facts, StoredFacts
 from backstay.doctor.repairs.steps import Promote, RemoveLearner, Repair, SetPeerUrls
 from backstay.doctor.rule import Advice, Decision, check, rule
 from backstay.errors.findings import Finding, Severity, declare
-from backstay.errors.suggest import OWN, Command, advice, fragment, suggest
+from backstay.errors.suggest import OWN, Command, advice, suggest
 from backstay.errors.unknown import Unknown, known
 from backstay.etcd.messages.results import Member
 from backstay.formats.data_directory import DIRECTORY_NO_MEMBER
@@ -19,9 +20,11 @@ from backstay.host.bootstrap_guard_manifest import EXISTING, MEMBERS, STATE, is_
 from backstay.host.discovery import InstallationKind
 from backstay.host.discovery.urls import ADVERTISED, DEFAULT_PEER_URL, host_of, initial_cluster, urls_of
 from backstay.https.loopback import is_loopback
-from backstay.recover.bootstrap.old_cluster import FIRST_REVISION
 from backstay.repository.retention.break_holds import HISTORY_BREAK
 from backstay.text.values import hex_id
+from backstay.verdict.membership import name_of, serving_clusters
+from backstay.verdict.state import FIRST_REVISION, MemberState
+from backstay.verdict.writes import lacks_writes
 
 TWO_CLUSTERS = declare(
     "two-clusters",
@@ -87,6 +90,14 @@ MEMBER_BEHIND = declare(
     "The other members run, but etcd on this host has stopped or keeps crashing. So the data of this member is out of date.",
     "read the log of etcd on this host; if the member's data is damaged, replace it with a copy from the other members: `sudo "
     "backstay recover --join URL`, where URL is the client address of a running member",
+)
+MEMBER_AHEAD = declare(
+    "member-ahead",
+    Severity.ERROR,
+    "This member has acknowledged writes that the serving members lack. Their disks were emptied or restored while this host was "
+    "off, or somebody has recovered the cluster without it. If this member started, raft could mix both histories.",
+    "do not start etcd on this host. With the option --hosts, `backstay recover` shows the data of each member, and asks "
+    "which one to keep",
 )
 MEMBER_DIFFERS = declare(
     "member-differs",
@@ -196,9 +207,8 @@ _LISTED = re.compile(r"PeerURLs:\[([^\]]*)\][^}]*\} Attributes:\{Name:(\S*) Clie
 def clusters(facts: Facts) -> Iterator[Finding]:
     """Compare the answers of all hosts, and judge what etcd's flags do on an empty disk."""
     own, etcd = facts.own_answer, facts.installation
-    answers = [*(facts.live.answers if facts.live is not None else ()), *facts.peer_answers]
-    if apart := next((pair for pair in combinations(answers, 2) if pair[0].is_in_other_cluster_than(pair[1])), ()):
-        yield TWO_CLUSTERS.at("the members", "; ".join(map(_described, apart)))
+    if len(serving := serving_clusters(state_of(facts).members)) > 1:
+        yield TWO_CLUSTERS.at("the members", "; ".join(_described(cluster[0]) for cluster in serving[:2]))
     elif own is not None and isinstance(earlier := facts.earlier, EarlierHistory):
         evidence = f"since the backup {earlier.source}, {earlier.why}"
         yield CLUSTER_EMPTIED.at(f"cluster {hex_id(own.cluster_id)}", evidence)
@@ -233,6 +243,16 @@ def standing(facts: Facts) -> Iterator[Finding]:
         is_asked = facts.options is None or health.endpoint in facts.options.endpoints
         kind = LEARNER_WAITS if is_asked and health.problem is not None and status.leader else LEARNER
         yield kind.at(f"member {health.endpoint}", f"the learner has the ID {hex_id(status.header.member_id)}")
+    state = state_of(facts)
+    own = state.members[0]
+    if not own.serves and (
+        lacking := [one for one in serving_clusters(state.members) if lacks_writes(state, one, own)]
+    ):
+        other = lacking[0][0]
+        yield MEMBER_AHEAD.at(
+            str(facts.data_dir),
+            f"its revision is {own.revision or 'unknown'}, and that of {other.name} is {other.revision or 'unknown'}",
+        )
     if not facts.serving_peers or not isinstance(stored := facts.stored, StoredFacts):
         return
     newest, where = max(facts.serving_peers, key=lambda answer: answer.revision), str(facts.data_dir)
@@ -303,18 +323,9 @@ def _join_this_host(own: Answer) -> str:
     return f"on each of these hosts that still exists, run `{join}`"
 
 
-def _has_left(stray: Answer, cluster: Answer) -> bool:
-    """Whether `stray` has begun a cluster of its own on an empty disk, while `cluster` still lists its host."""
-    listed = {url for member in cluster.members for url in member.peer_urls}
-    is_alone = len(stray.members) == 1 and not stray.is_restored
-    return (
-        is_alone and cluster.serves and len(cluster.members) > 1 and not listed.isdisjoint(stray.members[0].peer_urls)
-    )
-
-
-def _described(answer: Answer) -> str:
-    names = recovery.listed(sorted(answer.names))
-    return f"{answer.name} is in cluster {hex_id(answer.cluster_id)} with {names}, at revision {answer.revision}"
+def _described(member: MemberState) -> str:
+    names = recovery.listed(sorted(map(name_of, member.lists)) or ["unknown members"])
+    return f"{member.name} is in cluster {hex_id(member.cluster_id)} with {names}, at revision {member.revision}"
 
 
 def _unstarted_learners(facts: Facts) -> list[Member]:
@@ -336,50 +347,15 @@ def _outdated_address(facts: Facts) -> SetPeerUrls | None:
     return SetPeerUrls(own_id, own.peer_urls, tuple(told)) if own is not None and is_outdated else None
 
 
-@rule("two-clusters", TWO_CLUSTERS)
-def two_clusters(facts: Facts, proof: Finding) -> Advice:
-    """Both clusters may have keys that the other lacks, and a higher revision is not more data. Only a new one joins unasked."""
-    own = facts.own_answer
-    strangers = [answer for answer in facts.serving_peers if own is not None and answer.is_in_other_cluster_than(own)]
-    if own is None or not strangers or facts.installation is None:
-        return Decision(proof.remedy, suggest(OWN, "sudo backstay ctl endpoint status -w table"))
-    are_all_new = all(len(answer.members) == 1 and not answer.is_restored for answer in (own, *strangers))
-    if are_all_new and (isinstance(facts.earlier, EarlierHistory) or known(facts.breaks)):
-        return recovery.restore_alone(facts)  # every disk was emptied, so a backup may have what all of them lack
-    other = max(strangers, key=lambda answer: (len(answer.members), answer.revision))
-    join = suggest(OWN, "sudo backstay recover --join {} --cluster-name {}", other.url, facts.installation.name)
-    if own.revision <= FIRST_REVISION < other.revision:
-        return fragment("{}", join, note="the cluster of this host has never had a key")
-    if _has_left(own, other) and other.revision > FIRST_REVISION:
-        return fragment("{}", join, note="the others have the cluster's data; this host's data is kept aside")
-    if _has_left(other, own):
-        host = next(peer.host for peer in facts.peers if peer.answer is other)
-        return Decision(
-            f"{other.name} has lost its data, and must join this cluster again", service.doctor_on(host, facts)
-        )
-    task = (
-        f"choose the cluster to keep; keys that exist only in the other one are lost. To keep the cluster of {other.name}: "
-        f"`{join}`. To keep this host's cluster, run doctor on {other.name}"
-    )
-    return Decision(task, suggest(OWN, "sudo backstay keys live --count --endpoints {}", other.url))
+def _by_verdict(facts: Facts, proof: Finding) -> Advice:
+    return recovery.restore(facts)
 
 
-def _bring_data_back(facts: Facts, proof: Finding) -> Advice:
-    """Other members may have newer data than the backup. If they share the loss, only a person can stop all of them."""
-    own = facts.own_answer
-    if own is not None and own.serves and len(own.members) > 1:
-        task = advice(
-            "decide whether the whole cluster shall go back: the plan shows to what. For single objects, use `backstay kube "
-            "restore`. If the change was intended, remove the hold that `backstay status` names after the next backup"
-        )
-        return Decision(task, suggest(OWN, "sudo backstay recover --plan"))
-    if facts.peers:
-        return recovery.restore(facts) if facts.serving_peers else recovery.ask_the_others(facts)
-    return recovery.restore_alone(facts)
-
-
-emptied = rule("cluster-emptied", CLUSTER_EMPTIED)(_bring_data_back)
-history_break = rule("cluster-emptied", HISTORY_BREAK)(_bring_data_back)
+two_clusters = rule("two-clusters", TWO_CLUSTERS)(_by_verdict)
+emptied = rule("cluster-emptied", CLUSTER_EMPTIED)(_by_verdict)
+history_break = rule("cluster-emptied", HISTORY_BREAK)(_by_verdict)
+ahead = rule("data-apart", MEMBER_AHEAD, explains=(CLUSTER_MISMATCH, MEMBER_WENT_BACK, MEMBER_DIFFERS))(_by_verdict)
+list_damaged = rule("database-damaged", MEMBER_LIST_DAMAGED)(_by_verdict)
 
 
 @rule("member-removed", MEMBER_REMOVED)
@@ -456,12 +432,6 @@ def _list_of_the_cluster(facts: Facts) -> str:
         taken.add(label)
         parts += [f"{label}={url}" for url in urls.split()]
     return ",".join(parts) if ",".join(parts) != facts.flags.get(MEMBERS) else ""
-
-
-@rule("database-damaged", MEMBER_LIST_DAMAGED)
-def list_damaged(facts: Facts, proof: Finding) -> Advice:
-    """A recovery writes a new list of members."""
-    return recovery.restore(facts)
 
 
 @rule("learner-waits", LEARNER_WAITS)

@@ -251,7 +251,7 @@ def address_not_here(facts: Facts, proof: Finding) -> Advice:
     """Listen where etcd is advertised. If the host has moved, certificates and other members have the old address too."""
     absent = absent_addresses(facts.flags, facts.addresses)
     if facts.server is not None and facts.serving_peers:
-        return recovery.join(facts, facts.serving_peers[0])
+        return recovery.restore(facts)
     changes = _of_copied_settings(facts, absent[0][1]) if absent else {}
     for name, host in absent if not changes else ():
         own = own_address(facts.flags, facts.addresses)

@@ -2,24 +2,24 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import replace
 
 from backstay.doctor import recovery, service
+from backstay.doctor.cluster_state import state_of
 from backstay.doctor.facts import Facts, Peer, StoredFacts
 from backstay.doctor.recovery import listed
 from backstay.doctor.rule import Advice, Decision, check, manual, rule
 from backstay.doctor.subjects.process import REFUSALS
 from backstay.errors.findings import Finding, Severity, declare
 from backstay.errors.suggest import OWN, READ_ONLY, advice, suggest
-from backstay.errors.unknown import Unknown
 from backstay.etcd.connection_options import Endpoint
 from backstay.host.discovery.urls import ADVERTISED, DEFAULT_PEER_URL, host_of, initial_cluster, urls_of
 from backstay.host.logs import Log
 from backstay.https.loopback import is_loopback
 from backstay.text.plural import plural
 from backstay.text.values import hex_id
+from backstay.verdict.membership import serving_clusters, with_equal_data
 
 LAG_LIMIT = 5000
 
@@ -78,9 +78,8 @@ HASHES_DIFFER = declare(
     "hashes-differ",
     Severity.ERROR,
     "The members hold different data: at the same revision, their hashes (HashKV) differ.",
-    "do not compact, defragment or restart etcd; on each host, run `sudo backstay snapshot save FILE --skip-other-members`; "
-    "then run `sudo backstay recover --join URL` on the host whose hash differs from the others, with the client address of "
-    "another member as URL",
+    "do not compact, defragment or restart etcd. With the option --hosts, `backstay recover` shows the data of each member, "
+    "and asks which one is right: that need not be the majority",
 )
 ALARM_CORRUPT = declare(
     "alarm-corrupt",
@@ -129,17 +128,19 @@ def members(facts: Facts) -> Iterator[Finding]:
 
 @check("hashes", "HashKV between members")
 def hashes(facts: Facts) -> Iterator[Finding]:
-    """Compare only hashes of the same cluster, the same revision and the same compact revision."""
-    answers = facts.live.answers if facts.live is not None else ()
-    if isinstance(facts.hashes, Unknown) or any(answer.is_in_other_cluster_than(answers[0]) for answer in answers):
-        return
-    groups: dict[tuple[int, int], dict[int, list[str]]] = defaultdict(lambda: defaultdict(list))
-    for endpoint, hashed in facts.hashes.items():
-        groups[hashed.revision, hashed.compact_revision][hashed.hash].append(endpoint)
-    for (revision, _), group in groups.items():
-        if len(group) > 1:
-            evidence = "; ".join(f"hash {value} from {', '.join(endpoints)}" for value, endpoints in group.items())
-            yield HASHES_DIFFER.at(f"revision {revision}", evidence)
+    """Compare the members of each cluster that serves."""
+    for groups in map(with_equal_data, serving_clusters(state_of(facts).members)):
+        hashed = [(group[0].hash, ", ".join(member.url for member in group)) for group in groups]
+        known = [(found, urls) for found, urls in hashed if found is not None]
+        if len(groups) > 1:
+            revision = max((found.revision for found, _ in known), default=0)
+            evidence = (
+                f"hash {found.value} from {urls}"
+                if found.revision == revision
+                else f"only revision {found.revision} on {urls}"
+                for found, urls in known
+            )
+            yield HASHES_DIFFER.at(f"revision {revision}", "; ".join(evidence))
 
 
 def _runs(endpoint: Endpoint, facts: Facts) -> bool:
@@ -232,7 +233,7 @@ def added_member_is_missing(facts: Facts, proof: Finding) -> Advice:
     new = _unstarted(facts)
     host, is_alone = next(iter(new.values())), all(peer.name in new for peer in facts.peers)
     task = f"start etcd on {host} for the first time, with --initial-cluster-state=existing and an empty data directory"
-    if not is_alone or not recovery.is_recoverable(facts):
+    if not is_alone or not facts.is_recoverable:
         return Decision(f"{task}; or start the other members again", service.doctor_on(host, facts))
     stored = facts.stored.members if isinstance(facts.stored, StoredFacts) else ()
     if any(member.peer_urls == (DEFAULT_PEER_URL,) for member in stored if member.name) and not is_loopback(host):
@@ -273,6 +274,8 @@ def _look_at_silent_member(facts: Facts) -> Decision | None:
 @rule("members-diverged", HASHES_DIFFER, ALARM_CORRUPT, summary=lambda facts: "The members hold different data")
 def diverged(facts: Facts, proof: Finding) -> Advice:
     """Only a person can decide which data is right."""
+    if proof.code == HASHES_DIFFER.code:
+        return recovery.restore(facts)
     return Decision(proof.remedy, suggest(OWN, "sudo backstay ctl endpoint hashkv --cluster -w table"))
 
 

@@ -7,37 +7,49 @@ ends no other cluster that serves, and does not replace the votes of other hosts
 
 from __future__ import annotations
 
-from dataclasses import replace
 from datetime import UTC, datetime
 
 from backstay import errors
 from backstay.errors import BackstayError
 from backstay.errors.suggest import OWN, advice, fragment, options, suggest
+from backstay.recover.bootstrap.cluster_state import source_of, state_of
 from backstay.recover.bootstrap.facts import RecoverFacts, refuse_healthy
-from backstay.recover.bootstrap.old_cluster import FIRST_REVISION, RunningMember, client_url_of, name_of
-from backstay.recover.bootstrap.survivors import DAMAGED, IN_USE, WHOLE, Survivor, best
 from backstay.recover.first_member import VALID_SECONDS, Vote, missing_votes
+from backstay.recover.peers import join_url_of
 from backstay.recover.votes import refuse_bound
 from backstay.text.values import hex_id
+from backstay.verdict.guard import members_to_confirm
+from backstay.verdict.membership import name_of
+from backstay.verdict.state import FIRST_REVISION, Data, MemberState, Source
+from backstay.verdict.table import Request, decide
+from backstay.verdict.verdicts import Bootstrap, Start
+from backstay.verdict.writes import has_log_of, with_other_history
 
 
 def wants_name(facts: RecoverFacts) -> bool:
     """Whether the user has to type the name of the cluster."""
-    return facts.is_healthy or bool(facts.running) or _better(facts) is not None or bool(facts.disagreeing)
+    return replaces_served_data(facts) or bool(facts.running) or _objection(facts) is not None
+
+
+def replaces_served_data(facts: RecoverFacts) -> bool:
+    """Whether the guard wants a name for the member of this host."""
+    state = state_of(facts)
+    return bool(members_to_confirm(state, state.members[:1]))
 
 
 def refuse_unasked(facts: RecoverFacts, cluster_name: str, gone: tuple[str, ...]) -> None:
     """Raise `CLUSTER_HEALTHY`, `MEMBERS_RUNNING`, `DIRECTORY_OUTDONE`, `HOST_BOUND` or `MEMBERS_UNACCOUNTED`, unless all agree."""
     _refuse_unknown(facts, gone)
     strangers = [member for member in facts.running if member.serves and not _is_in_own_cluster(facts, member)]
-    if cluster_name != facts.cluster_name or any(name_of(stranger.member) not in gone for stranger in strangers):
+    if cluster_name != facts.cluster_name or any(stranger.name not in gone for stranger in strangers):
         refuse_living_majority(facts)
     if cluster_name != facts.cluster_name:
-        refuse_healthy(facts, cluster_name)
+        if replaces_served_data(facts):
+            refuse_healthy(facts, cluster_name)
         _refuse_running(facts)
-        if (problem := _better(facts) or _disagreement(facts)) is not None:
+        if (problem := _objection(facts)) is not None:
             raise problem
-    given_up = {name_of(member.member) for member in facts.running}  # the user typed the name, or no member is running
+    given_up = {member.name for member in facts.running}  # the user typed the name, or no member is running
     _refuse_second_founder(facts, given_up.union(gone))
 
 
@@ -46,14 +58,14 @@ def refuse_living_majority(facts: RecoverFacts) -> None:
     serving = [member for member in facts.running if member.serves]
     if not serving:
         return
-    names = [name_of(member.member) for member in serving]
-    url = client_url_of(serving[0].member, facts.etcd)
+    names = [member.name for member in serving]
+    url = join_url_of(serving[0])
     newest = max(member.revision for member in serving)
     stop_them = (
         f"run `{_vote_here(facts)}` on each of the other hosts. That command stops etcd there, and prints a --seen option. Then "
         "repeat your command here, with the option of each host"
     )
-    if newest <= FIRST_REVISION < facts.source.revision:
+    if newest == FIRST_REVISION < facts.source.revision:
         raise errors.CLUSTER_HEALTHY.error(
             f"etcd runs again on {', '.join(names)}, but with less data than you want to recover",
             where=url,
@@ -61,9 +73,11 @@ def refuse_living_majority(facts: RecoverFacts) -> None:
             next_step=stop_them,
         )
     why = "etcd there answers requests that need a majority of the members"
-    if newest < facts.source.revision:
+    if 0 < newest < facts.source.revision:
         why += f"; but it is at revision {newest} instead of {facts.source.revision}, so it was emptied, or one side was restored"
-    founder = options("--founder", sorted(map(hex_id, serving[0].lists))[:1] if facts.voter.founder else [])
+    founder = options(
+        "--founder", sorted(hex_id(member.id) for member in serving[0].lists)[:1] if facts.voter.founder else []
+    )
     join = suggest(OWN, "sudo backstay recover --join {}{}", url, founder)
     ways = (
         f"(1) To keep the data of that cluster, let this host join it: `{join}`. "
@@ -82,18 +96,19 @@ def refuse_living_majority(facts: RecoverFacts) -> None:
     )
 
 
-def _is_in_own_cluster(facts: RecoverFacts, other: RunningMember) -> bool:
+def _is_in_own_cluster(facts: RecoverFacts, other: MemberState) -> bool:
     """Whether the log on this host belongs to a member of the cluster in which `other` runs."""
     owner = facts.old.log_owner
-    return not facts.old.was_emptied and owner.node_id in other.lists and owner.cluster_id == other.cluster_id
+    is_listed = any(member.id == owner.node_id for member in other.lists)
+    return not facts.old.was_emptied and is_listed and owner.cluster_id == other.cluster_id
 
 
 def _refuse_running(facts: RecoverFacts) -> None:
     if facts.running:
-        names = ", ".join(name_of(member.member) for member in facts.running)
+        names = ", ".join(member.name for member in facts.running)
         raise errors.MEMBERS_RUNNING.error(
             f"members of the old cluster still run: {names}",
-            where=client_url_of(facts.running[0].member, facts.etcd),
+            where=join_url_of(facts.running[0]),
             next_step=f"run `{_vote_here(facts)}` on each of these hosts. That stops etcd there, and prints a --seen option. "
             "Then repeat your command here, and add each printed option. With these options, backstay checks whether one of the "
             "hosts has newer data. If you cannot stop etcd there, you can skip these hosts with "
@@ -150,12 +165,12 @@ def _why_not_counted(facts: RecoverFacts, vote: Vote) -> str:
 
 def _vote_commands(facts: RecoverFacts, missing: tuple[str, ...], gone: set[str]) -> str:
     """The commands for the missing votes. If several members have equal data, every host proposes the same one as the founder."""
-    equal = [survivor for survivor in facts.seen if survivor.log.last == facts.last_entry and survivor.name not in gone]
-    first = best(equal) if facts.adopts_log else None
+    equal = [
+        line for line in facts.seen if line.is_whole and line.log.last == facts.last_entry and line.name not in gone
+    ]
+    first = min(equal, key=lambda line: line.log.owner.node_id, default=None) if facts.adopts_log else None
     if first is not None and first.founder != facts.voter.name and first.log.owner.node_id < facts.old.own.id:
-        return (
-            f"create the new cluster on {first.name}, which has the same data and a lower member id: {_vote_for(first)}"
-        )
+        return f"create the new cluster on {first.name}, which has the same data and a lower member id: {_vote_for(first.name)}"
     vote, enough = _vote_here(facts), ""
     if len(missing) > 1 and not facts.voter.is_open:
         enough = " (together with this host, more than half of the members are enough)"
@@ -176,96 +191,55 @@ def _vote_here(facts: RecoverFacts) -> str:
     return suggest(OWN, "sudo backstay recover --stand-by --for {}", facts.voter.name)
 
 
-def _vote_for(other: Survivor) -> str:
+def _vote_for(founder: str) -> str:
     """The commands by which another host founds the cluster."""
-    vote = suggest(OWN, "sudo backstay recover --stand-by --for {}", other.name)
+    vote = suggest(OWN, "sudo backstay recover --stand-by --for {}", founder)
     return advice(
         "run `{}` here, then `sudo backstay recover --seen 'LINE'` on {}, with the "
         "--seen option that the first command printed",
         vote,
-        other.name,
+        founder,
     )
 
 
-def _better(facts: RecoverFacts) -> BackstayError | None:
-    """The error if the directory of another host is a better source, else None."""
-    others = [survivor for survivor in facts.seen if not _is_outdated(facts, survivor)]
-    if facts.compares_all_logs:
-        others = [replace(survivor, data=WHOLE) if survivor.data == DAMAGED else survivor for survivor in others]
-    other = best(others)
-    if not facts.adopts_log and (other is None or other.revision <= facts.source.revision):
-        return _longer_log(facts)
-    if other is None:
-        return None
-    if facts.adopts_log:
-        is_better = other.log.last > facts.last_entry
-        why = (
-            f"the last raft entry on {other.name} has (term, index) {other.log.last}, and the last one in the data to recover has "
-            f"{facts.last_entry}"
+def _objection(facts: RecoverFacts) -> BackstayError | None:
+    """The error if the verdict prefers the data of another host, or if that data contradicts the source."""
+    state, source = state_of(facts), source_of(facts)
+    verdict = decide(state, Request(source=source, is_named=facts.choice.is_named))
+    if isinstance(verdict, Start):  # `_refuse_running` and the votes account for those members
+        verdict = verdict.otherwise
+    confirm = fragment("--cluster-name {}", facts.cluster_name)
+    if isinstance(verdict, Bootstrap) and (other := verdict.newer) is not None:
+        instead = f"create the new cluster on {other.name} instead. To do that, {_vote_for(other.name)}"
+        if source.log is None and other.data is Data.WHOLE and has_log_of(state.members[0], other):
+            instead = "this host has that data too: to recover it, leave out --from and --at"
+        return errors.DIRECTORY_OUTDONE.error(
+            f"the data on {other.name} is newer than the data that you want to recover",
+            where=other.name,
+            why=_why_newer(other, source),
+            next_step=f"{instead}. If you really want the older data, confirm that with {confirm}",
         )
-    else:
-        is_better = other.revision > facts.source.revision
-        why = f"{other.name} has revision {other.revision}, and the snapshot only revision {facts.source.revision}"
-    # If this host has that data too, the other host would make the same choice, and send the user back.
-    is_here_too = not facts.adopts_log and _has_log_of(facts, other)
-    if not is_better or (is_here_too and not facts.choice.is_named):
-        return None
-    instead = f"create the new cluster on {other.name} instead. To do that, {_vote_for(other)}"
-    if is_here_too:
-        instead = "this host has that data too: to recover it, leave out --from and --at"
-    return errors.DIRECTORY_OUTDONE.error(
-        f"the data on {other.name} is newer than the data that you want to recover",
-        where=other.name,
-        why=why,
-        next_step=f"{instead}. If you really want the "
-        f"older data, confirm that with {fragment('--cluster-name {}', facts.cluster_name)}",
-    )
+    if others := with_other_history(state, source):
+        return errors.DIRECTORY_OUTDONE.error(
+            f"the data to recover contradicts the data of {', '.join(member.name for member in others)}",
+            where=facts.source.description,
+            why="one of these copies is damaged, or its disk was emptied or restored, and backstay cannot find out which copy",
+            next_step=advice(
+                "compare the data (`backstay kube diff A B`, `backstay keys FILE`), then recover from the right data, and add {}",
+                confirm,
+            ),
+        )
+    return None
 
 
-def _longer_log(facts: RecoverFacts) -> BackstayError | None:
-    """The error if this host would take a backup, although a host with a damaged database could add its log to it."""
-    members = {member.id for member in facts.source.members}
-    own = facts.own_data.log.last if facts.own_data is not None and not facts.old.was_emptied else (0, 0)
-    longer = [
-        one for one in facts.seen if one.has_whole_log and one.log.owner.node_id in members and one.log.last > own
-    ]
-    if facts.choice.is_named or not longer:
-        return None
-    other = max(longer, key=lambda survivor: survivor.log.last)
-    return errors.DIRECTORY_OUTDONE.error(
-        f"the log on {other.name} may have writes that the backup lacks",
-        where=other.name,
-        next_step=f"create the new cluster on {other.name} instead. To do that, {_vote_for(other)}",
-    )
-
-
-def _has_log_of(facts: RecoverFacts, other: Survivor) -> bool:
-    """Whether this host has whole data with every entry of `other`."""
-    own = facts.own_data
-    if own is None or own.data not in (WHOLE, IN_USE) or facts.old.was_emptied:
-        return False
-    return own.log.owner.cluster_id == other.log.owner.cluster_id and own.log.last >= other.log.last
-
-
-def _is_outdated(facts: RecoverFacts, other: Survivor) -> bool:
-    """Whether `other` still has the data from before the recovery that created the source's cluster.
-
-    The log of a recovered cluster begins again, so it is shorter than the old logs. But its revision is far higher.
-    """
-    members = {member.id for member in facts.source.members}
-    return other.log.owner.node_id not in members and other.revision < facts.source.revision
-
-
-def _disagreement(facts: RecoverFacts) -> BackstayError | None:
-    if not facts.disagreeing:
-        return None
-    return errors.DIRECTORY_OUTDONE.error(
-        f"the data to recover differs from the data of {', '.join(facts.disagreeing)} at the same revision",
-        where=facts.source.description,
-        why="one of these copies was already wrong before the cluster was lost, and backstay cannot find out which copy",
-        next_step=advice(
-            "compare the data (`backstay kube diff A B`, `backstay keys FILE`), then recover from the right data, and add "
-            "{}",
-            fragment("--cluster-name {}", facts.cluster_name),
-        ),
-    )
+def _why_newer(other: MemberState, source: Source) -> str:
+    if source.log is not None:
+        return (
+            f"the last raft entry on {other.name} has (term, index) {other.log.last}, and the last one in the data to recover has "
+            f"{source.log.last}"
+        )
+    if other.data is Data.WHOLE:
+        return (
+            f"{other.name} has revision {other.revision}, and the snapshot only revision {source.fingerprint.revision}"
+        )
+    return f"the log on {other.name} may have writes that the backup lacks"

@@ -24,24 +24,15 @@ from backstay.host import Host
 from backstay.host.control_plane import is_locked
 from backstay.host.discovery import Installation
 from backstay.host.silent_mounts import is_below
-from backstay.recover.bootstrap.old_cluster import (
-    OldCluster,
-    RunningMember,
-    accepts,
-    find_old_cluster,
-    name_of,
-    stored,
-    who_runs,
-    with_remembered,
-    with_short_deadline,
-)
-from backstay.recover.bootstrap.survivors import Survivor, disagrees, look
+from backstay.recover.bootstrap.old_cluster import OldCluster, find_old_cluster, stored, who_runs, with_remembered
+from backstay.recover.bootstrap.survivors import Survivor, agrees, look
 from backstay.recover.earlier_recoveries import highest_revision
 from backstay.recover.first_member import Vote, Voter
 from backstay.recover.host.facts import HostFacts, gather_host
 from backstay.recover.host.new_host import FilesOfNewHost
 from backstay.recover.host.plan import HostPlan
 from backstay.recover.host.reachability import PeerSettings, find_obstacles, read_peer_settings, refuse_unreachable
+from backstay.recover.peers import accepts, with_short_deadline
 from backstay.recover.sources.candidate import LocalSource, MemberFiles
 from backstay.recover.sources.choice import Choice, choice_of, why_not_all
 from backstay.recover.sources.reader import reopened
@@ -53,6 +44,8 @@ from backstay.snapshot import restore as snapshot_restore
 from backstay.snapshot.opened import Unpacking
 from backstay.snapshot.restore import NewCluster, SourceFacts
 from backstay.telemetry import Progress
+from backstay.verdict.membership import name_of
+from backstay.verdict.state import MemberState
 
 TOKEN_BYTES = 8
 
@@ -111,7 +104,7 @@ class RecoverFacts(HostFacts):
     choice: Choice
     cluster: NewCluster
     old: OldCluster
-    running: tuple[RunningMember, ...]
+    running: tuple[MemberState, ...]
     seen: tuple[Survivor, ...]
     why_healthy: str
     other_directories: tuple[Path, ...]
@@ -121,6 +114,7 @@ class RecoverFacts(HostFacts):
     now: int
     disagreeing: tuple[str, ...] = ()
     """Hosts whose committed data differs from the source at the same revision."""
+    agreeing: tuple[str, ...] = ()
     own_data: Survivor | None = None
     """The line of this host, if the user has given those of others, and the source is a backup."""
     served_revision: int = 0
@@ -135,11 +129,6 @@ class RecoverFacts(HostFacts):
     def adopts_log(self) -> bool:
         """Whether a member's log is a part of the source."""
         return self.choice.local.files is not None
-
-    @property
-    def compares_all_logs(self) -> bool:
-        """Whether another member's log counts although its database is damaged: a backup can be rolled forward with it there."""
-        return self.adopts_log and (self.choice.local.rolled_with is not None or not self.choice.is_named)
 
     @property
     def last_entry(self) -> tuple[int, int]:
@@ -170,15 +159,13 @@ def gather_facts(
     if local.is_within(own) and not options.is_stopped_first:
         _refuse_running(found, clock, options.choice)
     choice = options.choice
-    disagreeing: tuple[str, ...] = ()
+    agreement: dict[str, bool | None] = {}
     if choice is None or (options.seen and local.files is not None and not options.is_stopped_first):
         with reopened(local, options.unpacking, own.directory.parent, progress) as (store, why_incomplete):
             if choice is None:
                 examined = snapshot_restore.examine(store, skip_hash_check=local.skip_hash_check, progress=progress)
                 choice = choice_of(local, store, examined, why_not_all(local, why_incomplete, own))
-            disagreeing = tuple(
-                other.name for other in options.seen if local.files is not None and disagrees(other, store)
-            )
+            agreement = {other.name: agrees(other, store) for other in options.seen if local.files is not None}
     source = choice.facts
     progress.begin("asking the members", None)
     with ThreadPoolExecutor(1, thread_name_prefix="backstay-own-member") as pool:
@@ -214,7 +201,8 @@ def gather_facts(
         voter=voter_of(host, found.cluster_name, found.data_directory),
         votes=votes_of(options.seen, stored(found.data_directory)),
         now=int(clock.now().timestamp()),
-        disagreeing=disagreeing,
+        disagreeing=tuple(name for name, is_equal in agreement.items() if is_equal is False),
+        agreeing=tuple(name for name, is_equal in agreement.items() if is_equal),
         own_data=look(found, stands_by=False, progress=progress) if options.seen and local.files is None else None,
         served_revision=max(
             stored(found.data_directory).revision, highest_revision(host, found.etcd), choice.highest_revision
@@ -254,7 +242,8 @@ def _refuse_serving(found: HostFacts, clock: Clock, choice: Choice) -> None:
             next_step=advice(
                 "to return to other data, specify it with --from or --at. To keep this data after a loss, make a backup, "
                 "and remove the hold that `backstay status` then names"
-            ),
+            )
+            + (". To compare the backups that need a key, add --identity" if choice.needs_key else ""),
         )
 
 
@@ -279,7 +268,7 @@ def _refuse_running(found: HostFacts, clock: Clock, choice: Choice | None) -> No
     raise errors.DIRECTORY_IN_USE.error(
         f"cannot recover from `{found.data_directory}` while etcd uses this directory",
         where=str(found.data_directory),
-        why=healthy or "etcd runs, but is not healthy: it has no quorum, has an alarm, or is still starting",
+        why=healthy or "etcd runs, but is not healthy: it has no quorum, or is still starting",
         next_step="no data is lost, so no recovery is needed; to return to older data, specify a backup with --from FILE"
         if healthy
         else advice(
@@ -298,11 +287,11 @@ def _why_healthy(etcd: Installation, data_directory: Path, clock: Clock) -> str:
 def _describe_health(health: Maybe[bool]) -> str:
     if isinstance(health, Unknown):
         return f"etcd runs, but its health cannot be checked: {health.why}"
-    return "etcd answers reads and has no alarm" if health else ""
+    return "etcd answers reads" if health else ""
 
 
 def _health(etcd: Installation, data_directory: Path, clock: Clock) -> Maybe[bool]:
-    """Whether the etcd of this host answers reads and has no alarm. Unknown if it may serve, but refuses our credentials.
+    """Whether the etcd of this host answers reads. Unknown if it may serve, but refuses our credentials.
 
     An etcd that does not answer may still be starting, which takes minutes with much data. This function waits
     only for the single member of a cluster: in a larger cluster, etcd may be silent because the other members are down.
@@ -319,7 +308,7 @@ def _health(etcd: Installation, data_directory: Path, clock: Clock) -> Maybe[boo
         except BackstayError as own:
             problem = own
         if problem is None:
-            return health.is_healthy
+            return True
         if isinstance(problem, REFUSED_AND_ALIVE) and serves_reads(options, clock=clock) is False:
             continue  # it refuses our user, but has no quorum either
         if isinstance(problem, _REFUSALS) and lasts(lambda: is_locked(database), clock):
@@ -327,9 +316,9 @@ def _health(etcd: Installation, data_directory: Path, clock: Clock) -> Maybe[boo
     return False
 
 
-def _running(old: OldCluster, etcd: Installation, clock: Clock) -> tuple[RunningMember, ...]:
+def _running(old: OldCluster, etcd: Installation, clock: Clock) -> tuple[MemberState, ...]:
     """The other members that run. If they are a majority, this waits until they elect a leader: then no data is lost."""
-    running: tuple[RunningMember, ...] = ()
+    running: tuple[MemberState, ...] = ()
     for _ in poll(clock, timeout=ELECTION_SECONDS):
         running = who_runs(old.others, etcd, clock)
         is_majority = 2 * len(running) > len(old.others) + 1

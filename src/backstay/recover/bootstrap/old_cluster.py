@@ -6,21 +6,17 @@ This reads the manifest, the database and the log of this host, the source, and 
 
 from __future__ import annotations
 
-import socket
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
-from urllib.parse import urlsplit
 
-from backstay.cluster.hash_check import REFUSED_AND_ALIVE
 from backstay.cluster.start_timeouts import lasts
 from backstay.errors import BackstayError, FormatError
 from backstay.etcd.client import Client
-from backstay.etcd.connection_options import ConnectionOptions, Credentials, Endpoint
-from backstay.etcd.health import check_health, serves_reads
-from backstay.etcd.member_addresses import own_urls_first
+from backstay.etcd.connection_options import ConnectionOptions
+from backstay.etcd.health import serves_reads
 from backstay.formats import membership
 from backstay.formats.membership import Member
 from backstay.formats.wal import Metadata
@@ -28,18 +24,17 @@ from backstay.host.control_plane import is_locked
 from backstay.host.discovery import Installation
 from backstay.recover.bootstrap.survivors import NO_LOG, Survivor, end_of_log, wal_directory_of
 from backstay.recover.host.facts import HostFacts
+from backstay.recover.peers import accepts, ask_members, with_short_deadline
 from backstay.runtime.clock import Clock
 from backstay.snapshot.members import members_of, removed_members_of
 from backstay.snapshot.opened import open_file
 from backstay.snapshot.restore import Fence
 from backstay.snapshot.restore.members import DEFAULT_NAME, DEFAULT_PEER_URLS, DEFAULT_TOKEN
-from backstay.text.values import ClusterId, MemberId, hex_id
+from backstay.text.values import ClusterId, MemberId
+from backstay.verdict.membership import name_of
+from backstay.verdict.state import FIRST_REVISION, MemberState, Status
 
 _AT_ONCE_SECONDS = 0.3
-ASK_SECONDS = 3.0
-
-FIRST_REVISION = 1
-"""The revision of a store without any write."""
 
 FENCED_SINCE = (3, 5, 14)
 """The first release that ignores messages for another member. In older ones, a removed member can raise the new cluster's term."""
@@ -80,22 +75,6 @@ class PresentStore:
     def ids(self) -> dict[str, MemberId]:
         """The ids of the members by name."""
         return {member.name: member.id for member in self.members if member.name}
-
-
-@dataclass(frozen=True, slots=True)
-class RunningMember:
-    """An old member on another host that still runs. `serves` is true if it answers reads, which need a majority.
-
-    If it answers, `lists` has the ids of all members that it knows, `names` has their names as --gone takes them, and `cluster_id`
-    and `revision` describe its store.
-    """
-
-    member: Member
-    serves: bool
-    lists: frozenset[MemberId] = frozenset()
-    cluster_id: int = 0
-    revision: int = 0
-    names: tuple[str, ...] = ()
 
 
 def find_old_cluster(
@@ -152,14 +131,14 @@ def with_remembered(
     running = who_runs(forgotten, etcd, clock)
     is_alone = old.was_emptied or not old.others
     names = {
-        one.member.name
+        one.name
         for one in running
-        if still_belongs(one.member.name, one.names, old.own.name, former, is_alone=is_alone)
+        if still_belongs(one.name, list(map(name_of, one.lists)), old.own.name, former, is_alone=is_alone)
     }
     if not old.others:
         names |= {line.name for line in seen}
     others = [*old.others, *(member for member in forgotten if member.name in names)]
-    is_missed = any(old.own.name in one.names for one in running)
+    is_missed = any(old.own.name in map(name_of, one.lists) for one in running)
     waiting = {line.name for line in seen if line.stands_by and line.founder in ("", old.own.name)}
     waiting -= set(map(name_of, (old.own, *others)))
     by_name = {member.name: member for member in forgotten}
@@ -180,31 +159,10 @@ def still_belongs(name: str, lists: Collection[str], own: str, former: Collectio
     return own in lists or (is_alone and set(lists) == {name} and name not in former)
 
 
-def name_of(member: Member) -> str:
-    """The name of a member, or its id if it has not started yet."""
-    return member.name or hex_id(member.id)
-
-
 def ignores_strangers(version: str) -> bool:
     """Whether etcd of this `version` ignores messages for other members (`FENCED_SINCE`). An unknown version counts as too old."""
     numbers = tuple(int(part) for part in version.split(".")[:3] if part.isdigit())
     return numbers >= FENCED_SINCE
-
-
-def client_url_of(member: Member, etcd: Installation) -> str:
-    """The client address of a member: the advertised one, or a guess from its peer address and this host's port. "" if unknown."""
-    if member.client_urls:
-        return own_urls_first(member.client_urls, member.peer_urls)[0]
-    own = Endpoint.parse(etcd.endpoint)
-    host = urlsplit(member.peer_urls[0]).hostname if member.peer_urls else None
-    guessed = str(replace(own, host=host)) if host else ""
-    return guessed if guessed not in etcd.client_urls else ""
-
-
-def with_short_deadline(urls: Iterable[str], credentials: Credentials) -> ConnectionOptions:
-    """Connection options with a deadline of a few seconds, because the member may be dead."""
-    options = ConnectionOptions.of(urls, credentials)
-    return replace(options, dial_timeout_seconds=ASK_SECONDS, command_timeout_seconds=ASK_SECONDS)
 
 
 def answers_at_once(etcd: Installation, clock: Clock) -> bool:
@@ -214,20 +172,9 @@ def answers_at_once(etcd: Installation, clock: Clock) -> bool:
     return serves_reads(impatient, clock=clock) is True
 
 
-def who_runs(members: Sequence[Member], etcd: Installation, clock: Clock) -> tuple[RunningMember, ...]:
-    """The `members` that accept connections at their client or peer port. Without a quorum, etcd opens only the peer port.
-
-    A member that accepts connections but does not answer is watched for a while: an etcd that starts and fails again and again also
-    listens for a moment.
-    """
-    clients = {url for member in members if (url := client_url_of(member, etcd))}
-    urls = sorted(clients.union(*(member.peer_urls for member in members)))
-    if not urls:
-        return ()
-    with ThreadPoolExecutor(len(urls), thread_name_prefix="backstay-members") as pool:
-        listening = frozenset(url for url, listens in zip(urls, pool.map(accepts, urls), strict=True) if listens)
-        found = pool.map(lambda member: _how_it_runs(member, etcd, clock, listening), members)
-        return tuple(member for member in found if member is not None)
+def who_runs(members: Sequence[Member], etcd: Installation, clock: Clock) -> tuple[MemberState, ...]:
+    """The `members` that accept connections at their client or peer port. Without a quorum, etcd opens only the peer port."""
+    return tuple(member for member in ask_members(members, etcd, clock) if member.status is not Status.SILENT)
 
 
 def first_answering(urls: Sequence[str], clock: Clock) -> str:
@@ -238,46 +185,6 @@ def first_answering(urls: Sequence[str], clock: Clock) -> str:
         listening = [url for url, listens in zip(urls, pool.map(accepts, urls), strict=True) if listens]
         lasting = pool.map(lambda url: lasts(lambda: accepts(url), clock), listening)
         return next((url for url, is_lasting in zip(listening, lasting, strict=True) if is_lasting), "")
-
-
-def accepts(url: str) -> bool:
-    """Whether something listens at `url`. This is faster than a client, which tries until its deadline."""
-    endpoint = Endpoint.parse(url)
-    if endpoint.is_unix:
-        return Path(endpoint.host).exists()
-    try:
-        socket.create_connection((endpoint.host, endpoint.port), timeout=ASK_SECONDS).close()
-    except OSError:
-        return False
-    return True
-
-
-def _how_it_runs(member: Member, etcd: Installation, clock: Clock, listening: frozenset[str]) -> RunningMember | None:
-    url = client_url_of(member, etcd)
-    serves = False
-    if url in listening:
-        options = with_short_deadline([url], etcd.credentials)
-        try:
-            (health,) = check_health(options, clock=clock)
-            serves = health.problem is None
-            if isinstance(health.problem, REFUSED_AND_ALIVE):
-                serves = serves_reads(options, clock=clock) is True
-            with Client(options, clock=clock) as client:
-                listed = client.cluster.members(linearizable=False).members
-            header = health.status.header if health.status is not None else None
-            return RunningMember(
-                member,
-                serves,
-                frozenset(survivor.member_id for survivor in listed),
-                header.cluster_id if header is not None else 0,
-                header.revision if header is not None else 0,
-                tuple(survivor.name or hex_id(survivor.member_id) for survivor in listed),
-            )
-        except BackstayError:
-            pass
-    urls = listening & {url, *member.peer_urls}
-    keeps_listening = bool(urls) and lasts(lambda: any(map(accepts, urls)), clock)
-    return RunningMember(member, serves=serves) if keeps_listening else None
 
 
 def present_store(etcd: Installation, data_directory: Path, clock: Clock) -> PresentStore:

@@ -16,14 +16,10 @@ from backstay.cluster.etcd_binary import EtcdProgram
 from backstay.errors.suggest import OWN, advice, suggest
 from backstay.host.control_plane import API_SERVER, CONTROLLERS, ETCD
 from backstay.host.member.data_dir_swap import DirectoryExchange
+from backstay.recover.bootstrap.cluster_state import source_of, state_of
+from backstay.recover.bootstrap.confirmation import replaces_served_data
 from backstay.recover.bootstrap.facts import RecoverFacts, RecoverOptions
-from backstay.recover.bootstrap.old_cluster import (
-    FIRST_REVISION,
-    client_url_of,
-    ignores_strangers,
-    name_of,
-)
-from backstay.recover.bootstrap.survivors import Survivor
+from backstay.recover.bootstrap.old_cluster import ignores_strangers
 from backstay.recover.host import new_host
 from backstay.recover.host.facts import HostFacts, of_host, stop_title
 from backstay.recover.host.plan import (
@@ -31,12 +27,16 @@ from backstay.recover.host.plan import (
     Owner,
     PlannedStep,
 )
+from backstay.recover.peers import client_url_of
 from backstay.recover.sources.candidate import LocalSource, MemberFiles
-from backstay.recover.sources.choice import Choice, SourceRow
+from backstay.recover.sources.choice import Choice
+from backstay.recover.sources.rows import SourceRow
 from backstay.restore.drill_times import WITHOUT_A_DRILL, DrillTimes
 from backstay.snapshot import restore as snapshot_restore
 from backstay.snapshot.restore import DEFAULT_BUMP, Changes, Fence, RestorePlan, Target
 from backstay.text.values import ClusterId, MemberId, hex_id, size_text
+from backstay.verdict.membership import name_of
+from backstay.verdict.writes import has_all_its_entries, why_loss_unknown
 
 __all__ = ["CHANGES", "LOG_BYTES", "Owner", "PlannedStep", "RecoverPlan", "make_plan"]
 
@@ -165,7 +165,7 @@ def make_plan(facts: RecoverFacts, options: RecoverOptions, began: datetime, hos
     snapshot = local.path.absolute()
     if local.fetched is not None and snapshot.is_relative_to(local.fetched):
         snapshot = staging / snapshot.relative_to(local.fetched)
-    why_others_unknown = _why_others_unknown(facts) or choice.why_not_newest
+    why_others_unknown = why_loss_unknown(state_of(facts), source_of(facts)) or choice.why_not_newest
     files = options.new_files.to_install() if options.new_files is not None else ()
     times = (options.drill_times or WITHOUT_A_DRILL).scaled_to(facts.source.file_size)
     steps = _steps(facts, restore, program, exchanges, host["aside"], times)
@@ -215,40 +215,13 @@ def make_plan(facts: RecoverFacts, options: RecoverOptions, began: datetime, hos
         others=tuple(OtherHost(name_of(other), client_url_of(other, facts.etcd)) for other in facts.old.joining),
         join_url=facts.join_url,
         addresses=tuple(_addresses(facts)),
-        given_up=tuple(name_of(running_member.member) for running_member in facts.running),
+        given_up=tuple(member.name for member in facts.running),
     )
 
 
 def bump_after(served_revision: int, source_revision: int) -> int:
     """By how much to raise the revision. The source may be from before earlier recoveries, each of which has raised it."""
     return DEFAULT_BUMP * (1 + max(0, round((served_revision - source_revision) / DEFAULT_BUMP)))
-
-
-def _why_others_unknown(facts: RecoverFacts) -> str:
-    """Why other members may have acknowledged writes that the source lacks; "" if they cannot.
-
-    Each acknowledged write is in the logs of a majority. So it is enough that no log of a majority goes further than the source.
-    """
-    if ahead := [survivor.name for survivor in facts.seen if survivor.log.last > facts.last_entry]:
-        return f"the log of {ahead[0]} goes further"
-    sound = {survivor.name for survivor in facts.seen if _has_all_its_entries(survivor, facts)}
-    others = {name_of(member) for member in facts.old.others if not member.is_learner}
-    compared = 1 + len(others & (sound - set(facts.disagreeing)))
-    if facts.running or 2 * compared <= len(others) + 1:
-        return f"only the logs of {compared} of {len(others) + 1} members could be compared"
-    return ""
-
-
-def _has_all_its_entries(survivor: Survivor, facts: RecoverFacts) -> bool:
-    """Whether a member's log counts. The log of an emptied or restored member has lost entries, and so has a damaged log."""
-    if survivor.log.owner.node_id not in {member.id for member in facts.source.members}:
-        return False
-    if survivor.is_whole:
-        return survivor.revision > FIRST_REVISION and survivor.revision >= facts.source.compact_revision
-    is_restored = facts.last_entry[1] < facts.source.revision
-    if survivor.lacks_reserve and not is_restored:
-        return False
-    return survivor.has_whole_log and survivor.log.last[0] == facts.last_entry[0]
 
 
 def _rows(choice: Choice, why_others_unknown: str) -> tuple[SourceRow, ...]:
@@ -388,7 +361,7 @@ def _steps(
 def _notices(facts: RecoverFacts, restore: RestorePlan, why_offline: str, *, is_by_hand: bool) -> list[str]:
     """Unless the other hosts are recovered by hand, the plan for all hosts says what happens to them."""
     notices = [*facts.choice.notices, *facts.warnings]
-    if facts.is_healthy and is_by_hand:
+    if is_by_hand and replaces_served_data(facts):
         notices.append(
             f"the cluster of `{facts.cluster_name}` is healthy ({facts.why_healthy}), and will lose every write since the "
             "snapshot; to confirm that, you have to type the name of this host's etcd member"
@@ -423,7 +396,7 @@ def _of_others(facts: RecoverFacts) -> Iterator[str]:
         "with which they join is at the end of the report"
     )
     if facts.adopts_log:
-        looked = 1 + sum(_has_all_its_entries(survivor, facts) for survivor in facts.seen)
+        looked = 1 + sum(has_all_its_entries(line.member, source_of(facts)) for line in facts.seen)
         total = len(facts.old.others) + 1
         if looked <= total // 2:
             yield (
@@ -436,7 +409,7 @@ def _of_others(facts: RecoverFacts) -> Iterator[str]:
                 )
             )
     if facts.running:
-        running = ", ".join(name_of(member.member) for member in facts.running)
+        running = ", ".join(member.name for member in facts.running)
         yield f"these members still run, and will be removed from the cluster with all their writes since the snapshot: {running}"
     if facts.cluster.fence is None:
         why = "no log has the id of the old cluster"

@@ -55,6 +55,8 @@ class RecoverReport:
     lost_seconds: int | None = None
     backups: tuple[str, ...] = ()
     """The backups that were made of the recovered cluster, as REPO@BACKUP."""
+    problem: str = ""
+    """The verdict after the recovery, unless it is "healthy"."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,19 +1,14 @@
-"""Describes the data of a member in one line, which the user pastes on another host. Also finds the member with the best data.
+"""Describes the data of a member in one line, which the user pastes on another host.
 
     cp2 member=1f3a cluster=9c01 last=3,13 revision=12 hash=2718 compacted=-1 data=whole state=bound for=cp1 at=20261124T184827Z
 
 `for` and `at` are the vote of a host that stands by (see `first_member`). `log=whole` follows `data=damaged` if only the
 database is damaged. Earlier releases print none of these.
-
-The best data is the data whose log ends with the highest term and, if terms are equal, with the highest index. A leader that was
-cut off may have more entries, but they have an older term and were never acknowledged. The revision of the database is not
-compared, because it shows only how much was flushed.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Protocol
@@ -29,6 +24,7 @@ from backstay.snapshot.opened import OpenedStore
 from backstay.store.durable.wal_replay import copied, read_segments
 from backstay.telemetry import Progress
 from backstay.text.values import NO_COMPACTION, ClusterId, MemberId, Revision, hex_id
+from backstay.verdict.state import Data, Log, MemberState, Status
 
 WHOLE, DAMAGED, NONE, IN_USE = "whole", "damaged", "none", "in-use"
 RUNNING, STOPPED, STANDING_BY = "running", "stopped", "standing-by"
@@ -101,6 +97,22 @@ class Survivor:
     def is_whole(self) -> bool:
         """Whether a cluster could be founded from the data of this member."""
         return self.data == WHOLE
+
+    @property
+    def member(self) -> MemberState:
+        """As the verdict takes it."""
+        return MemberState(
+            host=self.name,
+            name=self.name,
+            status=Status.RUNS if self.data == IN_USE else Status.STOPPED,
+            is_examined=True,
+            id=self.log.owner.node_id,
+            cluster_id=self.log.owner.cluster_id,
+            data={WHOLE: Data.WHOLE, DAMAGED: Data.DAMAGED, NONE: Data.NONE}.get(self.data, Data.UNKNOWN),
+            revision=self.revision,
+            compact_revision=self.compact_revision,
+            log=Log(self.log.last, is_whole=self.has_whole_log, lacks_reserve=self.lacks_reserve),
+        )
 
 
 def parse(line: str) -> Survivor:
@@ -215,17 +227,11 @@ def why_log_may_be_cut(directory: Path, *, may_be_restored: bool) -> str:
     return ""
 
 
-def best(survivors: Iterable[Survivor]) -> Survivor | None:
-    """The member with whole data and the greatest last entry. Among equal members, this is the member with the lowest id."""
-    whole = [survivor for survivor in survivors if survivor.is_whole]
-    return max(whole, key=lambda survivor: (survivor.log.last, -survivor.log.owner.node_id), default=None)
-
-
-def disagrees(survivor: Survivor, store: OpenedStore) -> bool:
-    """Whether `store` and `survivor` have different data at the revision of `survivor`. False if they cannot be compared."""
+def agrees(survivor: Survivor, store: OpenedStore) -> bool | None:
+    """Whether `store` and `survivor` have the same data at the revision of `survivor`; None if they cannot be compared."""
     is_comparable = (
         survivor.is_whole
         and survivor.compact_revision == store.compact_revision
         and max(survivor.compact_revision, 1) < survivor.revision <= store.revision
     )
-    return is_comparable and hash_kv_of(store, survivor.revision).hash != survivor.hash
+    return hash_kv_of(store, survivor.revision).hash == survivor.hash if is_comparable else None

@@ -17,19 +17,13 @@ from backstay.errors import BackstayError
 from backstay.errors.suggest import OWN, Command, advice, fragment, suggest
 from backstay.etcd.client import Client
 from backstay.etcd.connection_options import NO_CREDENTIALS, ConnectionOptions, Credentials
-from backstay.etcd.health import EndpointHealth, check_health
+from backstay.etcd.health import EndpointHealth
 from backstay.etcd.member_addresses import locate_members
 from backstay.etcd.messages.results import Member
 from backstay.etcd.services.cluster import MemberList
 from backstay.host import Host
 from backstay.host.discovery import HostFiles
-from backstay.recover.bootstrap.old_cluster import (
-    OldCluster,
-    accepts,
-    find_old_cluster,
-    stored,
-    with_short_deadline,
-)
+from backstay.recover.bootstrap.old_cluster import OldCluster, find_old_cluster, stored
 from backstay.recover.host.facts import HostFacts, gather_host
 from backstay.recover.host.new_host import FilesOfNewHost
 from backstay.recover.host.plan import HostPlan
@@ -40,11 +34,17 @@ from backstay.recover.host.reachability import (
     read_peer_settings,
     refuse_unreachable,
 )
+from backstay.recover.observation import ask_own_member, files_of_member, with_data
+from backstay.recover.peers import accepts, ask_client_port, with_short_deadline
 from backstay.recover.standby import StandByPlan
 from backstay.recover.votes import voter_of
 from backstay.runtime.clock import Clock
 from backstay.telemetry import Progress
-from backstay.text.values import ClusterId, MemberId, hex_id
+from backstay.text.plural import counted
+from backstay.text.values import ClusterId, hex_id
+from backstay.verdict.guard import members_to_confirm
+from backstay.verdict.membership import serve_together
+from backstay.verdict.state import MemberState, Status
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,6 +62,8 @@ class JoinOptions:
     skip_preflight: bool = False
     credentials: Credentials = NO_CREDENTIALS
     new_files: FilesOfNewHost | None = None
+    is_guarded: bool = True
+    """False if a command for all hosts has asked the guard, which then saw all members."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -75,6 +77,7 @@ class JoinFacts(HostFacts):
     replaced: Member | None
     old: OldCluster
     why_healthy: str
+    """Why the user has to type the name of this host's member; empty if that is not needed."""
     endpoints: tuple[str, ...] = ()
     """The addresses at which the other members have answered."""
     new_files: FilesOfNewHost | None = None
@@ -149,15 +152,17 @@ def gather_join(
         old=old,
         endpoints=tuple(str(health.endpoint) for health in healths),
         new_files=options.new_files,
-        why_healthy=_why_healthy(host_facts, replaced, old, answer.header.cluster_id, clock),
+        why_healthy=_why_guarded(host_facts, healths, clock, has_voted=bool(options.founder))
+        if options.is_guarded
+        else "",
     )
 
 
 def refuse_healthy_member(facts: JoinFacts, cluster_name: str) -> None:
-    """Raise `CLUSTER_HEALTHY` if the member of this host is healthy, unless the user has typed its name."""
+    """Raise `CLUSTER_HEALTHY` if the member of this host serves, or has writes that the cluster lacks, unless its name is typed."""
     if facts.why_healthy and cluster_name != facts.cluster_name:
         raise errors.CLUSTER_HEALTHY.error(
-            f"the member `{facts.cluster_name}` is healthy",
+            f"the member `{facts.cluster_name}` is healthy, or has data of its own",
             where=facts.etcd.endpoint,
             why=facts.why_healthy,
             next_step=f"to replace its data anyway, add {fragment('--cluster-name {}', facts.cluster_name)}",
@@ -309,17 +314,19 @@ def _refuse_at_risk(others: Sequence[Member], url: str, credentials: Credentials
     return healths
 
 
-def _why_healthy(facts: HostFacts, own: Member | None, old: OldCluster, cluster_id: ClusterId, clock: Clock) -> str:
-    """The reason why this host's own member counts as healthy; "" if it is not healthy or the cluster does not list it."""
-    if own is None or set(own.peer_urls).isdisjoint(old.own.peer_urls) or not accepts(facts.etcd.endpoint):
+def _why_guarded(facts: HostFacts, others: Sequence[EndpointHealth], clock: Clock, *, has_voted: bool) -> str:
+    """Why the guard wants the name of this host's member; "" if it does not. `others` are the members that it joins."""
+    etcd = facts.etcd
+    own = replace(ask_own_member(etcd, files_of_member(etcd), clock), has_voted=has_voted)
+    if has_voted and not own.serves:
         return ""
-    try:
-        (health,) = check_health(with_short_deadline([facts.etcd.endpoint], facts.etcd.credentials), clock=clock)
-    except BackstayError:
+    url = str(others[0].endpoint)
+    serving = MemberState(host=url, name=url, status=Status.SERVES, url=url)
+    state = with_data((own, ask_client_port(serving, etcd.credentials, clock) or serving), etcd, clock)
+    if not members_to_confirm(state, state.members[:1], kept=state.members[1:]):
         return ""
-    if health.status is None or not health.is_healthy or health.status.header.member_id != MemberId(own.member_id):
-        return ""
-    header = health.status.header
-    if header.cluster_id != cluster_id:  # somebody has emptied the disk, and etcd has founded a new cluster there
-        return f"it serves a cluster of its own, which has {header.revision} revisions"
-    return "it answers reads and has no alarm"
+    if not own.serves:
+        return "it has acknowledged writes that the cluster lacks"
+    if serve_together(*state.members):
+        return "it answers reads"
+    return f"it serves a cluster of its own, which has {counted(own.revision, 'revision')}"

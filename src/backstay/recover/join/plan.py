@@ -14,13 +14,13 @@ from backstay import errors
 from backstay.errors.suggest import OWN, suggest
 from backstay.host.control_plane import API_SERVER, CONTROLLERS, ETCD
 from backstay.host.member.data_dir_swap import DirectoryExchange
-from backstay.recover.bootstrap.old_cluster import name_of
 from backstay.recover.bootstrap.plan import LOG_BYTES, can_be_guarded, guard_step, staging_beside, target_directories
 from backstay.recover.host import new_host
 from backstay.recover.host.facts import of_host, stop_title
 from backstay.recover.host.plan import ID_FORMAT, PlannedStep
 from backstay.recover.join.facts import JoinFacts
 from backstay.text.values import hex_id
+from backstay.verdict.membership import name_of
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -138,7 +138,7 @@ def _notices(facts: JoinFacts) -> Iterator[str]:
             "cluster accepts no writes"
         )
     if facts.why_healthy:
-        yield f"the member on this host is healthy ({facts.why_healthy}), so you have to type its name to confirm"
+        yield f"you have to type the name of the member on this host, because {facts.why_healthy}"
     if facts.rivals:
         listed = ", ".join(map(str, facts.rivals))
         yield f"the kubelet also runs these copies of manifests, so backstay moves them out of its directory for good: {listed}"

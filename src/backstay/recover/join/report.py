@@ -35,6 +35,8 @@ class JoinReport:
     next_hosts: tuple[str, ...]
     next_command: str
     journal: str
+    problem: str = ""
+    """The verdict after the join, unless it is "healthy"."""
 
 
 def report(work: Work[JoinPlan]) -> JoinReport:

@@ -7,5 +7,6 @@ files         snapshot files, on this host and in buckets
 repositories  the backups and the archive of a repository
 reader        opens candidates, rolls backups forward, and salvages
 comparison    leaves out what cannot be the cluster's data, and finds the states that no other one contains
-choice        the chosen source and the runners-up, for the plan
+inventory     those states as values for the verdict
+choice        the chosen source and the runners-up, for the plan; `rows` has a row for each
 """

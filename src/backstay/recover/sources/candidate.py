@@ -10,7 +10,6 @@ from pathlib import Path
 
 from backstay.errors import BackstayError
 from backstay.history.last_backups import LastBackup
-from backstay.recover.sources.source_options import SourceOptions
 from backstay.recover.sources.unread_backup import UnreadBackup
 from backstay.repository.points.companions import CompanionFile
 from backstay.snapshot import restore as snapshot_restore
@@ -18,6 +17,7 @@ from backstay.snapshot import roll_forward
 from backstay.snapshot.opened import OpenedStore, Unpacking
 from backstay.sources import Source
 from backstay.telemetry import Progress
+from backstay.verdict.source_options import SourceOptions
 
 
 class Kind(Enum):
@@ -131,6 +131,8 @@ class Candidate:
     """Set if this host has made this backup of its own etcd, and still has the fingerprint."""
     is_held: bool = False
     """Whether it is held as a backup from before a break."""
+    is_released: bool = False
+    """Whether a person has accepted a break after this backup."""
     is_before_deletion: bool = False
     is_set_aside: bool = False
     """Whether a recovery or a join has moved this directory aside."""

@@ -1,6 +1,7 @@
 """The source of a recovery, what it would lose, and the runners-up. The plan shows all of this.
 
-`find_best` takes the one state that contains all others, or asks. `choose` takes exactly the source that it is given.
+`find_best` follows the verdict: it takes the one state that contains all others, or asks.
+`choose` takes exactly the source that it is given.
 """
 
 from __future__ import annotations
@@ -17,18 +18,24 @@ from backstay.errors.suggest import OWN, Command, advice, suggest
 from backstay.formats.recovery_record import RecoveryRecord
 from backstay.history.fingerprint import LASTING
 from backstay.history.heads import KnownState
-from backstay.history.relation import Relation, differing_values, missing_keys, unique_keys
+from backstay.history.relation import Relation, differing_values, missing_keys
+from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.recover.log_end import last_entry, last_write, why_not_the_end
 from backstay.recover.sources.candidate import Candidate, Kind, LocalSource, MemberFiles, changed
 from backstay.recover.sources.comparison import EMPTY, Comparison
+from backstay.recover.sources.inventory import describe, known_sources, sources_of
 from backstay.recover.sources.member import LocalMember
 from backstay.recover.sources.reader import Reading, caught
-from backstay.recover.sources.source_options import SourceOptions
+from backstay.recover.sources.rows import SourceRow, iso_time, options_of, row_of
 from backstay.recover.sources.unread_backup import UnreadBackup
 from backstay.repository.points.companions import CompanionFile
 from backstay.snapshot.opened import OpenedStore
 from backstay.snapshot.restore import SourceFacts
 from backstay.text.plural import counted
+from backstay.verdict.source_options import SourceOptions
+from backstay.verdict.state import HERE, ClusterState, MemberState, Source, Status
+from backstay.verdict.table import decide
+from backstay.verdict.verdicts import Bootstrap, Choose, Conflict, NeedsKey
 
 RUNNERS_UP = 4
 """The plan lists this many usable sources after the best one, and as many that were left out. Unreachable ones are all listed."""
@@ -38,22 +45,19 @@ Ask = Callable[[Sequence[str]], int | None]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class SourceRow:
-    """One source in the plan. `options` are the options of `recover` that choose it. Unknown numbers are None.
+class OtherHostSources:
+    """What `recover --hosts` has found on the other hosts. `contained` are the shared names of sources that add nothing."""
 
-    `time` is when the cluster had this data, in ISO 8601. The loss is counted up to the last write of this host's member.
-    `problem` says why the source was left out.
-    """
+    contained: tuple[str, ...] = ()
+    why_not_newest: str = ""
+    compared: tuple[str, ...] = ()
+    highest_revision: int = 0
+    agreeing: tuple[str, ...] = ()
+    """The names of the members whose data is of the same history as that of this host's member."""
+    disagreeing: tuple[str, ...] = ()
 
-    name: str
-    kind: str
-    options: str
-    time: str
-    revision: int | None
-    lost_seconds: int | None = None
-    lost_revisions: int | None = None
-    problem: str = ""
-    keys: int | None = None
+
+NO_OTHER_HOSTS = OtherHostSources()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -90,40 +94,38 @@ class Choice:
     unread: UnreadBackup | None = None
     """Set if `local` does not exist yet."""
     recoveries: tuple[RecoveryRecord, ...] = ()
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class OtherHostSources:
-    """What `recover --hosts` has found on the other hosts. `contained` are the shared names of sources that add nothing."""
-
-    contained: tuple[str, ...] = ()
-    why_not_newest: str = ""
-    compared: tuple[str, ...] = ()
-    highest_revision: int = 0
-
-
-NO_OTHER_HOSTS = OtherHostSources()
+    needs_key: bool = False
+    """Whether a source that may have more data was not read, because it needs a key."""
+    known: tuple[Source, ...] = ()
+    """The member's own data and the backups, as far as they were compared."""
+    max_key_loss: float = MAX_KEY_LOSS
+    elsewhere: OtherHostSources = NO_OTHER_HOSTS
 
 
 def find_best(comparison: Comparison, candidates: Sequence[Candidate], ask: Ask) -> Candidate:
-    """Raises `SOURCE_NOT_FOUND`, `SOURCE_UNCLEAR`, and the error of a source that needs a key if that source may be the best."""
-    usual = [candidate for candidate in candidates if not candidate.is_last_resort]
-    heads = comparison.heads(usual) or comparison.heads(candidates)
-    if not heads:
-        locked = next(filter(comparison.is_locked, comparison.unreadable), None)
-        raise _nothing_found(comparison) if locked is None else _missing_key(comparison, locked, usual)
-    best = comparison.states[heads[0]]
-    others = comparison.not_contained_in(best)
-    for other in (other for other in others if other.kind is Kind.LOCATION and other in comparison.states):
-        # A dead storage must not block a recovery. But if it has another history, a person must know that.
-        if best.relation_to(comparison.states[other]) in (Relation.DIVERGED, Relation.UNRELATED) and len(heads) == 1:
-            heads.append(other)
-    if len(heads) > 1:
-        return _ask_which(comparison, heads, ask)
-    for candidate in (*heads, *others):
-        if comparison.is_locked(candidate) and not _is_outdone(comparison, candidate, heads[0]):
-            raise _missing_key(comparison, candidate, usual)
-    return heads[0]
+    """The source that the verdict names for this host alone, or that a person chooses.
+
+    Raises `SOURCE_NOT_FOUND`, `SOURCE_UNCLEAR`, and the error of a source that needs a key if that source may be the best.
+    """
+    sources = sources_of(comparison, candidates, host=HERE)
+    served = next((one for source, one in sources.items() if source.is_own and one.is_served), None)
+    member = MemberState(host=HERE, name="", status=Status.SERVES if served else Status.STOPPED, is_examined=True)
+    state = ClusterState(
+        members=(member,), sources=tuple(sources), has_all_sources=True, max_key_loss=comparison.max_key_loss
+    )
+    match decide(state):
+        case Bootstrap(source=Source() as source):
+            return sources[source]
+        case Choose(sources=offered) if len(offered) > 1:
+            lines = [describe(source, offered) for source in offered]
+            if (answer := ask(lines)) is None:
+                raise source_unclear(lines, [_command_for(source.options) for source in offered])
+            return sources[offered[answer]]
+        case NeedsKey(locked=locked):
+            raise _missing_key(comparison, sources[locked], candidates)
+    if served is None:
+        raise _nothing_found(comparison)
+    return served  # the plan refuses to recover it
 
 
 def choose(comparison: Comparison, reading: Reading, *, is_named: bool, elsewhere: OtherHostSources) -> Choice:
@@ -171,13 +173,17 @@ def choose(comparison: Comparison, reading: Reading, *, is_named: bool, elsewher
         companions=(reading.base or reading).candidate.companions,
         unread=reading.unread,
         recoveries=state.recoveries,
+        needs_key=any(map(comparison.is_locked, others)),
+        known=known_sources(comparison),
+        max_key_loss=comparison.max_key_loss,
+        elsewhere=elsewhere,
     )
 
 
 def choice_of(local: LocalSource, store: OpenedStore, facts: SourceFacts, why_incomplete: str) -> Choice:
     """The choice of a file or directory that the caller has opened and examined, without a look at other sources."""
     files, name = local.files, str(local.path.absolute())
-    time = _text(last_write(files) if files is not None else changed(local.path))
+    time = iso_time(last_write(files) if files is not None else changed(local.path))
     kind = Kind.DIRECTORY if files is not None else Kind.FILE
     options = SourceOptions(name)
     row = SourceRow(name=name, kind=kind.value, options=options.typed, time=time, revision=facts.revision)
@@ -203,43 +209,13 @@ def why_not_all(local: LocalSource, why_incomplete: str, own: MemberFiles | None
     return why_incomplete
 
 
-def _is_outdone(comparison: Comparison, locked: Candidate, best: Candidate) -> bool:
-    """Whether the member's whole log continues the series of backups to which `locked` belongs. The plan still names it."""
-    if locked in comparison.states or locked.is_held or not comparison.is_own(best):
-        return False
-    contained = set(comparison.states).difference(
-        comparison.left_out, comparison.not_contained_in(comparison.states[best])
-    )
-    series = {candidate.lineage for candidate in contained if candidate.files is None}
-    return not comparison.reader.read(best).why_incomplete and bool(
-        locked.lineage in series or (series and not locked.lineage)
-    )
-
-
-def _ask_which(comparison: Comparison, heads: Sequence[Candidate], ask: Ask) -> Candidate:
-    states = [comparison.states[head].fingerprint for head in heads]
-    unread = [
-        other for other in comparison.unreadable if other not in comparison.states and comparison.is_locked(other)
-    ]
-    offered = [*heads, *(other for other in unread if other.successor is None)]
-    lines = []
-    for candidate in offered:
-        row = row_of(comparison, candidate)
-        parts = [row.time.replace("+00:00", "Z") or "time unknown"]
-        if candidate in heads:
-            only = unique_keys(comparison.states[candidate].fingerprint, states)
-            parts += [f"revision {row.revision}", f"keys: {row.keys}", f"only here, or with another value: {only}"]
-        lines.append(f"{row.name}: {', '.join(filter(None, [*parts, row.problem]))}")
-    if (answer := ask(lines)) is not None:
-        return offered[answer]
-    raise source_unclear(lines, [_command_for(comparison, one) for one in offered])
-
-
-def source_unclear(lines: Sequence[str], choices: Sequence[Command]) -> BackstayError:
+def source_unclear(
+    lines: Sequence[str], choices: Sequence[Command], why: str = Conflict.SOURCES.value
+) -> BackstayError:
     """The error if nobody chooses: a line and a command for each source."""
     commands = (f"({number}) `{command}`" for number, command in enumerate(choices, 1))
     return errors.SOURCE_UNCLEAR.error(
-        "no source has all data of the others, so you have to choose one",
+        f"{why}, so you have to choose the data",
         why="\n".join(f"({number}) {line}" for number, line in enumerate(lines, 1)),
         next_step="\n".join(["run the command for the data that you want; it shows its plan first:", *commands]),
     )
@@ -247,9 +223,8 @@ def source_unclear(lines: Sequence[str], choices: Sequence[Command]) -> Backstay
 
 def _missing_key(comparison: Comparison, locked: Candidate, candidates: Sequence[Candidate]) -> BackstayError:
     problem = comparison.unreadable[locked]
-    commands = " or ".join(
-        f"`{_command_for(comparison, head)}`" for head in comparison.heads(candidates, skip_locked=True)
-    )
+    readable = comparison.heads([one for one in candidates if not one.is_last_resort], skip_locked=True)
+    commands = " or ".join(f"`{_command_for(options_of(comparison, head))}`" for head in readable)
     return problem.kind.error(
         f"{locked.name} may be the best source to recover from, but backstay needs a key to decrypt it",
         where=problem.where,
@@ -271,8 +246,8 @@ def _nothing_found(comparison: Comparison) -> BackstayError:
     )
 
 
-def _command_for(comparison: Comparison, candidate: Candidate) -> Command:
-    return suggest(OWN, "sudo backstay recover {}", options_of(comparison, candidate).typed)
+def _command_for(options: SourceOptions) -> Command:
+    return suggest(OWN, "sudo backstay recover {}", options.typed)
 
 
 def _describe_lack(comparison: Comparison, other: Candidate, chosen: KnownState) -> str:
@@ -358,36 +333,6 @@ def _rows(comparison: Comparison, chosen: Reading) -> list[SourceRow]:
             usable.append(row)
     first = replace(row_of(comparison, chosen.candidate, chosen), problem="")
     return [first, *usable[:RUNNERS_UP], *left_out[:RUNNERS_UP], *unreachable]
-
-
-def row_of(comparison: Comparison, candidate: Candidate, chosen: Reading | None = None) -> SourceRow:
-    """What is known about `candidate`, without reading it."""
-    reading = chosen or _compared_reading(comparison, candidate)
-    state = reading.state if reading else comparison.states.get(candidate)
-    source = reading or candidate
-    return SourceRow(
-        name=source.name,
-        kind="backup and log" if reading and reading.base else candidate.kind.value,
-        options=source.options.typed,
-        time=_text(source.time),
-        revision=state.fingerprint.revision if state else candidate.revision,
-        keys=state.fingerprint.key_count if state else candidate.keys,
-        problem=comparison.problem_of(candidate),
-    )
-
-
-def options_of(comparison: Comparison, candidate: Candidate) -> SourceOptions:
-    """The options that choose `candidate`."""
-    return (_compared_reading(comparison, candidate) or candidate).options
-
-
-def _compared_reading(comparison: Comparison, candidate: Candidate) -> Reading | None:
-    known = comparison.reader.known(candidate)
-    return known if isinstance(known, Reading) and candidate in comparison.states else None
-
-
-def _text(time: datetime | None) -> str:
-    return time.isoformat(timespec="seconds") if time is not None else ""
 
 
 def _seconds(row: SourceRow, end: datetime | None) -> int | None:

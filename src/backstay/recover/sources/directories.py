@@ -13,7 +13,7 @@ from backstay.host.silent_mounts import Mount, is_below
 from backstay.recover.bootstrap.old_cluster import stored_in
 from backstay.recover.log_end import last_write
 from backstay.recover.sources.candidate import Candidate, Kind, LocalSource, MemberFiles, changed
-from backstay.recover.sources.source_options import SourceOptions
+from backstay.verdict.source_options import SourceOptions
 
 _UNFINISHED = ("recover-", ".quarantine")
 _REJECTED = ".recovered-"

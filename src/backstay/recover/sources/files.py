@@ -16,12 +16,12 @@ from backstay.host import Host
 from backstay.host.silent_mounts import Mount, is_below
 from backstay.policy.plain_retention import Whose
 from backstay.recover.sources.candidate import Candidate, Kind, LocalSource, NewDirectory, unreachable
-from backstay.recover.sources.source_options import SourceOptions
 from backstay.restore import backup_files
 from backstay.rotate.destination import Destination, examine
 from backstay.rotate.file_names import AGE, HOLD_SUFFIX
 from backstay.rotate.origin import Origin
 from backstay.snapshot.opened import Unpacking
+from backstay.verdict.source_options import SourceOptions
 
 _READ_FILES = 16
 _READ_BYTES = 128 << 20

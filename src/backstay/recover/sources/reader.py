@@ -35,7 +35,6 @@ from backstay.history.relation import may_continue
 from backstay.host.control_plane import is_locked
 from backstay.recover.log_end import last_write, why_incomplete
 from backstay.recover.sources.candidate import Candidate, Kind, LocalSource, MemberFiles, NewDirectory, changed
-from backstay.recover.sources.source_options import SourceOptions
 from backstay.recover.sources.unread_backup import UnreadBackup
 from backstay.runtime.clock import Clock
 from backstay.runtime.closeable import Closing
@@ -47,6 +46,7 @@ from backstay.snapshot.rewind import write_at_revision
 from backstay.snapshot.roll_forward.proof import find_contradiction
 from backstay.telemetry import Progress
 from backstay.text.values import Revision
+from backstay.verdict.source_options import SourceOptions
 
 T = TypeVar("T")
 

@@ -18,7 +18,6 @@ from backstay.crypto.object_encryption import ObjectClass
 from backstay.durable import LocalDisk
 from backstay.history.retained import released_backups
 from backstay.recover.sources.candidate import Candidate, Kind, LocalSource, NewDirectory, unreachable
-from backstay.recover.sources.source_options import SourceOptions
 from backstay.recover.sources.unread_backup import open_unread
 from backstay.repository.archive.moments import open_chosen
 from backstay.repository.archive.timeline import State, Timeline
@@ -33,6 +32,7 @@ from backstay.restore.restore import plan_restore, restore
 from backstay.runtime.clock import Clock
 from backstay.sources.repository.open import open_state
 from backstay.telemetry import Progress
+from backstay.verdict.source_options import SourceOptions
 
 MOST_HISTORIES = 8
 BACKUPS_PER_HISTORY = 3
@@ -76,6 +76,7 @@ class Backups:
                     later = replace(
                         backups.candidate(State(point)), is_held=point.id in held, successor=None if is_known else later
                     )
+                    later.is_released = not later.is_held and any(one.id in released for one in history[-1 - age :])
                     yield from backups._archive(point, later) if later.is_held or not age else ()
                     yield later
 

@@ -2,13 +2,14 @@
 
 On the administrator's machine:
 
-    choice      compares the sources of all hosts; pure
-    planner     makes the `plan`
-    driver      carries it out, resumes it, or rolls it back
+    observer    asks all hosts, and makes the state for the verdict
+    planner     turns the verdict into the `plan`; `refusals` has the errors for the other verdicts
+    driver      carries the plan out, resumes it, or rolls it back
 
 On each host:
 
     inspection  the state of the member, and its sources
+    preview     the host's part of the plan, before anything is stopped
     steps       stop, bootstrap, join and undo; each may be repeated
     journal     the copy of the plan
 """

@@ -1,6 +1,6 @@
 """Carries out the plan for all hosts, resumes it, and rolls it back. The driver itself keeps nothing.
 
-    recover:    store the plan -> stop all hosts -> bootstrap one -> join the others, one by one -> start API servers -> back up
+    recover:    store the plan -> stop all -> bootstrap one -> join the others in turn -> start API servers -> back up -> decide
     roll back:  record the decision on all hosts -> stop every new member -> put the old data back
 
 Each arrow waits for all hosts. So the old and the new cluster never run at the same time, wherever the driver is interrupted.
@@ -18,19 +18,31 @@ from backstay.cluster.start_timeouts import ELECTION_SECONDS
 from backstay.errors.suggest import OWN, Command, advice, options, suggest
 from backstay.recover import JoinReport, RecoverReport
 from backstay.recover.host.plan import ID_FORMAT
-from backstay.recover.sources.source_options import SourceOptions
+from backstay.recover.rollback import RollbackLoss
 from backstay.recover.states import Event, State
 from backstay.recover.votes import seconds_of
 from backstay.remote.hosts import Hosts
 from backstay.remote.lock import announce, lock_host
 from backstay.remote.recovery import steps
 from backstay.remote.recovery.inspection import is_serving
-from backstay.remote.recovery.journal import HostProgress, read_progress, record_event, state_of_all, store_plan
+from backstay.remote.recovery.journal import (
+    HostProgress,
+    last_progress,
+    read_progress,
+    record_event,
+    state_of_all,
+    store_plan,
+)
 from backstay.remote.recovery.new_backups import start_new_backups
+from backstay.remote.recovery.observer import observe_members
 from backstay.remote.recovery.plan import BEST_SOURCE, Action, ClusterPlan, PlannedHost
 from backstay.remote.recovery.preview import read_files
 from backstay.remote.recovery.request import Request
 from backstay.runtime.clock import SystemClock
+from backstay.verdict.description import describe
+from backstay.verdict.source_options import SourceOptions
+from backstay.verdict.table import decide
+from backstay.verdict.verdicts import Conflict, Healthy
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -44,6 +56,8 @@ class ClusterReport:
     removed: tuple[str, ...]
     backups: tuple[str, ...]
     notes: tuple[str, ...]
+    problem: str
+    """The verdict after the recovery, unless it is "healthy"."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -55,36 +69,25 @@ class ClusterRollback:
 
 
 class Driver:
-    """Locks the hosts, unless the request is a dry run. Raises `HOST_UNREACHABLE`, `HOSTS_DIFFER` and `RECOVERY_UNFINISHED`."""
+    """`gone` are the values of --gone. `administrator` says who runs the command, for anybody whom its lock refuses."""
 
     def __init__(self, hosts: Hosts, request: Request, gone: tuple[str, ...], administrator: str) -> None:
         self._hosts, self._request, self._gone, self._administrator = hosts, request, gone, administrator
-        for name, problem in hosts.unreachable.items():
-            if name not in gone and name.rpartition("@")[2] not in gone:
-                problem.next_step += (
-                    f". Only if the host is lost for good, with its data, add{options('--gone', [name])}"
-                )
-                raise problem
-        if not request.skip_preflight and (skew := hosts.clock_problem()) is not None:
-            raise skew
-        for name in () if request.is_dry_run else sorted(hosts.connected):
-            hosts[name].call(lock_host, administrator)
-        found = {
-            name: progress for name, progress in hosts.run(lambda host: host.call(read_progress)).items() if progress
-        }
-        self._last_id = max((progress.plan.id for progress in found.values()), default="")
-        self._progress: dict[str, HostProgress] = {
-            name: one for name, one in found.items() if one.plan.id == self._last_id
-        }
+        self._last_id = ""
+        self._progress: dict[str, HostProgress] = {}
         self._parts: dict[str, PlannedHost] = {}
+
+    def take_over(self) -> None:
+        """The first phase of every command. Raises `HOST_UNREACHABLE`, `HOSTS_DIFFER` and `RECOVERY_UNFINISHED`."""
+        self._check_hosts()
+        for name in () if self._request.is_dry_run else sorted(self._hosts.connected):
+            self._hosts[name].call(lock_host, self._administrator)
+        self._progress = last_progress(self._hosts)
+        self._last_id = max((progress.plan.id for progress in self._progress.values()), default="")
 
     def new_plan_id(self, now: datetime) -> str:
         """The id for a new plan. Raises `RECOVERY_UNFINISHED` while the last plan can be rolled back instead."""
-        is_open = self._state in (State.RUNNING, State.ROLLING_BACK) and self._last_plan.source is not None
-        # Once the new cluster has served, a second accident must not force a rollback of its writes.
-        has_served = any(one.has_begun and one.own.action is Action.JOIN for one in self._progress.values())
-        is_open &= self._state is State.ROLLING_BACK or not has_served
-        if is_open and not any(map(self._is_gone, self._last_plan.hosts)):
+        if self._must_end_first():
             raise errors.RECOVERY_UNFINISHED.error(
                 f"the recovery {self._last_id} is not finished", next_step=self._resume_advice()
             )
@@ -118,15 +121,15 @@ class Driver:
         # Members that still serve may have got writes of which nobody knew at the confirmation.
         return replace(plan, replaces_serving=tuple(self._parts[name].member for name in serving))
 
-    def plan_to_roll_back(self) -> ClusterPlan:
-        """The last plan, if all its hosts can go back. Raises `RECOVERY_ABSENT` and `ROLLBACK_REFUSED`."""
+    def plan_to_roll_back(self) -> tuple[ClusterPlan, list[RollbackLoss]]:
+        """The last plan, if all its hosts can go back, and what they lose. Raises `RECOVERY_ABSENT` and `ROLLBACK_REFUSED`."""
         plan = self._last_plan
         self._assign_parts(plan)
         absent = tuple(part for part in plan.hosts if part not in self._parts.values())
-        self._hosts.run(
+        losses = self._hosts.run(
             lambda host: host.call(steps.check_rollback, self._request.public, self._gone, absent), self._progress
         )
-        return plan
+        return plan, [loss for of_host in losses.values() for loss in of_host]
 
     def recover(self, plan: ClusterPlan) -> ClusterReport:
         """Do the steps of `plan` that are not done. Each error says how to resume."""
@@ -143,6 +146,7 @@ class Driver:
             url, member = (founded.url, founded.founder) if founded else (plan.join_url, plan.join_id)
             joined = tuple(self._join(name, first, url, member) for name in self._doing(Action.JOIN))
             backups, notes = ((), ()) if is_finished else self._finish()
+            problem = self._next_problem(plan)
         return ClusterReport(
             id=plan.id,
             hosts=tuple(self._parts.values()),
@@ -150,7 +154,8 @@ class Driver:
             joined=joined,
             removed=tuple(member.name for member in plan.removed if member.name in plan.gone),
             backups=backups,
-            notes=("this recovery had ended before; nothing was changed or checked now",) if is_finished else notes,
+            notes=("this recovery had ended before; nothing was changed now",) if is_finished else notes,
+            problem=problem,
         )
 
     def roll_back(self) -> ClusterRollback:
@@ -165,6 +170,34 @@ class Driver:
             self._end_rollback()
             self._hosts.run(lambda host: host.call(record_event, Event.END_ROLLBACK), names)
         return ClusterRollback(id=self._last_id, kept=kept)
+
+    def _check_hosts(self) -> None:
+        for name, problem in self._hosts.unreachable.items():
+            if name not in self._gone and name.rpartition("@")[2] not in self._gone:
+                problem.next_step += (
+                    f". Only if the host is lost for good, with its data, add{options('--gone', [name])}"
+                )
+                raise problem
+        if not self._request.skip_preflight and (skew := self._hosts.clock_problem()) is not None:
+            raise skew
+
+    def _must_end_first(self) -> bool:
+        """Whether the last plan has stopped the old cluster, and can still be resumed or rolled back."""
+        if self._state not in (State.RUNNING, State.ROLLING_BACK):
+            return False
+        if self._last_plan.source is None or any(map(self._is_gone, self._last_plan.hosts)):
+            return False
+        # Once the new cluster has served, a second accident must not force a rollback of its writes.
+        has_served = any(one.has_begun and one.own.action is Action.JOIN for one in self._progress.values())
+        return self._state is State.ROLLING_BACK or not has_served
+
+    def _next_problem(self, plan: ClusterPlan) -> str:
+        """Observe and decide again."""
+        self._announce("checking the cluster")
+        verdict = decide(observe_members(self._hosts, self._request.public).state)
+        if isinstance(verdict, Healthy):
+            return Conflict.BREAK.value if plan.has_open_break else ""
+        return describe(verdict)
 
     def _bootstrap(self, plan: ClusterPlan, founder: str) -> steps.Founded:
         assert plan.source is not None
@@ -290,7 +323,8 @@ class Driver:
         try:
             yield
         except errors.BackstayError as problem:
-            problem.next_step += f"\n{self._resume_advice()}"
+            new_plan = f"that join cannot be resumed; a new plan begins with `{self._command(Command(''))}`"
+            problem.next_step += f"\n{new_plan if self._has_failed_for_good() else self._resume_advice()}"
             raise
         except KeyboardInterrupt as problem:
             raise errors.INTERRUPTED.error(
@@ -303,7 +337,14 @@ class Driver:
         rollback = self._command(Command(" --rollback"))
         if self._state is State.ROLLING_BACK:
             return f"finish the rollback with `{rollback}`"
-        return f"continue with `{self._command(Command(' --resume'))}`, or restore the old state with `{rollback}`"
+        resume = self._command(Command(" --resume"))
+        if self._parts and not self._doing(Action.BOOTSTRAP):  # a join cannot be undone
+            return f"continue with `{resume}`"
+        return f"continue with `{resume}`, or restore the old state with `{rollback}`"
+
+    def _has_failed_for_good(self) -> bool:
+        answers = self._hosts.attempt(lambda host: host.call(read_progress), self._doing(Action.JOIN)).values()
+        return any(isinstance(answer, HostProgress) and answer.has_failed_for_good for answer in answers)
 
     def _command(self, option: Command) -> Command:
         return suggest(OWN, "backstay recover {}{}{}", self._hosts.option, options("--gone", self._gone), option)

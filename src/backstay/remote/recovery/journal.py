@@ -5,6 +5,7 @@ The steps are not in this journal. They are in the host's own journals, which be
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -17,12 +18,14 @@ from backstay.recover import journal_lines
 from backstay.recover.journal import RecoveryJournal
 from backstay.recover.journal_lines import Journal
 from backstay.recover.states import TRANSITIONS, Event, State, Task
+from backstay.remote.hosts import Hosts
 from backstay.remote.lock import DIRECTORY
 from backstay.remote.recovery.api_servers import find_api_components
 from backstay.remote.recovery.plan import Action, ClusterPlan, PlannedHost
 from backstay.remote.session import Session
 from backstay.runtime.clock import Clock
 from backstay.text.typed_json import from_json, to_json
+from backstay.verdict.state import Unfinished
 
 
 class ClusterJournal(Journal):
@@ -55,6 +58,7 @@ class HostProgress:
     own: PlannedHost
     state: State
     has_begun: bool
+    has_failed_for_good: bool = False
 
 
 def state_of_all(states: set[State]) -> State:
@@ -64,6 +68,23 @@ def state_of_all(states: set[State]) -> State:
     if states & {State.ROLLING_BACK, State.ROLLED_BACK}:
         return State.ROLLING_BACK
     return State.FINISHED if State.FINISHED in states else State.RUNNING
+
+
+def unfinished_work(progress: Collection[HostProgress]) -> Unfinished | None:
+    """What is open of the plan that has come this far on the hosts. A join that cannot be resumed needs a new plan."""
+    state = state_of_all({one.state for one in progress})
+    if state is State.ROLLING_BACK:
+        return Unfinished.ROLLBACK
+    if state is not State.RUNNING or any(one.has_failed_for_good for one in progress):
+        return None
+    return Unfinished.RECOVERY if any(one.plan.source for one in progress) else Unfinished.JOIN
+
+
+def last_progress(hosts: Hosts) -> dict[str, HostProgress]:
+    """How far the newest plan has come on each host that knows it."""
+    found = {name: progress for name, progress in hosts.run(lambda host: host.call(read_progress)).items() if progress}
+    last = max((progress.plan.id for progress in found.values()), default="")
+    return {name: progress for name, progress in found.items() if progress.plan.id == last}
 
 
 def newest_journal(session: Session) -> ClusterJournal | None:
@@ -84,8 +105,13 @@ def read_progress(session: Session) -> HostProgress | None:
     journal = newest_journal(session)
     if journal is None:
         return None
+    begun = journal.recoveries(session)
     return HostProgress(
-        plan=journal.plan, own=journal.own, state=journal.state, has_begun=bool(journal.recoveries(session))
+        plan=journal.plan,
+        own=journal.own,
+        state=journal.state,
+        has_begun=bool(begun),
+        has_failed_for_good=any(own.final_failure for own in begun),
     )
 
 

@@ -6,8 +6,9 @@ from dataclasses import dataclass
 from enum import StrEnum
 from pathlib import Path
 
-from backstay.recover.sources.choice import OtherHostSources, SourceRow
-from backstay.recover.sources.source_options import SourceOptions
+from backstay.recover.sources.choice import OtherHostSources
+from backstay.recover.sources.rows import SourceRow
+from backstay.verdict.source_options import SourceOptions
 
 
 class Action(StrEnum):
@@ -60,7 +61,8 @@ class RemovedMember:
 class ClusterPlan:
     """Without a `source`, the cluster serves, and other hosts join it at `join_url`, where it has the member `join_id`.
 
-    `replaces_serving` are the members that serve data which the plan replaces. The user has to type one of these names.
+    `replaces_serving` are the members that serve data which the plan replaces, or that have writes which the result lacks. If there
+    are any, the user has to type the name of a member. If the cluster `has_open_break`, it has that after the joins too.
     """
 
     id: str
@@ -74,6 +76,7 @@ class ClusterPlan:
     data_dir: Path | None = None
     skip_hash_check: bool = False
     notices: tuple[str, ...] = ()
+    has_open_break: bool = False
 
     def doing(self, *actions: Action) -> list[PlannedHost]:
         """The hosts with one of these actions."""

@@ -1,7 +1,6 @@
-"""Makes the plan for all hosts: the least that helps. Changes nothing.
+"""Makes the plan for all hosts from the verdict. Changes nothing.
 
-If the cluster that serves has the best data, the other hosts join it. Otherwise all hosts stop, and the host with the best data
-creates a new cluster.
+observe the members -> read the sources -> decide -> preview each host's part -> ask the two guards
 """
 
 from __future__ import annotations
@@ -13,53 +12,62 @@ from urllib.parse import urlsplit
 
 from backstay import errors
 from backstay.errors import BackstayError
-from backstay.errors.suggest import OWN, Command, advice, on_host, options, suggest
-from backstay.recover.bootstrap.old_cluster import name_of
+from backstay.errors.suggest import advice
+from backstay.formats.membership import Member
+from backstay.history.fingerprint import Fingerprint
+from backstay.history.heads import KnownState
+from backstay.recover import RecoverPlan
+from backstay.recover.host.reachability import find_obstacles, refuse_unreachable
 from backstay.recover.sources.candidate import Kind
 from backstay.recover.sources.choice import Ask, source_unclear
+from backstay.recover.sources.inventory import describe
 from backstay.recover.sources.reader import LOCKED
-from backstay.recover.sources.source_options import SourceOptions
 from backstay.remote.hosts import Hosts
-from backstay.remote.recovery.choice import ClusterSources, HostSource, Inventory, describe
-from backstay.remote.recovery.inspection import HostState, Role, inspect_host, is_serving, list_sources
+from backstay.remote.recovery.inspection import Role, is_serving
+from backstay.remote.recovery.observer import Observation, is_entry_of, observe_members, with_sources
 from backstay.remote.recovery.plan import BEST_SOURCE, Action, ClusterPlan, PlannedHost, PlannedSource, RemovedMember
 from backstay.remote.recovery.preview import Preview, preview_bootstrap, preview_host, read_files
+from backstay.remote.recovery.refusals import Refusals
 from backstay.remote.recovery.request import Request
 from backstay.remote.ssh import RemoteHost
-from backstay.text.values import hex_id
+from backstay.runtime.clock import Clock
+from backstay.text.values import MemberId, hex_id
+from backstay.verdict import table, verdicts
+from backstay.verdict.guard import members_to_confirm
+from backstay.verdict.membership import name_of
+from backstay.verdict.source_options import SourceOptions
+from backstay.verdict.state import ClusterState, MemberState, Source
+from backstay.verdict.verdicts import Members, Verdict
+from backstay.verdict.writes import has_open_break
+
+_ABSENT = (errors.SourceNotFound, errors.RepositoryMissing)
 
 
 class Planner:
-    """Examines all hosts when it is created. Raises the errors of the hosts, `HOSTS_DIFFER` and `USAGE`."""
+    """Makes one plan. `gone` are the values of --gone."""
 
-    def __init__(self, hosts: Hosts, request: Request, gone: tuple[str, ...], plan_id: str) -> None:
-        self._hosts, self._request, self._typed_gone, self._id = hosts, request, gone, plan_id
+    def __init__(self, hosts: Hosts, request: Request, gone: tuple[str, ...], plan_id: str, clock: Clock) -> None:
+        self._hosts, self._request, self._id, self._clock = hosts, request, plan_id, clock
+        self._refusals, self._gone = Refusals(hosts, gone), gone
+        self._seen = Observation({}, ())
         self._with_secrets: set[str] = set()
-        self._states: Mapping[str, HostState] = hosts.run(lambda host: host.call(inspect_host, request.public))
-        self._gone = self._members_among(gone)
-        self._refuse_wrong_names()
-        self._serving = [name for name, state in self._states.items() if state.serves]
-        # The data of a serving member grows, so it is read last.
-        inventories: dict[str, Inventory] = {}
-        for names in ([name for name in self._having(Role.MEMBER) if name not in self._serving], self._serving):
-            inventories |= hosts.run(lambda host: host.call(list_sources, request.public), names)
-        self._sources = ClusterSources(inventories, self._serving)
 
     def plan(self, wanted: SourceOptions, ask: Ask) -> ClusterPlan:
-        """Raises `CLUSTER_HEALTHY`, `SOURCE_UNCLEAR`, `SOURCE_NOT_FOUND`, `KEY_UNAVAILABLE`, and the errors of the hosts."""
-        if wanted == BEST_SOURCE:
-            best = self._best_source(ask)
-            places, wanted = [best.host], best.offer.options
-        else:
-            places, wanted = self._places_of(wanted)
-        own = self._sources.own.get(places[0])
-        if places[0] in self._serving and own and own.offer.options == replace(wanted, rolls_forward=True):
-            return self._plan_joins(places[0])
-        return self._plan_bootstrap(places, wanted)
+        """Raises the errors in `refusals`, `START_PREVENTED`, and the errors of the hosts."""
+        self._observe()
+        if wanted != BEST_SOURCE:
+            return self._plan_named(*self._places_of(wanted))
+        verdict = self._decide_with_key()
+        if isinstance(verdict, verdicts.Choose):
+            chosen = self._ask(verdict, ask)
+            return self._plan_named([chosen.host], chosen.options)
+        if isinstance(verdict, verdicts.Bootstrap) and verdict.source is not None:
+            return self._plan_bootstrap([verdict.founder.host], verdict.source.options, is_named=False)
+        return self._plan_joins(verdict)
 
     def refuse_changes(self) -> None:
         """Raise `RECOVERY_OVERTAKEN` if a member has begun to serve while somebody was reading the plan."""
-        down = [name for name in self._having(Role.MEMBER) if name not in self._serving]
+        down = [member.host for member in self._seen.having(Role.MEMBER) if not member.serves]
         answers = self._hosts.run(lambda host: host.call(is_serving, self._request.public, 0.0), down)
         if back := [name for name, serves in answers.items() if serves]:
             raise errors.RECOVERY_OVERTAKEN.error(
@@ -67,180 +75,205 @@ class Planner:
                 next_step="run the same command again",
             )
 
-    # The source
+    # Observe and decide
 
-    def _best_source(self, ask: Ask) -> HostSource:
-        heads = self._sources.heads(only_of_cluster=True)
-        if len(heads) == 1 and self._is_served(heads[0]) and self._outside_of(heads[0].host):
-            return heads[0]  # a join replaces no other source
-        while missing := self._missing_key(heads := self._sources.heads()):
-            self._send_secrets(*missing, heads)
-        if not heads:
-            problems = (
-                f"{host}: {why}" for host, found in self._sources.inventories.items() for why in found.problems[:3]
-            )
-            raise errors.SOURCE_NOT_FOUND.error(
-                "no host has usable data to recover from",
-                why="\n".join(problems),
-                next_step=f"name the backups: `{self._command(Command('--from REPO --identity KEYFILE'))}`",
-            )
-        if len(heads) == 1:
-            return heads[0]
-        lines = [describe(head, heads) + (", serves now" if self._is_served(head) else "") for head in heads]
-        if (answer := ask(lines)) is not None:
-            return heads[answer]
-        raise self._unclear(lines, [head.offer.options.on(head.host) for head in heads])
+    def _observe(self) -> None:
+        seen = observe_members(self._hosts, self._request.public)
+        self._gone = _as_member_names(
+            self._gone, [entry for host in seen.hosts.values() for entry in host.member.lists]
+        )
+        self._refusals.refuse_wrong_hosts(seen, self._gone)
+        members = [member.host for member in seen.having(Role.MEMBER)]
+        self._seen = with_sources(seen, self._hosts, self._request.public, members)
 
-    def _missing_key(self, heads: Sequence[HostSource]) -> tuple[str, str] | None:
-        """A host that may have better data once it has the key, and the name of that source."""
-        best = next(iter(heads), None)
-        # A pod remembers no backup, so only the key can show that its cluster was emptied.
-        may_check = self._hosts.statefulset is not None and self._request.has_secrets
-        if best is not None and self._is_served(best) and not may_check:
-            return None
-        for name in self._by_log():
-            if best is not None and best.is_own and self._log_end(name) <= self._log_end(best.host):
-                break
-            own = self._sources.own.get(name)
-            has_unused_log = self._log_end(name) > (0, 0) and not (own and own.offer.is_complete)
-            if has_unused_log and self._sources.inventories[name].lacks_key and name not in self._with_secrets:
-                return name, "a backup with the log"
-        return next(((host, locked.name) for host, locked in self._sources.unknown(best)), None)
+    def _decide_with_key(self) -> Verdict:
+        """A host gets the secrets only if the verdict depends on a source that it cannot read without them."""
+        while True:
+            verdict = table.decide(self._seen.state, table.Request(gone=self._gone))
+            host = next((source.host for source in _locked_in(verdict)), None)
+            if host is None or host in self._with_secrets or not self._request.has_secrets:
+                return verdict
+            self._with_secrets.add(host)
+            self._seen = with_sources(self._seen, self._hosts, self._request, [host])
 
-    def _send_secrets(self, name: str, source: str, heads: Sequence[HostSource]) -> None:
-        if name in self._with_secrets or not self._request.has_secrets:
-            others = " or ".join(
-                f"`{self._command(head.offer.options.on(head.host))}`" for head in heads if not head.offer.is_locked
-            )
-            raise errors.KEY_UNAVAILABLE.error(
-                f"{source} on {name} may be the best source to recover from, but backstay needs a key to decrypt it",
-                why="the given key does not fit" if name in self._with_secrets else "",
-                next_step="add --identity with the key or the recovery kit on this machine"
-                + (f"; or, to give up its data, run {others}" if others else ""),
-            )
-        self._with_secrets.add(name)
-        inventory = self._hosts[name].call(list_sources, self._request)
-        self._sources = ClusterSources({**self._sources.inventories, name: inventory}, self._serving)
+    def _ask(self, verdict: verdicts.Choose, ask: Ask) -> Source:
+        verdict = replace(verdict, sources=tuple(source for source in verdict.sources if source.options.text))
+        served = {member.host for member in self._seen.having(Role.MEMBER) if member.serves}
+        lines = [
+            describe(source, verdict.sources) + (", serves now" if source.is_own and source.host in served else "")
+            for source in verdict.sources
+        ]
+        if (answer := ask(lines)) is None:
+            raise self._refusals.of_choice(verdict, lines)
+        return verdict.sources[answer]
 
     def _places_of(self, wanted: SourceOptions) -> tuple[list[str], SourceOptions]:
         """The hosts on which to look for the source, the best one first. --from HOST:SOURCE names one."""
-        places = [*self._by_log(), *self._having(Role.NEW)]
+        state = self._seen.state
+        members = sorted(
+            self._seen.having(Role.MEMBER), key=lambda one: (not state.is_empty(one), one.log.last), reverse=True
+        )
+        places = [member.host for member in (*members, *self._seen.having(Role.NEW))]
         for name in places:
             if wanted.text.startswith(f"{name}:") and not wanted.text.startswith(f"{name}://"):
                 return [name], replace(wanted, text=wanted.text.removeprefix(f"{name}:"))
         return places, wanted
 
-    def _unclear(self, lines: Sequence[str], choices: Sequence[Command]) -> BackstayError:
-        return source_unclear(lines, [self._command(choice) for choice in choices])
-
     # The two kinds of plans
 
-    def _plan_joins(self, kept: str) -> ClusterPlan:
-        cluster, joining = self._states[kept], self._outside_of(kept)
-        if unfinished := [name for name, state in self._states.items() if state.is_joining]:
-            resume = on_host(unfinished[0], suggest(OWN, "sudo backstay recover --resume"))
-            raise errors.RECOVERY_UNFINISHED.error(
-                f"the join of {unfinished[0]} is not finished",
-                next_step=f"run `{self._command(Command('--resume'))}`"
-                + ("" if self._hosts.statefulset else f"; or, if it was begun without --hosts, `{resume}`"),
-            )
-        self._refuse_strangers(kept)
-        replaced = {self._states[name].name for name in joining}
-        down = [member for member in cluster.members if name_of(member) in (*cluster.silent, *replaced)]
-        if missing := [name_of(member) for member in down if name_of(member) not in (*replaced, *self._gone)]:
-            bring_back = "scale the StatefulSet up" if self._hosts.statefulset else "add its host to --hosts"
-            raise errors.MEMBERS_UNACCOUNTED.error(
-                f"the cluster serves, but its member {', '.join(missing)} does not answer",
-                next_step=f"{bring_back}; or, if it is lost for good, add{options('--gone', missing)}",
-            )
-        if not joining and not down:
-            raise errors.CLUSTER_HEALTHY.error(
-                "there is nothing to recover: all members serve",
-                next_step="to return to other data, specify it with --from or --at",
-            )
-        new = {self._states[name].name for name in self._having(Role.NEW)}
-        if running := [member.name for member in down if member.name in new and member.name not in cluster.silent]:
-            raise errors.HOSTS_DIFFER.error(
-                f"an empty host has the name {running[0]}, but that member still runs elsewhere"
-            )
-        first = self._states[joining[0]].peer_urls if joining else ()
-        removed = [
-            member for member in down if set(member.peer_urls).isdisjoint(first)
-        ]  # a join removes its own old member
-        assert cluster.line is not None
-        plan = replace(
-            self._plan_of(dict.fromkeys(joining, Action.JOIN)),
-            join_url=cluster.url,
-            join_id=hex_id(cluster.line.log.owner.node_id),
-            removed=tuple(RemovedMember(name=name_of(member), id=hex_id(member.id)) for member in removed),
-        )
-        return replace(plan, notices=self._preview_others(plan, kept, BEST_SOURCE))
+    def _plan_named(self, places: Sequence[str], wanted: SourceOptions) -> ClusterPlan:
+        """If the user names what a cluster serves, that cluster may stay."""
+        state = self._seen.state
+        own = state.data_of(state.member_on(places[0]))
+        if own is not None and own.options == replace(wanted, text=wanted.text.rstrip("/"), rolls_forward=True):
+            verdict = table.decide(state, table.Request(source=own, gone=self._gone))
+            if not isinstance(verdict, verdicts.Bootstrap):
+                return self._plan_joins(verdict)
+            wanted = own.options if state.member_on(own.host).serves else wanted
+        return self._plan_bootstrap(places, wanted, is_named=True)
 
-    def _plan_bootstrap(self, places: Sequence[str], wanted: SourceOptions) -> ClusterPlan:
+    def _plan_joins(self, verdict: Verdict) -> ClusterPlan:
+        if not isinstance(verdict, verdicts.Join):
+            has_tried_key = any(source.host in self._with_secrets for source in _locked_in(verdict))
+            raise self._refusals.of_verdict(verdict, self._seen, has_tried_key=has_tried_key)
+        state, joining = self._seen.state, verdict.joining
+        kept = next(member for member in verdict.kept if member.is_examined)
+        # etcd adds no member while a voter is down. A join removes its own old member.
+        first = joining[0].peer_urls if joining else ()
+        leaving = [entry for entry in kept.lists if any(is_entry_of(entry, one) for one in (*joining, *verdict.gone))]
+        plan = replace(
+            self._plan_of({member.host: Action.JOIN for member in joining}),
+            join_url=kept.url,
+            join_id=hex_id(MemberId(kept.id)),
+            removed=tuple(
+                RemovedMember(name=name_of(entry), id=hex_id(entry.id))
+                for entry in leaving
+                if set(entry.peer_urls).isdisjoint(first)
+            ),
+            has_open_break=has_open_break(state, verdict.kept),
+        )
+        plan = self._guarded(plan, state, joining, verdict.kept)
+        return replace(plan, notices=(*plan.notices, *self._preview_others(plan, kept.host, BEST_SOURCE)))
+
+    def _plan_bootstrap(self, places: Sequence[str], wanted: SourceOptions, *, is_named: bool) -> ClusterPlan:
         founder, (preview, exact) = self._find_founder(places, wanted)
-        self._refuse_strangers(founder, [other.url for other in preview.addresses])
+        chosen = _source_of(preview, self._seen.state, founder)
+        state = replace(self._seen.state, sources=(*self._seen.state.sources, chosen))
+        verdict = table.decide(state, table.Request(source=chosen, is_named=is_named, gone=self._gone))
+        if not isinstance(verdict, verdicts.Bootstrap):
+            raise self._refusals.of_verdict(verdict, self._seen)
         source = PlannedSource(
             options=wanted if preview.adopts_log and not wanted.at else exact,
             row=preview.sources[0],
             revision=preview.revision_before,
             is_complete=not preview.why_incomplete,
             why_incomplete=preview.why_incomplete if preview.adopts_log else "",
-            elsewhere=self._sources.seen_from(founder),
+            elsewhere=self._seen.seen_from(founder),
             needs_secrets=founder in self._with_secrets,
         )
-        actions = dict.fromkeys(self._having(Role.MEMBER, Role.NEW), Action.JOIN)
-        actions |= dict.fromkeys(self._having(Role.API_SERVER), Action.RESTART_API_SERVER)
-        plan = replace(self._plan_of({**actions, founder: Action.BOOTSTRAP}), source=source)
+        members = tuple(self._seen.having(Role.MEMBER, Role.NEW))
+        actions = {member.host: Action.JOIN for member in members}
+        actions |= {member.host: Action.RESTART_API_SERVER for member in self._seen.having(Role.API_SERVER)}
+        plan = replace(
+            self._plan_of({**actions, founder: Action.BOOTSTRAP}),
+            source=source,
+            notices=self._notices(preview, founder),
+        )
+        plan = self._guarded(plan, state, members, ())
+        if verdict.newer is not None:
+            notice = f"the log of {verdict.newer.name} has later writes; without --from, backstay looks for a way to keep them"
+            names = tuple(dict.fromkeys((*plan.replaces_serving, verdict.newer.name)))
+            plan = replace(plan, replaces_serving=names, notices=(notice, *plan.notices))
+        return replace(plan, notices=(*plan.notices, *self._preview_others(plan, founder, source.options)))
+
+    def _guarded(self, plan: ClusterPlan, state: ClusterState, replaced: Members, kept: Members) -> ClusterPlan:
+        """The two guards: who needs a typed name, and whether the planned members can start and reach each other."""
+        settings = {name: host.settings for name, host in self._seen.hosts.items()}
+        first = [settings[part.host] for part in plan.doing(Action.BOOTSTRAP, Action.KEEP) if part.member]
+        obstacles = find_obstacles(first, [settings[part.host] for part in plan.doing(Action.JOIN)], self._clock.now())
+        return replace(
+            plan,
+            replaces_serving=tuple(member.name for member in members_to_confirm(state, replaced, kept)),
+            notices=(*plan.notices, *refuse_unreachable(obstacles, skip=self._request.skip_preflight)),
+        )
+
+    def _plan_of(self, actions: Mapping[str, Action]) -> ClusterPlan:
+        rows = (
+            PlannedHost(
+                host=name,
+                member=host.member.name if host.role is not Role.API_SERVER else "",
+                state=str(host),
+                action=actions.get(name, Action.KEEP),
+                peer_urls=host.member.peer_urls,
+                is_new=host.role is Role.NEW,
+            )
+            for name, host in self._seen.hosts.items()
+        )
+        request = self._request
+        return ClusterPlan(
+            id=self._id,
+            hosts=tuple(rows),
+            gone=self._gone,
+            data_dir=request.data_dir,
+            skip_hash_check=request.skip_hash_check,
+        )
+
+    def _notices(self, preview: RecoverPlan, founder: str) -> tuple[str, ...]:
         notices = [f"{founder}: {notice}" for notice in preview.notices]
         if preview.missing_keys and preview.newest_backup != preview.source:
             notices.insert(
                 0, f"keys of the newest backup, {preview.newest_backup}, that the source lacks: {preview.missing_keys}"
             )
-        has_api_server = preview.api_server_port is not None or self._having(Role.API_SERVER)
+        has_api_server = preview.api_server_port is not None or self._seen.having(Role.API_SERVER)
         if preview.is_of_kubernetes and self._hosts.statefulset:
             notices.append("stop the API servers that use this etcd first, and start them again afterwards")
         elif preview.is_of_kubernetes and not has_api_server:
             notices.append(
                 "these hosts run no API server: if Kubernetes uses this etcd, add its control-plane hosts to --hosts"
             )
-        return replace(plan, notices=(*notices, *self._preview_others(plan, founder, source.options)))
+        return tuple(notices)
+
+    # Previews
 
     def _find_founder(self, places: Sequence[str], wanted: SourceOptions) -> tuple[str, Preview]:
-        """The first host that can read the source. The secrets are sent only if none can without them."""
+        """The first host that has the latest state of the source. The secrets are sent only if none can read it without them."""
         answers = self._hosts.attempt(partial(self._preview, wanted=wanted), places)
         previews = {name: answer for name, answer in answers.items() if not isinstance(answer, BackstayError)}
         plans = {name: preview.plan for name, preview in previews.items()}
         if len({plan.revision_before for plan in plans.values() if plan.sources[0].kind == Kind.FILE.value}) > 1:
             lines = [f"{plan.source} on {name}: revision {plan.revision_before}" for name, plan in plans.items()]
-            raise self._unclear(lines, [wanted.on(name) for name in previews])
-        if previews:
-            return next(iter(previews.items()))
-        problems = {name: answer for name, answer in answers.items() if isinstance(answer, BackstayError)}
-        absent = (errors.SourceNotFound, errors.RepositoryMissing)
-        name = min(problems, key=lambda name: (isinstance(problems[name], absent), isinstance(problems[name], LOCKED)))
-        if isinstance(problems[name], absent) and self._hosts.statefulset:
-            problems[name].next_step = advice(
-                "name a bucket, or a snapshot file on this machine: `backstay restore REPO --to FILE` writes one"
-            )
-        elif isinstance(problems[name], absent):
-            problems[
-                name
-            ].next_step = "with --hosts, --from names an absolute path on one of the hosts: copy the backup there"
-        needs_secrets = (
-            isinstance(problems[name], LOCKED)
-            or problems[name].kind.side is errors.Side.STORAGE
-            or "://" in wanted.text
+            raise source_unclear(lines, [self._refusals.command(wanted.on(name)) for name in previews])
+        if previews:  # each host may have repositories of its own
+            is_backup = not any(plan.adopts_log for plan in plans.values())
+            return max(previews.items(), key=lambda found: found[1].plan.sources[0].time if is_backup else "")
+        name, problem = self._most_telling(
+            {name: one for name, one in answers.items() if isinstance(one, BackstayError)}
         )
+        needs_secrets = isinstance(problem, LOCKED) or problem.kind.side is errors.Side.STORAGE or "://" in wanted.text
         if not (needs_secrets and self._request.has_secrets) or name in self._with_secrets:
-            raise problems[name]
+            raise problem
         self._with_secrets.add(name)
         return name, self._preview(self._hosts[name], wanted)
 
+    def _most_telling(self, problems: Mapping[str, BackstayError]) -> tuple[str, BackstayError]:
+        """The error of a host that has the source, and can read it if possible."""
+        present = {name: problem for name, problem in problems.items() if not isinstance(problem, _ABSENT)}
+        readable = {name: problem for name, problem in present.items() if not isinstance(problem, LOCKED)}
+        name, problem = next(iter((readable or present or problems).items()))
+        if not present and self._hosts.statefulset:
+            problem.next_step = advice(
+                "name a bucket, or a snapshot file on this machine: `backstay restore REPO --to FILE` writes one"
+            )
+        elif not present:
+            problem.next_step = "with --hosts, --from names an absolute path on one of the hosts: copy the backup there"
+        return name, problem
+
     def _preview(self, host: RemoteHost, wanted: SourceOptions) -> Preview:
-        seen = tuple(state.line for name, state in self._states.items() if name != host.name and state.line is not None)
-        accounted_for = self._plan_of({}).accounted_for
-        elsewhere = self._sources.seen_from(host.name)
-        return host.call(preview_bootstrap, self._request_for(host.name), wanted, elsewhere, seen, accounted_for)
+        lines = tuple(
+            other.line for name, other in self._seen.hosts.items() if name != host.name and other.line is not None
+        )
+        elsewhere, accounted_for = self._seen.seen_from(host.name), self._plan_of({}).accounted_for
+        return host.call(preview_bootstrap, self._request_for(host.name), wanted, elsewhere, lines, accounted_for)
 
     def _preview_others(self, plan: ClusterPlan, first: str, source: SourceOptions) -> tuple[str, ...]:
         """Let every host that will be stopped check that it can start again."""
@@ -258,104 +291,44 @@ class Planner:
             f"{name}: {notice}" for name, notices in self._hosts.run(preview, others).items() for notice in notices
         )
 
-    def _plan_of(self, actions: Mapping[str, Action]) -> ClusterPlan:
-        rows = (
-            PlannedHost(
-                host=name,
-                member=state.name if state.role is not Role.API_SERVER else "",
-                state=str(state),
-                action=actions.get(name, Action.KEEP),
-                peer_urls=state.peer_urls,
-                is_new=state.role is Role.NEW,
-            )
-            for name, state in self._states.items()
-        )
-        return ClusterPlan(
-            id=self._id,
-            hosts=tuple(rows),
-            gone=self._gone,
-            replaces_serving=tuple(
-                self._states[name].name for name in self._serving if name in actions and not self._is_empty(name)
-            ),
-            data_dir=self._request.data_dir,
-            skip_hash_check=self._request.skip_hash_check,
-        )
-
-    # Mistakes in the list of hosts
-
-    def _refuse_wrong_names(self) -> None:
-        names = [self._states[name].name for name in self._having(Role.MEMBER, Role.NEW)]
-        if not names:
-            raise errors.NO_ETCD_FOUND.error(
-                "etcd runs on none of these hosts", next_step="add the hosts of etcd to --hosts"
-            )
-        if twice := [name for name in names if names.count(name) > 1]:
-            raise errors.HOSTS_DIFFER.error(f"two of the hosts have the name {twice[0]}")
-        for name in self._having(Role.MEMBER):
-            if name in self._gone or self._states[name].name in self._gone:
-                raise errors.USAGE.error(f"{name} answers, so it is not gone", next_step="leave out its --gone")
-
-    def _refuse_strangers(self, first: str, in_source: Sequence[str] = ()) -> None:
-        """A mistyped name must not cost another cluster a member. Two hosts belong together if they know a common address."""
-        addresses = {
-            name: {*state.peer_urls, *(url for member in state.members for url in member.peer_urls)}
-            for name, state in self._states.items()
-        }
-        ours = {*addresses[first], *in_source}
-        for _ in addresses:
-            ours.update(*(known for known in addresses.values() if known & ours))
-        for name, state in self._states.items():
-            if state.members and not self._is_empty(name) and ours.isdisjoint(addresses[name]):
-                raise errors.HOSTS_DIFFER.error(
-                    f"{name} belongs to another cluster",
-                    why=f"its members are {', '.join(map(name_of, state.members))}",
-                    next_step="correct --hosts",
-                )
-
-    # The hosts
-
-    def _members_among(self, names: Sequence[str]) -> tuple[str, ...]:
-        """`names`, with the name of a member in the place of its address, unless other members have that address too."""
-        members = [member for state in self._states.values() for member in state.members]
-
-        def member_at(name: str) -> str:
-            host = name.rpartition("@")[2]
-            found = {
-                name_of(one)
-                for one in members
-                if host in (one.name, *(urlsplit(url).hostname for url in one.peer_urls))
-            }
-            return found.pop() if len(found) == 1 else name
-
-        return tuple(dict.fromkeys(map(member_at, names)))
-
-    def _having(self, *roles: Role) -> list[str]:
-        return [name for name, state in self._states.items() if state.role in roles]
-
-    def _outside_of(self, serving: str) -> list[str]:
-        return [
-            name
-            for name in self._having(Role.MEMBER, Role.NEW)
-            if self._states[name].cluster != self._states[serving].cluster
-        ]
-
-    def _by_log(self) -> list[str]:
-        return sorted(
-            self._having(Role.MEMBER), key=lambda name: (not self._is_empty(name), self._log_end(name)), reverse=True
-        )
-
-    def _log_end(self, name: str) -> tuple[int, int]:
-        line = self._states[name].line
-        return line.log.last if line is not None else (0, 0)
-
-    def _is_empty(self, name: str) -> bool:
-        return name in self._sources.own and self._sources.own[name].fingerprint.is_empty
-
-    def _is_served(self, source: HostSource) -> bool:
-        return source.is_own and source.host in self._serving
-
     def _request_for(self, name: str) -> Request:
         return self._request if name in self._with_secrets else self._request.public
 
-    def _command(self, source: Command) -> Command:
-        return suggest(OWN, "backstay recover {}{} {}", self._hosts.option, options("--gone", self._typed_gone), source)
+
+def _locked_in(verdict: Verdict) -> list[Source]:
+    """The sources with which the verdict might be another one."""
+    match verdict:
+        case verdicts.NeedsKey(locked):
+            return [locked]
+        case verdicts.Choose(sources=sources) | verdicts.Healthy(unread=sources):
+            return [source for source in sources if source.state is None]
+    return []
+
+
+def _source_of(preview: RecoverPlan, state: ClusterState, founder: str) -> Source:
+    """The source of the founder's plan. It is never the data of a cluster that keeps serving."""
+    member: MemberState = state.member_on(founder)
+    has_own_log, own = preview.local.reads_log_of(preview.own), state.data_of(member)
+    is_known = has_own_log and own is not None and own.fingerprint.revision == preview.revision_before
+    return Source(
+        host=founder,
+        name=preview.source,
+        state=own.state
+        if own is not None and is_known
+        else KnownState(fingerprint=Fingerprint(revision=preview.revision_before)),
+        members=(*member.lists, *(Member(MemberId(0), (other.url,), other.name) for other in preview.addresses)),
+        log=member.log if has_own_log else None,
+    )
+
+
+def _as_member_names(names: Sequence[str], members: Sequence[Member]) -> tuple[str, ...]:
+    """`names`, with the name of a member in the place of its address, unless other members have that address too."""
+
+    def member_at(name: str) -> str:
+        host = name.rpartition("@")[2]
+        found = {
+            name_of(one) for one in members if host in (one.name, *(urlsplit(url).hostname for url in one.peer_urls))
+        }
+        return found.pop() if len(found) == 1 else name
+
+    return tuple(dict.fromkeys(map(member_at, names)))

@@ -8,30 +8,32 @@ from typing import TypeVar
 from backstay import errors
 from backstay.errors.suggest import advice
 from backstay.recover import (
+    JoinOptions,
     JoinPlan,
     JoinReport,
     RecoverPlan,
     RecoverReport,
-    gather_join,
     parse_survivor,
-    plan_join,
     plan_stand_by,
 )
-from backstay.recover.bootstrap.old_cluster import accepts, name_of, stored
+from backstay.recover.bootstrap.old_cluster import stored
 from backstay.recover.bootstrap.survivors import Survivor
 from backstay.recover.journal import RecoveryJournal
+from backstay.recover.peers import accepts
 from backstay.recover.remove_member import remove
+from backstay.recover.rollback import RollbackLoss, loss_of
 from backstay.recover.states import IN_ROLLBACK
 from backstay.recover.votes import Answers
 from backstay.remote.recovery.api_servers import ApiServerHost
 from backstay.remote.recovery.journal import current_journal
 from backstay.remote.recovery.plan import Action, PlannedHost, PlannedSource
-from backstay.remote.recovery.preview import join_options, planned_bootstrap, refuse_missing_members
-from backstay.remote.recovery.request import Request, ThisHost
+from backstay.remote.recovery.preview import bootstrap_options, refuse_missing_members
+from backstay.remote.recovery.request import Request, source_request, this_host
 from backstay.remote.session import Session
 from backstay.repository.points.companions import CompanionFile
 from backstay.resolve.recovery_backup import RecoveryBackup, back_up_recovered
 from backstay.text.typed_json import from_json
+from backstay.verdict.membership import name_of
 
 Report = TypeVar("Report", RecoverReport, JoinReport)
 
@@ -59,7 +61,7 @@ def start_api_server(session: Session) -> None:
 
 def stand_by(session: Session, request: Request) -> Survivor:
     """Stop the control plane, and vote for the founder. The vote outlives the connection."""
-    here, cluster = ThisHost(session, request), current_journal(session).plan
+    here, cluster = this_host(session, request), current_journal(session).plan
     (founder,) = cluster.doing(Action.BOOTSTRAP)
     recovery = here.recovery
     plan = plan_stand_by(here.facts(), recovery.moment(), session.host.root, recovery.aside(), founder=founder.member)
@@ -72,13 +74,11 @@ def bootstrap(session: Session, request: Request, seen: tuple[Survivor, ...]) ->
     source = journal.plan.source
     assert source is not None
     if not journal.recoveries(session):
-        with planned_bootstrap(session, request, source.options, source.elsewhere, seen, is_preview=False) as (
-            facts,
-            plan,
-        ):
+        here, asked = this_host(session, request), bootstrap_options(request, source.options, seen, is_preview=False)
+        with here.plan_bootstrap(source_request(here, source.options, source.elsewhere), asked) as (plan, facts, _):
             refuse_missing_members(facts, journal.plan.accounted_for)
             _refuse_other_result(source, plan)
-            ThisHost(session, request).recovery.begin(plan, facts.source, facts.choice.local.fetched)
+            here.recovery.begin(plan, facts.source, facts.choice.local.fetched)
     own = journal.recoveries(session)[-1]
     if not isinstance(own.plan, RecoverPlan):
         raise _overtaken(own)
@@ -89,7 +89,7 @@ def bootstrap(session: Session, request: Request, seen: tuple[Survivor, ...]) ->
 
 def remove_members(session: Session, request: Request) -> None:
     """On a host that serves: remove the members that the plan names."""
-    etcd = ThisHost(session, request).facts().etcd
+    etcd = this_host(session, request).facts().etcd
     for member in current_journal(session).plan.removed:
         session.watch().begin(f"removing the member {member.name}", None)
         remove(member.id, member.name, (etcd.endpoint,), etcd.credentials, session.clock)
@@ -97,14 +97,12 @@ def remove_members(session: Session, request: Request) -> None:
 
 def join(session: Session, request: Request, url: str, founder: str, files: tuple[CompanionFile, ...]) -> JoinReport:
     """Join the cluster. A new host gets these `files` first. Raises as `recover --join` does."""
-    here, journal = ThisHost(session, request), current_journal(session)
+    here, journal = this_host(session, request), current_journal(session)
     if not journal.recoveries(session):
-        began = here.recovery.moment()
-        with here.chooser() as chooser:
-            staged = chooser.stage(files or None)
-            joining = join_options(here, request, url, founder, staged)
-            facts = gather_join(joining, session.host, session.clock, here.progress, here.stopped)
-            here.recovery.join(plan_join(facts, began, session.host.root), staged)
+        if (recovery := here.recovery).has_failed_for_good():  # standing by ends that join
+            recovery.stand_by(plan_stand_by(here.facts(), recovery.moment(), session.host.root, recovery.aside()))
+        with here.plan_join(source_request(here), JoinOptions(url, founder, is_guarded=False), files) as (plan, facts):
+            here.recovery.join(plan, facts.new_files)
     own = journal.recoveries(session)[-1]
     if not isinstance(own.plan, JoinPlan):
         raise _overtaken(own)
@@ -113,11 +111,13 @@ def join(session: Session, request: Request, url: str, founder: str, files: tupl
 
 def back_up(session: Session, request: Request) -> RecoveryBackup:
     """Each host needs a backup of its own, because it can read no other one without a key."""
-    return back_up_recovered(ThisHost(session, request).sources, session.host, session, request.data_dir)
+    return back_up_recovered(this_host(session, request).sources, session.host, session, request.data_dir)
 
 
-def check_rollback(session: Session, request: Request, gone: tuple[str, ...], absent: tuple[PlannedHost, ...]) -> None:
-    """Raise `ROLLBACK_REFUSED` or `SOURCE_NOT_FOUND` if this host cannot go back. Changes nothing."""
+def check_rollback(
+    session: Session, request: Request, gone: tuple[str, ...], absent: tuple[PlannedHost, ...]
+) -> tuple[RollbackLoss, ...]:
+    """What this host would lose. Raises `ROLLBACK_REFUSED` or `SOURCE_NOT_FOUND` if it cannot go back. Changes nothing."""
     journal = current_journal(session)
     recoveries = journal.recoveries(session)
     if len(recoveries) > 1 or (recoveries and journal.own.action is Action.KEEP):
@@ -134,7 +134,7 @@ def check_rollback(session: Session, request: Request, gone: tuple[str, ...], ab
             next_step="power that host off, or repair ssh to it and leave out its --gone",
         )
     for own in recoveries:
-        ThisHost(session, request).recovery.require_undoable(own)
+        this_host(session, request).recovery.require_undoable(own)
         is_exchanged = own.result("exchange") is not None and own.state not in IN_ROLLBACK
         members = stored(own.plan.data_directory).members if is_exchanged else ()
         stopping = {*gone, *(host.member for host in journal.plan.hosts)}
@@ -143,6 +143,7 @@ def check_rollback(session: Session, request: Request, gone: tuple[str, ...], ab
                 f"{', '.join(later)} joined the cluster after this recovery, and would keep the recovered data",
                 next_step=advice("remove each of these members first: `sudo backstay recover --leave NAME`"),
             )
+    return tuple(loss_of(own, session.clock) for own in recoveries)
 
 
 def stop_new_member(session: Session, request: Request) -> None:
@@ -151,14 +152,14 @@ def stop_new_member(session: Session, request: Request) -> None:
     if journal.state in IN_ROLLBACK:
         _api_server_host(session).stop()
         for own in journal.recoveries(session):
-            ThisHost(session, request).recovery.stop_new_member(own)
+            this_host(session, request).recovery.stop_new_member(own)
 
 
 def restore_old_state(session: Session, request: Request) -> tuple[str, ...]:
     """The second half. Returns the directories that keep the data of the recovery."""
     journal = current_journal(session)
     plans = journal.host_journals(session)
-    ThisHost(session, request).recovery.rollback_all(plans)
+    this_host(session, request).recovery.rollback_all(plans)
     _api_server_host(session).start()
     return tuple(
         str(exchange.rejected) for own in plans for exchange in own.plan.exchanges if exchange.rejected.exists()
@@ -173,7 +174,7 @@ def _api_server_host(session: Session) -> ApiServerHost:
 def _finish(session: Session, request: Request, own: RecoveryJournal, kind: type[Report]) -> Report:
     if own.report is not None and own.state not in IN_ROLLBACK:
         return from_json(kind, own.report)
-    report: Report = ThisHost(session, request).recovery.resume()
+    report: Report = this_host(session, request).recovery.resume()
     return report
 
 

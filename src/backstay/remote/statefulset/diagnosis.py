@@ -4,28 +4,26 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
-from functools import partial
 
 from backstay.doctor.diagnosis import NONE
 from backstay.doctor.subjects import data, disk, installation, members, process, quorum, quota, releases, tls
 from backstay.errors.findings import Severity
-from backstay.errors.suggest import OWN, READ_ONLY, Command, fragment, suggest
+from backstay.errors.suggest import OWN, READ_ONLY, suggest
 from backstay.kube.safe_access import mapping, text
-from backstay.recover.bootstrap.old_cluster import FIRST_REVISION
-from backstay.recover.states import State
 from backstay.remote.diagnosis import (
     SERVES,
     UNKNOWN,
     ClusterDiagnosis,
     HostDiagnosis,
-    describe_split,
+    conclude,
     examine_all,
     rank_of,
 )
 from backstay.remote.hosts import Hosts
 from backstay.remote.login import Login
-from backstay.remote.recovery.journal import read_progress, state_of_all
+from backstay.remote.recovery.journal import last_progress, unfinished_work
 from backstay.remote.statefulset.connection import Volumes
+from backstay.verdict.state import FIRST_REVISION
 
 CHECKS = (
     *(
@@ -46,14 +44,13 @@ _OF_DATA = frozenset(
     rule.cause
     for rule in (
         *(data.damaged, data.behind, data.log_empty, members.two_clusters, members.emptied, members.removed),
-        *(members.list_damaged, members.no_data, members.data_apart, members.learner_waits),
+        *(members.list_damaged, members.no_data, members.data_apart, members.learner_waits, quorum.diverged),
     )
 )
 _TASKS = {
     disk.full.cause: "enlarge the claim of this pod",
     tls.expired.cause: "renew the certificate in its Secret",
     tls.wrong.cause: "correct the certificate in its Secret",
-    quorum.diverged.cause: "decide which member has the right data, and recover with --from POD:DATA-DIRECTORY",
 }
 
 
@@ -62,30 +59,16 @@ def diagnose_statefulset(volumes: Volumes, checks: Sequence[str], login: Login) 
     names = tuple(check.name for check in CHECKS if check.name in checks)
     found = [_examine(volumes.hosts, pod, names, login) for pod in volumes.hosts.names]
     rows = tuple(_for_pod(with_removal(row, found), volumes) for row in found)
-    first = min(rows, key=lambda row: (-row.severity, row.state != UNKNOWN, rank_of(row.cause), row.state == SERVES))
-    answer = partial(ClusterDiagnosis, hosts=rows)
-    recover = suggest(OWN, "backstay recover {}", volumes.target.option)
-    if option := _option_to_finish(volumes):
-        cause = installation.recovery_open.cause
-        finish = fragment("{}{}", recover, option)
-        return answer(cause=cause, sentence="A recovery is not finished", next_command=finish, severity=Severity.ERROR)
-    if split := describe_split(rows):
-        return answer(cause=members.two_clusters.cause, sentence=split, next_command=recover, severity=Severity.ERROR)
-    if first.cause == NONE and volumes.cronjob and all(row.revision == FIRST_REVISION for row in rows):
-        return answer(
+    diagnosis = conclude(rows, volumes.target.option, unfinished_work(last_progress(volumes.hosts).values()))
+    if diagnosis.cause == NONE and volumes.cronjob and all(row.revision == FIRST_REVISION for row in rows):
+        return replace(
+            diagnosis,
             cause=members.emptied.cause,
             sentence="The cluster has never had a key. Unless it is new, its pods have started on empty volumes",
-            next_command=recover,
+            next_command=suggest(OWN, "backstay recover {}", volumes.target.option),
             severity=Severity.WARNING,
         )
-    alike = ", ".join(row.host for row in rows if (row.cause, row.state) == (first.cause, first.state))
-    return answer(
-        cause=first.cause,
-        sentence=first.sentence if first.cause == NONE else f"{alike}: {first.sentence}",
-        decision=first.decision,
-        next_command=first.next_command,
-        severity=first.severity,
-    )
+    return diagnosis
 
 
 def with_removal(row: HostDiagnosis, rows: Sequence[HostDiagnosis]) -> HostDiagnosis:
@@ -108,13 +91,6 @@ def _examine(hosts: Hosts, pod: str, checks: tuple[str, ...], login: Login) -> H
     return row
 
 
-def _option_to_finish(volumes: Volumes) -> Command:
-    found = list(filter(None, volumes.hosts.run(lambda host: host.call(read_progress)).values()))
-    last = max((progress.plan.id for progress in found), default="")
-    state = state_of_all({progress.state for progress in found if progress.plan.id == last})
-    return Command({State.RUNNING: " --resume", State.ROLLING_BACK: " --rollback"}.get(state, ""))
-
-
 def _for_pod(row: HostDiagnosis, volumes: Volumes) -> HostDiagnosis:
     """`row` with advice for a pod in the place of advice for a machine."""
     target = volumes.target
@@ -134,7 +110,16 @@ def _for_pod(row: HostDiagnosis, volumes: Volumes) -> HostDiagnosis:
         row = _with_look(row, volumes)
     remedy = row.decision or f"run `{row.next_command}`"
     findings = (replace(found, remedy=remedy) if found.severity is Severity.ERROR else found for found in row.findings)
-    return replace(row, findings=tuple(findings))
+    # A pod may be missing only because the one before it is not ready, so that is no obstacle.
+    seen = row.seen and replace(row.seen, obstacle=row.cause if row.cause in _TASKS and not row.seen.serves else "")
+    return replace(
+        row,
+        findings=tuple(findings),
+        seen=seen,
+        repair="",
+        needs_other_hosts=row.cause in _OF_DATA,
+        next_command_by_ssh=row.next_command,
+    )
 
 
 def _with_look(row: HostDiagnosis, volumes: Volumes) -> HostDiagnosis:

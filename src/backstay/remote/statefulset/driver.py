@@ -8,7 +8,7 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.recover import JoinReport
-from backstay.recover.sources.source_options import SourceOptions
+from backstay.recover.rollback import RollbackLoss
 from backstay.recover.states import State
 from backstay.remote.recovery.driver import Driver
 from backstay.remote.recovery.plan import Action, ClusterPlan
@@ -19,6 +19,7 @@ from backstay.remote.statefulset.connection import Volumes
 from backstay.remote.statefulset.interference import refuse_interference
 from backstay.remote.statefulset.volume import UPLOADS, append_to_upload
 from backstay.snapshot.opened import source_error
+from backstay.verdict.source_options import SourceOptions
 
 _PIECE_BYTES = 1 << 20
 
@@ -27,13 +28,6 @@ class StatefulSetDriver(Driver):
     """It needs all volumes: a pod whose volume it cannot hold might start with the old data."""
 
     def __init__(self, volumes: Volumes, request: Request, gone: tuple[str, ...], administrator: str) -> None:
-        for problem in volumes.hosts.unreachable.values():
-            raise problem
-        if left := [claim for name in gone for claim in volumes.statefulset.left_claims(name)]:
-            raise errors.MEMBERS_UNACCOUNTED.error(
-                f"a member of --gone still has its claim, which may have newer data: {', '.join(left)}",
-                next_step="scale the StatefulSet up to all its members, and leave out --gone",
-            )
         super().__init__(volumes.hosts, request, gone, administrator)
         self._volumes, self._set = volumes, volumes.statefulset
 
@@ -65,10 +59,20 @@ class StatefulSetDriver(Driver):
             self._upload(Path(file), self._doing(Action.BOOTSTRAP))
         return plan
 
-    def plan_to_roll_back(self) -> ClusterPlan:
-        plan = super().plan_to_roll_back()
+    def plan_to_roll_back(self) -> tuple[ClusterPlan, list[RollbackLoss]]:
+        plan, losses = super().plan_to_roll_back()
         refuse_interference(self._volumes, plan, is_paused=True)
-        return plan
+        return plan, losses
+
+    def _check_hosts(self) -> None:
+        for problem in self._hosts.unreachable.values():
+            raise problem
+        if left := [claim for name in self._gone for claim in self._set.left_claims(name)]:
+            raise errors.MEMBERS_UNACCOUNTED.error(
+                f"a member of --gone still has its claim, which may have newer data: {', '.join(left)}",
+                next_step="scale the StatefulSet up to all its members, and leave out --gone",
+            )
+        super()._check_hosts()
 
     def _join(self, name: str, first: str, url: str, member: str) -> JoinReport:
         self._start_recovered()

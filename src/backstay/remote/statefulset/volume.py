@@ -17,7 +17,8 @@ from backstay.host.discovery import Installation, command_lines, discover, etcd_
 from backstay.host.discovery.statefulset_pod import FILE, PodSettings
 from backstay.host.member import hold_file
 from backstay.host.pod import PodHost
-from backstay.recover.bootstrap.old_cluster import accepts, own_member
+from backstay.recover.bootstrap.old_cluster import own_member
+from backstay.recover.peers import accepts
 from backstay.remote.session import Session
 from backstay.remote.statefulset.lifetime import hold_open
 from backstay.resolve.configured_backups import find_configured_backups

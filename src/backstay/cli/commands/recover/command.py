@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import sys
 from contextlib import ExitStack
-from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -24,25 +23,25 @@ from backstay.cli.options.shared import switch_option
 from backstay.cli.options.sources import source_options
 from backstay.cli.options.statefulset import statefulset_options
 from backstay.cli.output.result import show_text
-from backstay.cluster.etcd_search import find_etcd_on
 from backstay.durable import LocalDisk
 from backstay.errors.known_values import selecting
 from backstay.errors.suggest import advice
 from backstay.host import LocalHost
-from backstay.host.discovery import Installation, discover
-from backstay.recover import JoinOptions, RecoverOptions, Recovery, RecoveryTools, gather_host, look, parse_survivor
+from backstay.recover import JoinOptions, RecoverOptions, RecoveryTools, look, parse_survivor
 from backstay.recover.bootstrap.survivors import RUNNING
 from backstay.recover.distributions import Distribution, distribution_of
-from backstay.recover.host.facts import files_of
 from backstay.recover.host.new_host import is_new
 from backstay.recover.lock import refuse_other_administrator
+from backstay.recover.peers import join_url_of
 from backstay.recover.votes import Answers
-from backstay.resolve.clusters import given_credentials, host_root
-from backstay.resolve.connection_options import ConnectionSettings
-from backstay.resolve.login import with_configured_login
+from backstay.resolve.clusters import host_root
 from backstay.resolve.recovery_choice import SourceRequest
+from backstay.resolve.recovery_host import RecoveryHost
 from backstay.resolve.repositories import SYSTEM_STATE
 from backstay.resolve.sources import Sources
+from backstay.verdict.description import names_of
+from backstay.verdict.table import decide
+from backstay.verdict.verdicts import Join, Start
 
 if TYPE_CHECKING:
     from backstay.remote.statefulset.connection import Target
@@ -195,7 +194,8 @@ def command(
 ) -> int | None:
     """Restore the control plane of this host, whose etcd is a static pod (kubeadm), a systemd unit or a container.
 
-    Without options, it chooses the best of these sources: etcd's data directory, a backup plus the later writes from etcd's
+    Without options, the host joins the other members if they serve its data. Otherwise the command chooses the best of these
+    sources: etcd's data directory, a backup plus the later writes from etcd's
     write-ahead log, a repository in backstay.toml, a snapshot file, or a salvage. If none of them contains all others, it asks.
     The plan shows what would be lost. To choose the source yourself, use --from or --at.
     On a new host, --from REPO also installs the certificates and manifests, if the backup has them; so does --join URL --from REPO.
@@ -242,23 +242,17 @@ def command(
             skip_hash_check=skip_hash_check,
             skip_preflight=skip_preflight,
         )
-        recover_hosts(call, asked, resume=resume, rollback=rollback)
-        return None
+        return recover_hosts(call, asked, resume=resume, rollback=rollback)
     environment = call.environment
     host, clock = LocalHost(host_root(environment)), call.clock
     if not call.dry_run and not looks:
         refuse_other_administrator(host)
         invocation.current().log.keep(host.path(SYSTEM_STATE), "recover")
     progress = call.reporting.watch()
-    unpacking = sources.access.unpacking(progress, adopt_log=sources.adopt_log, source_wal_dir=sources.source_wal_dir)
-    tools = RecoveryTools(
-        host, LocalDisk(), clock, progress, unpacking=unpacking, skip_preflight=skip_preflight, data_dir=data_dir
-    )
-    found = discover(host.root, files=files_of(host, Recovery(tools).stopped()), data_dir=data_dir)
-    sources = replace(sources, connection=_connection(sources, found.chosen))
-    credentials = given_credentials(sources.connection)
-    recovery = Recovery(replace(tools, credentials=credentials))
-    conversation = Conversation(call, recovery, host, progress, cluster_name, sources, credentials)
+    tools = RecoveryTools(host, LocalDisk(), clock, progress, skip_preflight=skip_preflight, data_dir=data_dir)
+    here = RecoveryHost.open(tools, sources, call.reporting)
+    found = here.discover()
+    conversation = Conversation(call, here, cluster_name)
     is_repeated = (founds or join) and not (call.yes or call.dry_run) and sys.stdin.isatty()
     if (resume or is_repeated) and conversation.watch():
         return None
@@ -267,83 +261,81 @@ def command(
     distribution = _distribution(whom) if whom and source else distribution_of(found) if founds or join else None
     survivors = tuple(map(parse_survivor, seen))
     answers = Answers(survivors, gone)
-    request = SourceRequest(source or "", sources, roll_forward)
-    options = RecoverOptions(
-        snapshot=Path(source or ""),
-        data_dir=data_dir,
-        skip_hash_check=skip_hash_check,
-        unpacking=unpacking,
-        gone=gone,
-        seen=survivors,
-        skip_preflight=skip_preflight,
-        credentials=credentials,
-    )
+    request = SourceRequest(source or "", here.sources, roll_forward)
+    options = RecoverOptions(Path(source or ""), skip_hash_check=skip_hash_check, gone=gone, seen=survivors)
     with ExitStack() as ending:
         ending.callback(progress.finish)
         ending.enter_context(selecting(found.selector if found.is_selected else ""))
-        if distribution is not None and join is not None:
+        if founds and not (source or sources.at or seen) and here.recovery.stopped() is None:
+            join = _url_to_join(here, distribution)
+        if join is not None and distribution is not None:
             return prepare_join(call, distribution, join, host, LocalDisk())
-        if distribution is not None and founds:
-            return _prepare(conversation, distribution, options, request)
-        if rollback:
-            conversation.roll_back(before, answers)
-        elif resume and call.dry_run:
+        if join is not None:
+            return conversation.join(JoinOptions(url=join, founder=founder, replaces=replaces), request)
+        if founds and distribution is not None:
+            return _prepare(conversation, distribution, here.options(options), request)
+        if founds:
+            return conversation.bootstrap(options, request, etcd)
+        if resume and not call.dry_run:
+            return conversation.carry_out(lambda: here.recovery.resume(answers))
+        if resume:
             conversation.show_open_recovery()
-        elif resume:
-            conversation.carry_out(lambda: recovery.resume(answers))
+        elif rollback:
+            conversation.roll_back(before, answers)
         elif looks:
-            facts = gather_host(data_dir, host, clock, recovery.stopped(), shall_start=False)
-            seen_here = recovery.with_vote(look(facts, stands_by=False, progress=progress))
-            progress.finish()
-            call.show({"survivor": str(seen_here)}, lambda: str(seen_here))
-            if seen_here.state == RUNNING:
-                call.reporting.note(
-                    advice(
-                        "backstay could not check the data of this host, because etcd is running; "
-                        "`sudo backstay recover --stand-by` stops the control plane of this host, and checks the data"
-                    )
-                )
-        elif stand_by or leave_name:
-            conversation.stand_by(data_dir, leave_name or "", whom or "", answers)
-        elif join is not None:
-            conversation.join(
-                JoinOptions(
-                    url=join,
-                    founder=founder,
-                    data_dir=data_dir,
-                    replaces=replaces,
-                    skip_preflight=skip_preflight,
-                    credentials=credentials,
-                ),
-                request,
-            )
+            _look(call, here)
         else:
-            conversation.bootstrap(
-                replace(options, program=find_etcd_on(host, etcd, environment.get("PATH", ""))), request
-            )
+            conversation.stand_by(leave_name or "", whom or "", answers)
     return None
 
 
-def _connection(sources: Sources, etcd: Installation | None) -> ConnectionSettings:
-    """The login for every request to etcd. The certificates of the installation complete it."""
-    urls = etcd.client_urls if etcd is not None else ()
-    connection = with_configured_login(
-        sources.connection, urls, sources.access.environment, config=sources.access.config
-    )
-    return sources.complete(connection)
+def _url_to_join(here: RecoveryHost, distribution: Distribution | None) -> str | None:
+    """The address of the other members, if the verdict is that this host joins them. Raises `CLUSTER_HEALTHY`."""
+    if (state := here.observe()) is None:
+        return None
+    verdict = decide(state)
+    if isinstance(verdict, Start):  # the join names a silent member, if that is an obstacle
+        verdict = verdict.otherwise
+    if isinstance(verdict, Join) and verdict.joining:
+        return join_url_of(verdict.kept[0])
+    serving = tuple(member for member in state.members[1:] if member.serves)
+    if distribution is not None and serving and not state.members[0].serves:
+        # Only backstay's own steps pass the guard, so printed ones must not replace a cluster unless a person names the data.
+        raise errors.CLUSTER_HEALTHY.error(
+            f"the cluster still works on {names_of(serving)}, but this host has data that it lacks",
+            next_step=advice(
+                "to keep the data of that cluster, run `sudo backstay recover --join {}`. To replace it on all hosts, name "
+                "the right data with --from",
+                join_url_of(serving[0]),
+            ),
+        )
+    return None
+
+
+def _look(call: Call, here: RecoveryHost) -> None:
+    line = here.recovery.with_vote(look(here.facts(), stands_by=False, progress=here.tools.progress))
+    here.tools.progress.finish()
+    call.show({"survivor": str(line)}, lambda: str(line))
+    if line.state == RUNNING:
+        call.reporting.note(
+            advice(
+                "backstay could not check the data of this host, because etcd is running; "
+                "`sudo backstay recover --stand-by` stops the control plane of this host, and checks the data"
+            )
+        )
 
 
 def _prepare(
     conversation: Conversation, distribution: Distribution, options: RecoverOptions, request: SourceRequest
 ) -> int:
     """Prepare the restore of a distribution from the chosen source."""
-    with ExitStack() as sources:
-        chosen = conversation.chosen(request, sources, lambda chooser: chooser.for_distribution(options))
+    with conversation.here.chooser(conversation.asking(request)) as chooser:
+        chosen = chooser.for_distribution(options)
         if (choice := chosen.choice) is not None:
             conversation.progress.finish()
             show_text(lambda: f"{source_text(choice)}\n", err=True)
         companions = choice.companions() if choice is not None else ()
-        call, host, progress = conversation.call, conversation.host, conversation.progress
+        call, host, progress = conversation.call, conversation.here.tools.host, conversation.progress
         return prepare_file(call, distribution, chosen, host, LocalDisk(), progress, companions=companions)
 
 

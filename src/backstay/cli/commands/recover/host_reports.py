@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from backstay.cli.commands.recover.reports import lost_keys, lost_text, time_text
+from backstay.cli.commands.recover.rollback import loss_rows
 from backstay.cli.output.tables import bullets, columns, pairs
 from backstay.recover.bootstrap.report import SAVE_NOW
+from backstay.recover.rollback import RollbackLoss
 from backstay.remote.recovery.driver import ClusterReport, ClusterRollback
 from backstay.remote.recovery.plan import Action, ClusterPlan, PlannedSource
 
@@ -68,14 +72,14 @@ def report_text(report: ClusterReport) -> str:
     return "\n\n".join([*parts, pairs(rows), *([lost_text(recovered)] if recovered else [])])
 
 
-def rollback_plan_text(plan: ClusterPlan) -> str:
+def rollback_plan_text(plan: ClusterPlan, losses: Sequence[RollbackLoss]) -> str:
     """What a rollback does."""
     hosts = ", ".join(host.host for host in plan.hosts if host.action is not Action.KEEP)
     return pairs(
         [
             ("Undoes", f"the recovery {plan.id} on {hosts}"),
             ("Steps", "stop the recovered members, then start each host with its old data"),
-            ("Loses", "every write since that recovery; the directories with them are kept"),
+            *loss_rows(losses),
         ]
     )
 

@@ -13,15 +13,16 @@ import click
 
 from backstay import errors
 from backstay.cli.commands.recover import host_reports as texts
-from backstay.cli.commands.recover.prompts import ask_for_source, show_plan
+from backstay.cli.commands.recover.prompts import ask_for_source, show_plan, show_report
+from backstay.cli.commands.recover.rollback import confirm_rollback
 from backstay.cli.context import Call
 from backstay.cli.hangup import outliving_the_terminal
 from backstay.cli.options import statefulset
 from backstay.cli.options.hosts import administrator_of, caller_of, connected_hosts, refuse_other_options
 from backstay.crypto.key_services import IDENTITY_WORD
 from backstay.deploy.environment import storage_variables
-from backstay.errors.suggest import fragment
-from backstay.recover.sources.source_options import SourceOptions
+from backstay.errors import ExitStatus
+from backstay.errors.suggest import OWN, fragment, suggest
 from backstay.remote.hosts import Hosts
 from backstay.remote.login import Login
 from backstay.remote.recovery.driver import Driver
@@ -34,6 +35,7 @@ from backstay.resolve.identities import given_identities
 from backstay.resolve.recovery_choice import SourceRequest
 from backstay.sources.open import LIVE
 from backstay.telemetry import Progress
+from backstay.verdict.source_options import SourceOptions
 
 _OPTIONS = (
     *(
@@ -65,8 +67,8 @@ class ClusterOptions:
     skip_preflight: bool
 
 
-def recover_hosts(call: Call, options: ClusterOptions, *, resume: bool, rollback: bool) -> None:
-    """Recover the cluster on these hosts, resume that, or roll it back."""
+def recover_hosts(call: Call, options: ClusterOptions, *, resume: bool, rollback: bool) -> int:
+    """Recover the cluster on these hosts, resume that, or roll it back. Returns the exit status."""
     way = "--statefulset" if options.statefulset else "--hosts"
     refuse_other_options((*_OPTIONS, *statefulset.OPTIONS), way)
     wanted = SourceOptions(options.request.text, options.request.sources.at, options.request.rolls_forward)
@@ -75,16 +77,17 @@ def recover_hosts(call: Call, options: ClusterOptions, *, resume: bool, rollback
             f"--from live cannot be used with {way}", next_step="save a snapshot, and name that file"
         )
     with call.progress() as progress, _connected(call, options, progress) as (hosts, request, driver):
+        driver.take_over()
         if rollback:
-            _roll_back(call, driver, progress)
-            return
-        planner = None if resume else Planner(hosts, request, options.gone, driver.new_plan_id(call.now()))
+            _roll_back(call, driver, progress, options.cluster_name)
+            return ExitStatus.OK
+        planner = None if resume else Planner(hosts, request, options.gone, driver.new_plan_id(call.now()), call.clock)
         if planner is None:
             plan = driver.plan_to_resume()
         else:
             plan = driver.checked(planner.plan(driver.provide(wanted), partial(ask_for_source, call, progress)))
         if not show_plan(call, progress, plan, lambda: texts.plan_text(plan)):
-            return
+            return ExitStatus.OK
         if planner is not None or plan.replaces_serving:
             _confirm(call, plan, options.cluster_name)
         with outliving_the_terminal():
@@ -92,7 +95,8 @@ def recover_hosts(call: Call, options: ClusterOptions, *, resume: bool, rollback
                 planner.refuse_changes()
             report = driver.recover(plan)
             progress.finish()
-    call.show(report, lambda: texts.report_text(report))
+    doctor = suggest(OWN, "backstay doctor {}", hosts.option)
+    return show_report(call, report, lambda: texts.report_text(report), report.problem, doctor)
 
 
 @contextmanager
@@ -107,10 +111,10 @@ def _connected(call: Call, options: ClusterOptions, progress: Progress) -> Itera
         yield volumes.hosts, request, StatefulSetDriver(volumes, request, options.gone, administrator)
 
 
-def _roll_back(call: Call, driver: Driver, progress: Progress) -> None:
-    plan = driver.plan_to_roll_back()
-    if show_plan(call, progress, plan, lambda: texts.rollback_plan_text(plan)):
-        call.confirm("Do this now?")
+def _roll_back(call: Call, driver: Driver, progress: Progress, cluster_name: str) -> None:
+    plan, losses = driver.plan_to_roll_back()
+    if show_plan(call, progress, plan, lambda: texts.rollback_plan_text(plan, losses)):
+        confirm_rollback(call, losses, cluster_name)
         with outliving_the_terminal():
             report = driver.roll_back()
             progress.finish()
@@ -118,20 +122,17 @@ def _roll_back(call: Call, driver: Driver, progress: Progress) -> None:
 
 
 def _confirm(call: Call, plan: ClusterPlan, cluster_name: str) -> None:
-    """Ask once. If data that is being served will be replaced, the answer is the name of a member."""
-    names = plan.replaces_serving
-    if not names or cluster_name in names:
+    """Ask once. If the guard wants it, the answer is the name of any member."""
+    guarded, names = plan.replaces_serving, [host.member for host in plan.hosts if host.member]
+    if not guarded or cluster_name in names:
         call.confirm("Do this now?")
         return
-    question = f"This replaces data of a running cluster. To confirm, type the name of its member {names[0]}"
-    if (
-        cluster_name
-        or not sys.stdin.isatty()
-        or click.prompt(question, default="", show_default=False, err=True) not in names
-    ):
+    question = f"This gives up data of {', '.join(guarded)}. To confirm, type the name of the member {guarded[0]}"
+    is_asked = not cluster_name and sys.stdin.isatty()
+    if not is_asked or click.prompt(question, default="", show_default=False, err=True) not in names:
         raise errors.CLUSTER_HEALTHY.error(
-            f"nothing was changed, because {', '.join(names)} serve data that the plan replaces",
-            next_step=f"to replace it anyway, add {fragment('--cluster-name {}', names[0])}",
+            f"nothing was changed, because the plan gives up data that is served or has later writes, on {', '.join(guarded)}",
+            next_step=f"to replace it anyway, add {fragment('--cluster-name {}', guarded[0])}",
         )
 
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable, Sequence
-from contextlib import ExitStack
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
@@ -17,12 +16,12 @@ from backstay.cli.commands.recover import reports as texts
 from backstay.cli.commands.recover.rollback import confirm_rollback, loss_rows
 from backstay.cli.context import Call
 from backstay.cli.hangup import outliving_the_terminal
+from backstay.cli.output.line_wrap import paragraph
 from backstay.cli.output.result import show_text
 from backstay.cli.output.tables import pairs, printable
 from backstay.durable import LocalDisk
-from backstay.errors.suggest import advice
-from backstay.etcd.connection_options import NO_CREDENTIALS, Credentials
-from backstay.host import LocalHost
+from backstay.errors import ExitStatus
+from backstay.errors.suggest import OWN, Command, advice, suggest
 from backstay.recover import (
     JoinOptions,
     JoinReport,
@@ -32,13 +31,8 @@ from backstay.recover import (
     Recovery,
     RollbackReport,
     StandByReport,
-    gather_facts,
-    gather_host,
-    gather_join,
     leave,
     look_again,
-    make_plan,
-    plan_join,
     plan_leave,
     plan_stand_by,
     refuse_healthy_member,
@@ -56,10 +50,12 @@ from backstay.recover.votes import NO_ANSWERS, Answers
 from backstay.recover.watch import watch_recovery
 from backstay.resolve.own_backups import own_backups, remembered_members
 from backstay.resolve.recovery_backup import back_up_recovered
-from backstay.resolve.recovery_choice import SourceChooser, SourceRequest
-from backstay.resolve.sources import Sources
+from backstay.resolve.recovery_choice import SourceRequest
+from backstay.resolve.recovery_host import RecoveryHost
 from backstay.telemetry import Progress
 from backstay.text.typed_json import from_json
+from backstay.verdict.description import describe
+from backstay.verdict.verdicts import Healthy
 
 
 class _BackupUnreadable(Exception):
@@ -71,41 +67,43 @@ class Conversation:
     """Shows the plan, asks the user, carries out the plan, and shows the report, for each kind of recovery."""
 
     call: Call
-    recovery: Recovery
-    host: LocalHost
-    progress: Progress
+    here: RecoveryHost
     cluster_name: str
-    sources: Sources
-    credentials: Credentials = NO_CREDENTIALS
+
+    @property
+    def recovery(self) -> Recovery:
+        """The recoveries of this host."""
+        return self.here.recovery
+
+    @property
+    def progress(self) -> Progress:
+        """It must be finished before anything is printed."""
+        return self.here.tools.progress
 
     @property
     def _wants_details(self) -> bool:
         return self.call.reporting.verbose or self.call.dry_run
 
-    def bootstrap(self, options: RecoverOptions, request: SourceRequest) -> None:
+    def bootstrap(self, options: RecoverOptions, request: SourceRequest, program: Path | None) -> int:
         """Start a new cluster on this host from the source that `request` names, or from the best one."""
+        request = self.asking(request)
         try:
-            self._bootstrap(options, replace(request, defers=True))
+            return self._bootstrap(options, replace(request, defers=True), program)
         except _BackupUnreadable as unreadable:
             self.progress.finish()
             self.call.reporting.warn(f"{unreadable}; nothing was changed, and backstay plans again")
-            self._bootstrap(options, request)
+            return self._bootstrap(options, request, program)
 
-    def _bootstrap(self, options: RecoverOptions, request: SourceRequest) -> None:
-        # The time is taken first, so that any later recovery makes this plan invalid.
-        began = later_than(options.seen, self.recovery.moment())
-        with ExitStack() as sources:
-            with self.recovery.planning():
-                stopped = self.recovery.stopped()
-                options = self.chosen(request, sources, lambda chooser: chooser.for_host(options, stopped))
-                facts = gather_facts(options, self.host, self.call.clock, self.progress, stopped)
-                plan = make_plan(facts, options, began, self.host.root)
-            if show_plan(self.call, self.progress, plan, lambda: texts.plan_text(plan, in_full=self._wants_details)):
-                typed = self._typed_name(facts.cluster_name, is_wanted=wants_name(facts))
-                refuse_unasked(facts, typed, options.gone)
-                if not self.call.yes:
-                    self.call.confirm("Do this now?")
-                self.carry_out(partial(self._begin, plan, facts, options, typed))
+    def _bootstrap(self, asked: RecoverOptions, request: SourceRequest, program: Path | None) -> int:
+        with self.here.plan_bootstrap(request, asked, program) as (plan, facts, options):
+            if not show_plan(
+                self.call, self.progress, plan, lambda: texts.plan_text(plan, in_full=self._wants_details)
+            ):
+                return ExitStatus.OK
+            typed = self._typed_name(facts.cluster_name, is_wanted=wants_name(facts))
+            refuse_unasked(facts, typed, options.gone)
+            self.call.confirm("Do this now?")
+            return self.carry_out(partial(self._begin, plan, facts, options, typed))
 
     def _begin(self, plan: RecoverPlan, facts: RecoverFacts, options: RecoverOptions, typed: str) -> RecoverReport:
         choice, clock = facts.choice, self.call.clock
@@ -117,29 +115,20 @@ class Conversation:
             refuse_unasked(look_again(facts, clock), typed, options.gone)
         return self.recovery.with_unpacking(options.unpacking).begin(plan, facts.source, choice.local.fetched)
 
-    def chosen(
-        self, request: SourceRequest, sources: ExitStack, choose: Callable[[SourceChooser], RecoverOptions]
-    ) -> RecoverOptions:
-        """The result of `choose`, whose files last as long as `sources`."""
-        request = replace(request, ask=partial(ask_for_source, self.call, self.progress))
-        chooser = SourceChooser(request, self.host, self.call.clock, self.call.reporting, self.progress)
-        return choose(sources.enter_context(chooser))
+    def asking(self, request: SourceRequest) -> SourceRequest:
+        """`request`, with the question for a person if several sources are left."""
+        return replace(request, ask=partial(ask_for_source, self.call, self.progress))
 
-    def join(self, options: JoinOptions, request: SourceRequest) -> None:
+    def join(self, options: JoinOptions, request: SourceRequest) -> int:
         """Join a running cluster. A new host gets its certificates and manifests from the repository of `request`."""
-        began = self.recovery.moment()
-        with SourceChooser(request, self.host, self.call.clock, self.call.reporting, self.progress) as chooser:
-            with self.recovery.planning():
-                new_files = chooser.stage(chooser.saved_files()) if request.text else None
-                options = replace(options, new_files=new_files)
-                facts = gather_join(options, self.host, self.call.clock, self.progress, self.recovery.stopped())
-                plan = plan_join(facts, began, self.host.root)
-            if show_plan(
+        with self.here.plan_join(request, options) as (plan, facts):
+            if not show_plan(
                 self.call, self.progress, plan, lambda: texts.join_plan_text(plan, in_full=self._wants_details)
             ):
-                refuse_healthy_member(facts, self._typed_name(facts.cluster_name, is_wanted=bool(facts.why_healthy)))
-                self.call.confirm("Do this now?")
-                self.carry_out(lambda: self.recovery.join(plan, new_files))
+                return ExitStatus.OK
+            refuse_healthy_member(facts, self._typed_name(facts.cluster_name, is_wanted=bool(facts.why_healthy)))
+            self.call.confirm("Do this now?")
+            return self.carry_out(lambda: self.recovery.join(plan, facts.new_files))
 
     def roll_back(self, before: str, answers: Answers) -> None:
         """Undo the last recovery, or the one with the id `before`."""
@@ -157,29 +146,20 @@ class Conversation:
 
     def watch(self) -> bool:
         """Show the progress of a recovery that is running, and its report. Returns whether there was one that has succeeded."""
-        journal = watch_recovery(self.host, LocalDisk(), self.call.clock, self.call.reporting)
+        journal = watch_recovery(self.here.tools.host, LocalDisk(), self.call.clock, self.call.reporting)
         if journal is None or journal.report is None:
             return False
         report = from_json(JoinReport if journal.task is Task.JOIN else RecoverReport, journal.report)
         self.call.show(report, lambda: _text_of(report, in_full=self._wants_details))
         return True
 
-    def stand_by(
-        self, data_dir: Path | None, leaving: str = "", founder: str = "", answers: Answers = NO_ANSWERS
-    ) -> None:
+    def stand_by(self, leaving: str = "", founder: str = "", answers: Answers = NO_ANSWERS) -> None:
         """Stop the control plane of this host, which then waits until `founder` has recovered the cluster.
 
         `leaving` is a member to remove from the cluster first. If this member is on another host, nothing is stopped on this host.
         """
         began = later_than(answers.seen, self.recovery.moment())
-        facts = gather_host(
-            data_dir,
-            self.host,
-            self.call.clock,
-            self.recovery.stopped(),
-            shall_start=False,
-            credentials=self.credentials,
-        )
+        facts, host = self.here.facts(), self.here.tools.host
         leave_plan = plan_leave(facts, leaving, self.call.clock) if leaving else None
         if leave_plan is not None and not leave_plan.is_here:
             if show_plan(self.call, self.progress, leave_plan, lambda: texts.leave_plan_text(leave_plan)):
@@ -188,12 +168,12 @@ class Conversation:
             return
         if founder:
             refuse_unknown_founder(
-                founder, facts, remembered_members(own_backups(facts.etcd, self.sources.access, self.host.root))
+                founder, facts, remembered_members(own_backups(facts.etcd, self.here.sources.access, host.root))
             )
             self.recovery.refuse_founding()
         bound = self.recovery.voter(facts.cluster_name).founder
         plan = plan_stand_by(
-            facts, began, self.host.root, self.recovery.aside(), leave_plan, self.recovery.recovered(), founder or bound,
+            facts, began, host.root, self.recovery.aside(), leave_plan, self.recovery.recovered(), founder or bound,
             is_founding=self.recovery.is_founding(),
         )  # fmt: skip
         if not leaving:
@@ -202,19 +182,25 @@ class Conversation:
             self.call.confirm("Do this now?")
             self.carry_out(lambda: self.recovery.stand_by(plan, answers))
 
-    def carry_out(self, work: Callable[[], Any]) -> None:
-        """Do the confirmed `work`, and show its report. If this host has got new data, back it up first."""
+    def carry_out(self, work: Callable[[], Any]) -> int:
+        """Do the confirmed `work`, show its report, and return the exit status. New data is backed up first."""
+        problem = ""
         with outliving_the_terminal():
             report = work()
             self.progress.finish()
             if isinstance(report, RecoverReport | JoinReport):
-                report = self._back_up(report)
-        self.call.show(report, lambda: _text_of(report, in_full=self._wants_details))
+                report, verdict = self._back_up(report), self.here.next_verdict()
+                problem = "" if isinstance(verdict, Healthy) else describe(verdict)
+                report = replace(report, problem=problem)
+        text = partial(_text_of, report, in_full=self._wants_details)
+        return show_report(self.call, report, text, problem, suggest(OWN, "sudo backstay doctor"))
 
     def _back_up(self, report: RecoverReport | JoinReport) -> RecoverReport | JoinReport:
         if report.next_hosts:
             self.call.reporting.note(f"{report.next_hosts[0]} can join now: {report.next_command}")
-        backup = back_up_recovered(self.sources, self.host, self.call.reporting, self.recovery.data_directory())
+        backup = back_up_recovered(
+            self.here.sources, self.here.tools.host, self.call.reporting, self.recovery.data_directory()
+        )
         failed = (
             advice("a new backup has failed, so repeat it with `sudo backstay run --now`: {}", why)
             for why in backup.problems
@@ -246,6 +232,13 @@ def show_plan(call: Call, progress: Progress, plan: Any, text: Callable[[], str]
     elif not call.yes or not call.reporting.quiet:
         show_text(lambda: f"Plan\n\n{text()}\n", err=True)
     return not call.dry_run
+
+
+def show_report(call: Call, report: object, text: Callable[[], str], problem: str, doctor: Command) -> int:
+    """Returns the exit status: 0 only if the next verdict is "healthy". `problem` describes any other verdict."""
+    ending = f"\n\n{paragraph(f'Not healthy yet: {problem}. Run `{doctor}`')}" if problem else ""
+    call.show(report, lambda: text() + ending)
+    return ExitStatus.VERIFICATION_FAILED if problem else ExitStatus.OK
 
 
 def ask_for_source(call: Call, progress: Progress, sources: Sequence[str]) -> int | None:

@@ -24,7 +24,8 @@ from backstay.recover import (
     StandByReport,
 )
 from backstay.recover.first_member import VALID_SECONDS
-from backstay.recover.sources.choice import Choice, SourceRow
+from backstay.recover.sources.choice import Choice
+from backstay.recover.sources.rows import SourceRow
 from backstay.text.plural import counted
 from backstay.text.values import span_text
 

@@ -1,0 +1,132 @@
+"""doctor's facts as the verdict takes them: one host is a cluster seen from one place. Pure."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from backstay.doctor.facts import Answer, EarlierHistory, Facts, Peer, StoredFacts
+from backstay.errors.unknown import Unknown, known
+from backstay.etcd.connection_options import Endpoint
+from backstay.formats.membership import Member
+from backstay.host.discovery.urls import ADVERTISED, urls_of
+from backstay.verdict.state import HERE, ClusterState, Data, Log, MemberState, Source, Status, at_revision
+
+
+def state_of(facts: Facts) -> ClusterState:
+    """This host's member comes first. The data is known only if the probe has compared it, or by the revision of an answer."""
+    members = members_of(facts)
+    compared = facts.compared if isinstance(facts.compared, ClusterState) else ClusterState(members=())
+    read = {member.host: member for member in compared.members}
+    members = [_as_read(member, read.get(member.host), members[0]) for member in members]
+    unread = (member for member in members if member.serves and member.revision and compared.data_of(member) is None)
+    return ClusterState(
+        members=tuple(members),
+        sources=(
+            *compared.sources,
+            *(Source.of_member(member.host, at_revision(member.revision)) for member in unread),
+        ),
+    )
+
+
+def members_of(facts: Facts) -> list[MemberState]:
+    """This host's member, those that were asked with it, and the peers. A member with two addresses counts once."""
+    own, live = _own_member(facts), facts.live
+    others = {_address(peer.url) or peer.name: _of_peer(peer) for peer in facts.peers}
+    answers = {_address(answer.url): answer for answer in live.answers} if live is not None else {}
+    for health in live.healths if live is not None else ():
+        url, status = str(health.endpoint), health.status
+        if url == _address(own.url) or (
+            status is None and facts.options is not None and health.endpoint in facts.options.endpoints[:1]
+        ):
+            continue
+        if url not in others or (status is not None and not others[url].id):
+            member = others.get(url) or MemberState(host=url, name=url, status=Status.SILENT, url=url)
+            if status is not None:
+                answer = Answer(url, url, not health.problem, status.header.cluster_id, status.header.revision, 0, ())
+                member = _with_answer(member, answers.get(url, answer))
+                member = replace(member, id=status.header.member_id, is_learner=status.is_learner)
+            others[url] = member
+    hashes = {} if isinstance(facts.hashes, Unknown) else {_address(url): found for url, found in facts.hashes.items()}
+    members = [replace(own, hash=hashes.get(_address(own.url)))]
+    for url, member in others.items():
+        if not any(_are_one(member, other) for other in members):
+            members.append(replace(member, hash=hashes.get(url)))
+    return members
+
+
+def _address(url: str) -> str:
+    return str(Endpoint.parse(url)) if url else ""
+
+
+def _own_member(facts: Facts) -> MemberState:
+    stored = facts.stored if isinstance(facts.stored, StoredFacts) else None
+    member = MemberState(
+        host=HERE,
+        name=facts.installation.name if facts.installation is not None else "this member",
+        status=Status.RUNS if facts.etcd_processes else Status.STOPPED,
+        is_examined=True,
+        peer_urls=tuple(urls_of(facts.flags, ADVERTISED)),
+        id=facts.identity.node_id,
+        cluster_id=facts.identity.cluster_id,
+    )
+    if stored is not None:
+        data = Data.NONE if facts.has_no_data else Data.DAMAGED if stored.is_damaged else Data.WHOLE
+        member = replace(member, data=data, lists=stored.members, revision=stored.revision or 0)
+    if (answer := facts.own_answer) is None or facts.live is None:
+        return member
+    status = facts.live.statuses[0][1]
+    breaks = (
+        [facts.earlier.why]
+        if isinstance(facts.earlier, EarlierHistory)
+        else [one.evidence for one in known(facts.breaks)]
+    )
+    return replace(
+        _with_answer(member, answer),
+        id=status.header.member_id,
+        is_learner=status.is_learner,
+        open_break=next(iter(breaks), "") if answer.serves else "",
+    )
+
+
+def _of_peer(peer: Peer) -> MemberState:
+    member = MemberState(
+        host=peer.name, name=peer.name, status=Status.RUNS if peer.listens else Status.SILENT, url=peer.url
+    )
+    return _with_answer(member, peer.answer) if isinstance(peer.answer, Answer) else member
+
+
+def _with_answer(member: MemberState, answer: Answer) -> MemberState:
+    return replace(
+        member,
+        status=Status.SERVES if answer.serves else Status.RUNS,
+        url=answer.url,
+        id=answer.member_id,
+        cluster_id=answer.cluster_id,
+        revision=answer.revision,
+        lists=tuple(Member(m.member_id, m.peer_urls, m.name, m.client_urls, m.is_learner) for m in answer.members),
+        peer_urls=member.peer_urls
+        or next((m.peer_urls for m in answer.members if m.member_id == answer.member_id), ()),
+    )
+
+
+def _as_read(member: MemberState, read: MemberState | None, own: MemberState) -> MemberState:
+    """With what the probe has found. If this host has lost its data, so has a host that began alone at the same time."""
+    if read is not None:
+        member = replace(member, hash=read.hash, log=read.log, revision=read.revision or member.revision)
+        member = replace(member, open_break=member.open_break or read.open_break)
+    is_new = len(member.lists) == 1 and member.log != Log() and member.log.last[1] >= member.revision
+    return replace(member, open_break=member.open_break or own.open_break) if is_new else member
+
+
+def _are_one(member: MemberState, other: MemberState) -> bool:
+    """Hosts that each restored a backup have equal ids, and differ only in the name that they list."""
+    has_same_names = not (member.lists and other.lists) or {m.name for m in member.lists} == {
+        m.name for m in other.lists
+    }
+    answers = member.status is not Status.SILENT and other.status is not Status.STOPPED
+    return (
+        answers
+        and bool(member.id)
+        and (member.id, member.cluster_id) == (other.id, other.cluster_id)
+        and has_same_names
+    )

@@ -1,0 +1,84 @@
+"""Asks a member through its peer port, as other members do. That works even if it serves only clients on its own host."""
+
+from __future__ import annotations
+
+import json
+import ssl
+from typing import Any, NamedTuple
+from urllib.parse import urlsplit
+
+from backstay.errors import FormatError
+from backstay.etcd.connection_options import Credentials
+from backstay.formats.membership import Member, member_from_fields
+from backstay.https.connection import HTTP_FAILURES, http_connection
+from backstay.https.request import LARGEST_ANSWER, client_context
+
+_SECONDS = 1.5
+_HASH_SECONDS = 10.0
+_FAILURES = (*HTTP_FAILURES, FormatError, ValueError, KeyError, TypeError, AttributeError)
+
+
+class PeerAnswer(NamedTuple):
+    """`serves` is true if a linearizable read works. etcd 3.4 has no request for that."""
+
+    cluster_id: int
+    members: tuple[Member, ...]
+    serves: bool
+
+
+class PeerHash(NamedTuple):
+    """HashKV at `revision`; that is 0 if the member has not reached the wanted revision."""
+
+    revision: int
+    compact_revision: int = -1
+    hash: int = 0
+
+
+class _Response(NamedTuple):
+    status: int
+    body: bytes
+    cluster_id: str
+
+
+def ask_peer(url: str, credentials: Credentials) -> PeerAnswer | None:
+    """None without an answer. `credentials` are those of this host's member for its peers."""
+    try:
+        listed = _get(url, "/members", credentials)
+        answer = PeerAnswer(int(listed.cluster_id, 16), tuple(map(member_from_fields, json.loads(listed.body))), False)
+    except _FAILURES:
+        return None
+    try:
+        return answer._replace(serves=_get(url, "/downgrade/enabled", credentials).status == 200)
+    except _FAILURES:
+        return answer
+
+
+def hash_of_peer(url: str, credentials: Credentials, revision: int) -> PeerHash | None:
+    """None without an answer, and if `revision` is compacted."""
+    try:
+        response = _get(url, "/members/hashkv", credentials, {"revision": revision}, _HASH_SECONDS)
+        if response.status != 200:
+            return PeerHash(0) if b"future revision" in response.body else None
+        fields = json.loads(response.body)
+        return PeerHash(revision, int(fields.get("compact_revision", 0)), int(fields.get("hash", 0)))
+    except _FAILURES:
+        return None
+
+
+def _get(url: str, path: str, credentials: Credentials, request: Any = None, seconds: float = _SECONDS) -> _Response:
+    parts = urlsplit(url)
+    tls = _tls(credentials) if parts.scheme == "https" else None
+    connection = http_connection(parts.hostname or "", parts.port, timeout=seconds, tls=tls)
+    try:
+        connection.request("GET", path, json.dumps(request) if request is not None else None)
+        response = connection.getresponse()
+        return _Response(response.status, response.read(LARGEST_ANSWER), response.getheader("X-Etcd-Cluster-ID", ""))
+    finally:
+        connection.close()
+
+
+def _tls(credentials: Credentials) -> ssl.SSLContext:
+    context = client_context(credentials.cacert)
+    if credentials.cert:
+        context.load_cert_chain(credentials.cert, credentials.key or None)
+    return context

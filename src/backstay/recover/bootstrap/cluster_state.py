@@ -1,0 +1,45 @@
+"""The facts for founding a cluster, as the verdict takes them. The lines of --seen show the members on other hosts. Pure."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from backstay.history.fingerprint import Fingerprint
+from backstay.history.heads import KnownState
+from backstay.recover.bootstrap.facts import RecoverFacts
+from backstay.recover.peers import unasked
+from backstay.verdict.state import HERE, ClusterState, Data, Log, MemberState, Source, Status
+
+
+def state_of(facts: RecoverFacts) -> ClusterState:
+    """The old cluster. This host's member comes first."""
+    own = MemberState(host=HERE, name=facts.cluster_name, status=Status.STOPPED, is_examined=True, data=Data.NONE)
+    if facts.own_data is not None and not facts.old.was_emptied:
+        own = replace(facts.own_data.member, host=HERE)
+    others = {member.host: member for member in (unasked(other, facts.etcd) for other in facts.old.others)}
+    others |= {member.host: member for member in facts.running}
+    for line in facts.seen:
+        listed = others.get(line.name)
+        is_running = listed is not None and listed.status is not Status.SILENT
+        status = listed.status if listed is not None and is_running else Status.STOPPED
+        others[line.name] = replace(line.member, status=status, is_learner=listed is None or listed.is_learner)
+    others.pop(facts.cluster_name, None)
+    return ClusterState(
+        members=(replace(own, status=Status.SERVES) if facts.is_healthy else own, *others.values()),
+        sources=facts.choice.known,
+        max_key_loss=facts.choice.max_key_loss,
+    )
+
+
+def source_of(facts: RecoverFacts) -> Source:
+    """The chosen source."""
+    source, elsewhere = facts.source, facts.choice.elsewhere
+    return Source(
+        host=HERE,
+        name=facts.choice.name,
+        state=KnownState(fingerprint=Fingerprint(revision=source.revision, compact_revision=source.compact_revision)),
+        members=tuple(source.members),
+        log=Log(facts.last_entry) if facts.adopts_log else None,
+        agreeing=(*facts.agreeing, *elsewhere.agreeing),
+        disagreeing=(*facts.disagreeing, *elsewhere.disagreeing),
+    )

@@ -1,0 +1,181 @@
+"""The cluster as one host sees it: its own member, and the others by their ports. Changes nothing and raises nothing.
+
+No backup is read, so this needs no key and no storage.
+"""
+
+from __future__ import annotations
+
+import tempfile
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, suppress
+from dataclasses import replace
+from pathlib import Path
+
+from backstay.errors import BackstayError
+from backstay.etcd.client import Client
+from backstay.formats.membership import Member
+from backstay.history.fingerprint import Fingerprint, KeyTable, before_unused_bump, fingerprint_of
+from backstay.history.last_backups import LastBackup
+from backstay.history.relation import may_continue
+from backstay.host.control_plane import is_locked
+from backstay.host.discovery import Installation
+from backstay.recover.bootstrap.old_cluster import known_members, own_member, stored
+from backstay.recover.bootstrap.survivors import end_of_log, uncommitted_entries
+from backstay.recover.peers import accepts, ask_client_port, ask_members, hash_at, with_short_deadline
+from backstay.recover.sources.candidate import MemberFiles
+from backstay.runtime.clock import Clock
+from backstay.snapshot import restore as snapshot_restore
+from backstay.snapshot.hash import hash_kv_of
+from backstay.snapshot.members import members_in_log
+from backstay.snapshot.opened import OpenedStore, open_file
+from backstay.sources import Selection
+from backstay.sources.live import LiveSource
+from backstay.telemetry import SilentProgress
+from backstay.text.values import Revision
+from backstay.verdict.membership import serving_clusters
+from backstay.verdict.state import (
+    FIRST_REVISION,
+    HERE,
+    ClusterState,
+    DataHash,
+    Log,
+    MemberState,
+    Source,
+    Status,
+    at_revision,
+)
+
+
+def observe_cluster(
+    etcd: Installation, clock: Clock, remembered: Sequence[Member] = (), last_backups: Sequence[LastBackup] = ()
+) -> ClusterState:
+    """The state of the cluster of `etcd`. After an emptied disk, only the members `remembered` from backups may name the others."""
+    files = files_of_member(etcd)
+    own = ask_own_member(etcd, files, clock)
+    listed = own.lists if own.serves else known_members(etcd, own.lists or members_in_log(files.member, files.log))
+    others = list(ask_members(_elsewhere(listed, own), etcd, clock))
+    if len(own.lists) <= 1:
+        forgotten = ask_members(_elsewhere(remembered, own, *others), etcd, clock)
+        others += (member for member in forgotten if any(_is_same(entry, own) for entry in member.lists))
+    return with_data((own, *others), etcd, clock, last_backups)
+
+
+def files_of_member(etcd: Installation) -> MemberFiles:
+    """The files of an etcd that has a data directory."""
+    assert etcd.data_dir is not None
+    return MemberFiles.of(etcd.data_dir.resolve(), etcd.wal_dir)
+
+
+def ask_own_member(etcd: Installation, files: MemberFiles, clock: Clock) -> MemberState:
+    """This host's member, by its answer or else by the end of its log and the members in its database."""
+    log, members = end_of_log(files.log), stored(files.directory).members
+    member = MemberState(
+        host=HERE,
+        name=etcd.name,
+        status=Status.RUNS if is_locked(files.database) else Status.STOPPED,
+        is_examined=True,
+        url=etcd.endpoint,
+        peer_urls=own_member(etcd, members).peer_urls,
+        id=log.owner.node_id,
+        cluster_id=log.owner.cluster_id,
+        lists=members,
+        log=Log(log.last, uncommitted_entries(files.log)),
+    )
+    is_open = member.status is Status.RUNS and accepts(etcd.endpoint)
+    answer = ask_client_port(member, etcd.credentials, clock) if is_open else None
+    return answer if answer is not None and answer.serves else member
+
+
+def with_data(
+    members: Sequence[MemberState], etcd: Installation, clock: Clock, last_backups: Sequence[LastBackup] = ()
+) -> ClusterState:
+    """The state of `members`, which begin with this host's. If others serve without it, the data of both sides is read.
+
+    `last_backups` are those that this host has made.
+    """
+    own, clusters = members[0], serving_clusters(members)
+    apart = [cluster[0] for cluster in clusters if own not in cluster]
+    if not apart:
+        return ClusterState(members=tuple(members))
+    found: dict[str, tuple[MemberState, Fingerprint | None]] = {}
+    found[own.host] = _read_serving(own, etcd, clock) if own.serves else read_member(own, files_of_member(etcd))
+    saved = [state for backup in last_backups if not (state := backup.fingerprint()).is_empty]
+    own_hash = found[own.host][0].hash
+    for other in apart:
+        other, served = _read_serving(other, etcd, clock)
+        is_restored = 0 < other.log.last[1] < other.revision  # a person has chosen this data
+        if served and not is_restored and not all(may_continue(served, backup) for backup in saved):
+            other = replace(other, open_break="it does not continue the last backup of this host")
+        hashed = hash_at(own_hash.revision, other, etcd, clock) if own_hash is not None else None
+        found[other.host] = replace(other, hash=hashed), served
+    return ClusterState(
+        members=tuple(found[member.host][0] if member.host in found else member for member in members),
+        sources=tuple(Source.of_member(host, data) for host, (_, data) in found.items() if data is not None),
+    )
+
+
+def served_keys(url: str, revision: int, etcd: Installation) -> KeyTable | None:
+    """None without etcd's password. Values are not read, because that would slow the member."""
+    with suppress(BackstayError), LiveSource(Client(with_short_deadline([url], etcd.credentials))) as live:
+        return KeyTable.of(live.keys(Selection(), Revision(revision), sizes=False))
+    return None
+
+
+def _elsewhere(members: Sequence[Member], *known: MemberState) -> list[Member]:
+    """A learner that has never started is left out: it has neither data nor a vote."""
+    started = (member for member in members if not member.is_unstarted_learner)
+    return [member for member in started if not any(_is_same(member, other) for other in known)]
+
+
+def _is_same(entry: Member, member: MemberState) -> bool:
+    is_itself = member.serves and entry.id == member.id
+    return is_itself or entry.name == member.name or not set(entry.peer_urls).isdisjoint(member.peer_urls)
+
+
+def _read_serving(member: MemberState, etcd: Installation, clock: Clock) -> tuple[MemberState, Fingerprint | None]:
+    """It is asked again, because it must be read after the members that do not serve."""
+    now = ask_client_port(member, etcd.credentials, clock) if member.url else None
+    if now is None or not now.serves or not now.revision:
+        return replace(member, log=Log(), hash=None), None
+    now = replace(now, hash=None)
+    if now.revision == FIRST_REVISION:
+        return now, at_revision(now.revision)
+    keys = served_keys(now.url, now.revision, etcd)
+    return now, Fingerprint(revision=now.revision, raft_index=now.log.last[1], keys=keys)
+
+
+def read_member(member: MemberState, files: MemberFiles) -> tuple[MemberState, Fingerprint | None]:
+    """The committed data: of the whole directory, or else of the database or the log, whichever goes further."""
+    member = replace(member, log=Log(end_of_log(files.log).last, uncommitted_entries(files.log)))
+    parts: list[tuple[Fingerprint, DataHash | None]] = []
+    for opener in (_whole_directory, _database_alone, _log_alone):
+        with suppress(BackstayError, OSError), opener(files) as store:
+            snapshot_restore.examine(store, skip_hash_check=True, progress=SilentProgress())
+            data, answer = before_unused_bump(fingerprint_of(store), store), hash_kv_of(store, Revision(0))
+            is_comparable = data.revision == answer.revision > max(answer.compact_revision, FIRST_REVISION)
+            parts.append(
+                (data, DataHash(data.revision, answer.compact_revision, answer.hash) if is_comparable else None)
+            )
+            if opener is _whole_directory:
+                break
+    if not parts:
+        return member, None
+    data, hashed = max(parts, key=lambda part: part[0].revision)
+    return replace(member, revision=data.revision, hash=hashed), data
+
+
+def _whole_directory(files: MemberFiles) -> OpenedStore:
+    return snapshot_restore.open_source(files.directory, skip_hash_check=False, wal_directory=files.log)
+
+
+def _database_alone(files: MemberFiles) -> OpenedStore:
+    return open_file(files.database)
+
+
+@contextmanager
+def _log_alone(files: MemberFiles) -> Iterator[OpenedStore]:
+    with tempfile.TemporaryDirectory() as empty:
+        for name in ("snap", "wal"):
+            Path(empty, "member", name).mkdir(parents=True)
+        with snapshot_restore.open_source(Path(empty), skip_hash_check=False, wal_directory=files.log) as store:
+            yield store

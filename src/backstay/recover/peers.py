@@ -1,0 +1,194 @@
+"""Asks members for their state: through the client port, or through the peer port if the client port is closed to this host.
+
+`doctor` and `recover` both look at other hosts this way. Changes nothing and raises nothing.
+"""
+
+from __future__ import annotations
+
+import socket
+from collections.abc import Iterable, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from dataclasses import replace
+from pathlib import Path
+from urllib.parse import urlsplit
+
+from backstay import errors
+from backstay.cluster.hash_check import REFUSED_AND_ALIVE
+from backstay.cluster.start_timeouts import lasts
+from backstay.errors import BackstayError
+from backstay.etcd.client import Client
+from backstay.etcd.connection_options import ConnectionOptions, Credentials, Endpoint
+from backstay.etcd.health import check_health, serves_reads
+from backstay.etcd.member_addresses import own_urls_first
+from backstay.etcd.messages.results import AlarmType
+from backstay.etcd.peer_api import ask_peer, hash_of_peer
+from backstay.formats.membership import Member
+from backstay.host.discovery import Installation
+from backstay.https.loopback import is_loopback
+from backstay.runtime.clock import Clock
+from backstay.text.values import MemberId, Revision
+from backstay.verdict.membership import name_of
+from backstay.verdict.state import DataHash, Log, MemberState, Status
+
+ASK_SECONDS = 3.0
+HASH_SECONDS = 10.0
+_CLIENT_PORT = 2379
+
+
+def ask_members(members: Sequence[Member], etcd: Installation, clock: Clock) -> tuple[MemberState, ...]:
+    """`ask_member` for all at once."""
+    with ThreadPoolExecutor(len(members) or 1, thread_name_prefix="backstay-members") as pool:
+        return tuple(pool.map(lambda member: ask_member(member, etcd, clock), members))
+
+
+def ask_member(member: Member, etcd: Installation, clock: Clock) -> MemberState:
+    """The state of a member on another host. `etcd` is this host's, and has the credentials.
+
+    A member that accepts connections but does not answer is watched for a while: an etcd that starts and fails again and again also
+    listens for a moment.
+    """
+    url, silent = client_url_of(member, etcd), unasked(member, etcd)
+    urls = list(filter(None, (url, *member.peer_urls)))
+    with ThreadPoolExecutor(len(urls) or 1, thread_name_prefix="backstay-ports") as pool:
+        listening = [one for one, listens in zip(urls, pool.map(accepts, urls), strict=True) if listens]
+    answer = None
+    if listening:
+        answer = ask_client_port(silent, etcd.credentials, clock) if url in listening else _ask_peer_port(silent, etcd)
+    if answer is not None:
+        return answer
+    keeps_listening = bool(listening) and lasts(lambda: any(map(accepts, listening)), clock)
+    return replace(silent, status=Status.RUNS) if keeps_listening else silent
+
+
+def unasked(member: Member, etcd: Installation) -> MemberState:
+    """The state of a member on another host that does not answer."""
+    return MemberState(
+        host=name_of(member),
+        name=name_of(member),
+        status=Status.SILENT,
+        url=client_url_of(member, etcd),
+        peer_urls=member.peer_urls,
+        id=member.id,
+        is_learner=member.is_learner,
+    )
+
+
+def ask_client_port(member: MemberState, credentials: Credentials, clock: Clock) -> MemberState | None:
+    """`member` with what it says at its `url`; None if it says nothing."""
+    options = with_short_deadline([member.url], credentials)
+    try:
+        (health,) = check_health(options, clock=clock)
+    except BackstayError:
+        return None
+    is_refused = isinstance(health.problem, REFUSED_AND_ALIVE)
+    if health.status is None and not is_refused:
+        return None
+    serves = serves_reads(options, clock=clock) is True if is_refused else health.problem is None
+    alarms = ", ".join(sorted({AlarmType(alarm.alarm).name for alarm in health.alarms}))
+    member = replace(
+        member,
+        status=Status.SERVES if serves else Status.RUNS,
+        refusal=f"etcd refuses writes, because it has the alarm {alarms}" if alarms else "",
+    )
+    if (status := health.status) is not None:
+        member = replace(
+            member,
+            id=status.header.member_id,
+            cluster_id=status.header.cluster_id,
+            revision=status.header.revision,
+            is_learner=status.is_learner,
+            log=Log((status.raft_term, status.raft_index)),
+        )
+    with suppress(BackstayError), Client(options, clock=clock) as client:  # a learner lists no members
+        answer = client.cluster.members(linearizable=False)
+        listed = (Member(m.member_id, m.peer_urls, m.name, m.client_urls, m.is_learner) for m in answer.members)
+        return replace(member, lists=tuple(listed), id=answer.header.member_id, cluster_id=answer.header.cluster_id)
+    return member
+
+
+def hash_at(revision: int, member: MemberState, etcd: Installation, clock: Clock) -> DataHash | None:
+    """The hash of a serving member; None if it has compacted `revision`, or does not answer."""
+    if member.url:
+        options = replace(with_short_deadline([member.url], etcd.credentials), long_timeout_seconds=HASH_SECONDS)
+        try:
+            with Client(options, clock=clock) as client:
+                return client_hash_at(revision, client)
+        except BackstayError as problem:
+            if not isinstance(problem, REFUSED_AND_ALIVE):
+                return None
+    answers = (hash_of_peer(url, _peer_credentials(etcd), revision) for url in member.peer_urls)
+    return next((DataHash(*answer) for answer in answers if answer is not None), None)
+
+
+def client_hash_at(revision: int, client: Client) -> DataHash | None:
+    """Like `hash_at`, but raises the errors of the calls. After a linearizable read, a member that only lags has `revision`."""
+    newest = client.kv.range(b"health", keys_only=True).header.revision
+    if newest < revision:
+        return DataHash(newest, -1, 0)
+    with suppress(errors.RevisionCompacted):
+        answer = client.maintenance.hash_kv(Revision(revision))
+        return DataHash(revision, answer.compact_revision, answer.hash)
+    answer = client.maintenance.hash_kv()  # some releases refuse the compact revision itself, as after a restore
+    return DataHash(revision, answer.compact_revision, answer.hash) if answer.revision == revision else None
+
+
+def client_url_of(member: Member, etcd: Installation) -> str:
+    """The advertised client address of another member, or a guess from its peer address and this host's port.
+
+    Empty if there is none, or if it would lead to this host's member: with k0s, every member advertises 127.0.0.1.
+    """
+    own = [*etcd.client_urls, *filter(None, etcd.flags.get("advertise-client-urls", "").split(","))]
+    hosts = [urlsplit(url).hostname or "" for url in member.peer_urls]
+    if member.client_urls:
+        url = own_urls_first(member.client_urls, member.peer_urls)[0]
+    elif not hosts or (
+        all(is_loopback(urlsplit(url).hostname or "") for url in own) and not all(map(is_loopback, hosts))
+    ):
+        return ""
+    else:
+        url = str(replace(Endpoint.parse(etcd.endpoint), host=hosts[0]))
+    return url if url not in own else ""
+
+
+def join_url_of(member: MemberState) -> str:
+    """The value of --join for a member that serves. If it serves only its own host, the URL only names that host."""
+    if member.url or not member.peer_urls:
+        return member.url
+    return str(replace(Endpoint.parse(member.peer_urls[0]), port=_CLIENT_PORT))
+
+
+def with_short_deadline(urls: Iterable[str], credentials: Credentials) -> ConnectionOptions:
+    """Connection options with a deadline of a few seconds, because the member may be dead."""
+    options = ConnectionOptions.of(urls, credentials)
+    return replace(options, dial_timeout_seconds=ASK_SECONDS, command_timeout_seconds=ASK_SECONDS)
+
+
+def accepts(url: str) -> bool:
+    """Whether something listens at `url`. This is faster than a client, which tries until its deadline."""
+    endpoint = Endpoint.parse(url)
+    if endpoint.is_unix:
+        return Path(endpoint.host).exists()
+    try:
+        socket.create_connection((endpoint.host, endpoint.port), timeout=ASK_SECONDS).close()
+    except OSError:
+        return False
+    return True
+
+
+def _ask_peer_port(member: MemberState, etcd: Installation) -> MemberState | None:
+    """Only a member that serves counts as an answer, because one that keeps failing also lists its members for a moment."""
+    for url in member.peer_urls:
+        if (answer := ask_peer(url, _peer_credentials(etcd))) is not None and answer.serves:
+            own = next((listed.id for listed in answer.members if url in listed.peer_urls), MemberId(0))
+            return replace(
+                member, status=Status.SERVES, url="", id=own, cluster_id=answer.cluster_id, lists=answer.members
+            )
+    return None
+
+
+def _peer_credentials(etcd: Installation) -> Credentials:
+    cacert, cert, key = (
+        str(etcd.paths.get(flag, "")) for flag in ("peer-trusted-ca-file", "peer-cert-file", "peer-key-file")
+    )
+    return Credentials(cacert=cacert, cert=cert, key=key)

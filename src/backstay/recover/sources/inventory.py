@@ -1,0 +1,156 @@
+"""The sources of one host as values for the verdict. With `--hosts`, they travel to the administrator's machine.
+
+They have fingerprints, so no key and no value of etcd leaves the host.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Sequence
+from dataclasses import dataclass, replace
+
+from backstay.history.relation import Relation, unique_keys
+from backstay.policy.key_loss import MAX_KEY_LOSS
+from backstay.recover.bootstrap.survivors import uncommitted_entries
+from backstay.recover.log_end import last_entry
+from backstay.recover.sources.candidate import Candidate, Kind
+from backstay.recover.sources.comparison import Comparison
+from backstay.recover.sources.rows import options_of, row_of
+from backstay.verdict.state import FIRST_REVISION, HERE, Log, Source
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Inventory:
+    """The sources of one host. By their shared names: it has compared the `known` ones, and the `dismissed` ones add nothing."""
+
+    sources: tuple[Source, ...] = ()
+    known: tuple[str, ...] = ()
+    dismissed: tuple[str, ...] = ()
+    compared: tuple[str, ...] = ()
+    problems: tuple[str, ...] = ()
+    max_key_loss: float = MAX_KEY_LOSS
+
+
+def sources_of(comparison: Comparison, candidates: Sequence[Candidate], host: str) -> dict[Source, Candidate]:
+    """The member's own data, the sources that no other one of this host contains, and those that need a key."""
+    usual = [candidate for candidate in candidates if not candidate.is_last_resort]
+    heads = comparison.heads(usual)
+    own = [one for one in comparison.states if comparison.is_own(one) and one not in comparison.unreadable]
+    is_settled = all(_is_released(comparison, head) for head in heads)
+    accepted = [one for one in own if is_settled and _is_empty_on_purpose(comparison, one)]
+    heads = accepted or heads or comparison.heads(candidates)
+    if len(heads) == 1:
+        heads += _unreachable_histories(comparison, heads[0])
+    locked = [
+        one
+        for one in comparison.unreadable
+        if comparison.is_locked(one) and one not in comparison.states and (not heads or one.successor is None)
+        if not (len(heads) == 1 and _is_outdone(comparison, one, heads[0]))
+    ]
+    return {
+        replace(
+            _source(comparison, one, host), is_replaced=one in own and one not in heads, is_accepted=one in accepted
+        ): one
+        for one in dict.fromkeys((*own, *heads, *locked))
+    }
+
+
+def known_sources(comparison: Comparison) -> tuple[Source, ...]:
+    """The member's own data, and the cluster's other sources that are compared already. Reads nothing more."""
+    usable = (one for one in comparison.states if comparison.is_own(one) or one not in comparison.left_out)
+    return tuple(_source(comparison, one, host=HERE) for one in usable)
+
+
+def merge(inventories: Collection[Inventory]) -> tuple[Source, ...]:
+    """The sources of all hosts. What one host has found out about a shared backup counts for the others."""
+    known = {name for inventory in inventories for name in inventory.known}
+    dismissed = {name for inventory in inventories for name in inventory.dismissed}
+
+    def counts(source: Source) -> bool:
+        if source.state is None:
+            return source.shared_name not in known
+        return source.is_own or source.state.is_before_loss or source.shared_name not in dismissed
+
+    return tuple(source for inventory in inventories for source in inventory.sources if counts(source))
+
+
+def describe(source: Source, among: Iterable[Source]) -> str:
+    """One line for a person who has to choose."""
+    parts = [source.time.replace("+00:00", "Z") or "time unknown"]
+    if source.state is not None:
+        state = source.fingerprint
+        only = unique_keys(state, (other.fingerprint for other in among if other.state is not None))
+        parts += [f"revision {state.revision}", f"keys: {state.key_count}", f"only here, or with another value: {only}"]
+    return f"{name_with_host(source)}: {', '.join(filter(None, [*parts, source.problem]))}"
+
+
+def name_with_host(source: Source) -> str:
+    """For people."""
+    return f"{source.name} on {source.host}" if source.host else source.name
+
+
+def _source(comparison: Comparison, candidate: Candidate, host: str) -> Source:
+    row = row_of(comparison, candidate)
+    source = Source(
+        host=host,
+        name=row.name,
+        options=options_of(comparison, candidate),
+        state=comparison.states.get(candidate),
+        time=row.time,
+        problem=row.problem if candidate in comparison.unreadable else "",
+        shared_name=candidate.shared_name,
+        is_locked=comparison.is_locked(candidate),
+        is_held=candidate.is_held,
+        is_released=_is_released(comparison, candidate),
+        is_archive=candidate.kind is Kind.ARCHIVE,
+        is_set_aside=candidate.is_set_aside,
+        is_last_resort=candidate.is_last_resort,
+    )
+    is_own = comparison.is_own(candidate) and candidate not in comparison.reader.alternatives
+    if candidate.files is None or not is_own or candidate in comparison.unreadable:
+        return source
+    reading = comparison.reader.read(candidate)
+    log = Log(last_entry(reading.store, candidate.files), uncommitted_entries(candidate.files.log))
+    return replace(source, is_own=True, log=log, is_complete=not reading.why_incomplete)
+
+
+def _is_released(comparison: Comparison, candidate: Candidate) -> bool:
+    """A release leaves no trace beside a plain file. But this host has compared it with a later one, and nothing is held."""
+    backup, others = candidate.backup or candidate, comparison.reader.candidates
+    if backup.kind is not Kind.FILE or backup.remembered is None or any(other.is_held for other in others):
+        return backup.is_released
+    own = backup.remembered
+    return any(
+        one.remembered and one.remembered.location == own.location and one.remembered.time > own.time for one in others
+    )
+
+
+def _is_empty_on_purpose(comparison: Comparison, own: Candidate) -> bool:
+    """Whether this host has backed up the empty state, and no location is silent that may have a hold for it."""
+    state = comparison.states[own]
+    saved = (known for one, known in comparison.states.items() if one.remembered and known.fingerprint.is_empty)
+    is_saved = any(one.fingerprint.revision > FIRST_REVISION and state.relation_to(one).contains for one in saved)
+    has_doubt = any(one.is_held or one.kind is Kind.LOCATION for one in comparison.reader.candidates)
+    return state.fingerprint.is_empty and is_saved and not has_doubt
+
+
+def _unreachable_histories(comparison: Comparison, head: Candidate) -> list[Candidate]:
+    """A dead storage must not block a recovery. But if it has another history, a person must know that."""
+    best = comparison.states[head]
+    places = (
+        one for one in comparison.not_contained_in(best) if one.kind is Kind.LOCATION and one in comparison.states
+    )
+    apart = (Relation.DIVERGED, Relation.UNRELATED)
+    return [place for place in places if best.relation_to(comparison.states[place]) in apart][:1]
+
+
+def _is_outdone(comparison: Comparison, locked: Candidate, best: Candidate) -> bool:
+    """Whether the member's whole log continues the series of backups to which `locked` belongs. The plan still names it."""
+    if locked.is_held or not comparison.is_own(best):
+        return False
+    contained = set(comparison.states).difference(
+        comparison.left_out, comparison.not_contained_in(comparison.states[best])
+    )
+    series = {candidate.lineage for candidate in contained if candidate.files is None}
+    return not comparison.reader.read(best).why_incomplete and bool(
+        locked.lineage in series or (series and not locked.lineage)
+    )

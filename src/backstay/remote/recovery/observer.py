@@ -1,0 +1,122 @@
+"""Asks all hosts, and makes the state of the cluster from their answers. Changes nothing."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field, replace
+
+from backstay.formats.membership import Member
+from backstay.history.heads import contained_in
+from backstay.history.relation import Relation
+from backstay.policy.key_loss import MAX_KEY_LOSS
+from backstay.recover.sources.choice import OtherHostSources
+from backstay.recover.sources.inventory import Inventory, merge, name_with_host
+from backstay.remote.hosts import Hosts
+from backstay.remote.recovery.inspection import (
+    HostState,
+    Role,
+    ask_members,
+    hash_own_member,
+    inspect_host,
+    list_sources,
+)
+from backstay.remote.recovery.request import Request
+from backstay.verdict.membership import name_of, serving_clusters
+from backstay.verdict.sources import has_overruled, usable_sources
+from backstay.verdict.state import ClusterState, MemberState
+
+
+@dataclass(frozen=True, slots=True)
+class Observation:
+    """`elsewhere` are the members that a serving cluster lists, but that are on none of the `hosts`."""
+
+    hosts: Mapping[str, HostState]
+    elsewhere: tuple[MemberState, ...]
+    inventories: Mapping[str, Inventory] = field(default_factory=dict)
+
+    def having(self, *roles: Role) -> list[MemberState]:
+        """The members of the hosts with one of these roles."""
+        return [host.member for host in self.hosts.values() if host.role in roles]
+
+    @property
+    def state(self) -> ClusterState:
+        """For the verdict. A new host takes the place of the member with its name."""
+        members = self.having(Role.MEMBER, Role.NEW)
+        names = {member.name for member in members}
+        configured = {inventory.max_key_loss for inventory in self.inventories.values()} - {MAX_KEY_LOSS}
+        return ClusterState(
+            members=(*members, *(member for member in self.elsewhere if member.name not in names)),
+            sources=merge(self.inventories.values()),
+            has_all_sources=bool(self.inventories),
+            max_key_loss=min(configured, default=MAX_KEY_LOSS),
+        )
+
+    def seen_from(self, founder: str) -> OtherHostSources:
+        """What the `founder` must know about the other hosts, to say what is lost and to record what is given up."""
+        state, others = self.state, [found for host, found in self.inventories.items() if host != founder]
+        of_members = [source for source in state.sources if source.is_own and source.state is not None]
+        result = OtherHostSources(
+            compared=tuple(sorted({name for inventory in others for name in inventory.compared})),
+            highest_revision=max((source.fingerprint.revision for source in of_members), default=0),
+        )
+        own = next((source for source in of_members if source.host == founder), None)
+        if own is None or own.state is None:
+            return result
+        relations = {
+            state.member_on(other.host).name: Relation.AHEAD
+            if has_overruled(own, other)
+            else own.state.relation_to(other.state)
+            for other in of_members
+            if other is not own and other.state is not None
+        }
+        result = replace(
+            result,
+            agreeing=tuple(name for name, found in relations.items() if found.contains or found is Relation.BEHIND),
+            disagreeing=tuple(
+                name for name, found in relations.items() if found in (Relation.DIVERGED, Relation.UNRELATED)
+            ),
+        )
+        usable = usable_sources(state)
+        contained = contained_in(own.state, [source.state for source in usable if source.state is not None])
+        if lacking := [source for source in usable if source.host != founder and source.state not in contained]:
+            return replace(result, why_not_newest=f"{name_with_host(lacking[0])} has data that the result lacks")
+        unread = {source.shared_name for source in self.inventories[founder].sources if source.state is None}
+        return replace(result, contained=tuple(sorted({name for other in others for name in other.known} & unread)))
+
+
+def observe_members(hosts: Hosts, request: Request) -> Observation:
+    """Raises the errors of the hosts."""
+    found = hosts.run(lambda host: host.call(inspect_host, request, host.name))
+    members = [state.member for state in found.values() if state.role is Role.MEMBER]
+    elsewhere: dict[str, MemberState] = {}
+    for cluster in serving_clusters(members):
+        found |= _with_hashes(hosts, request, {member.host: found[member.host] for member in cluster})
+        if unmatched := tuple(
+            entry for entry in cluster[0].lists if not any(is_entry_of(entry, one) for one in members)
+        ):
+            answers = hosts[cluster[0].host].call(ask_members, request, unmatched)
+            elsewhere |= {one.name: replace(one, host=f"the host of {one.name}") for one in answers}
+    return Observation(found, tuple(elsewhere.values()))
+
+
+def with_sources(seen: Observation, hosts: Hosts, request: Request, names: list[str]) -> Observation:
+    """`seen` with the sources on these hosts. The data of a serving member grows, so it is read last."""
+    inventories = dict(seen.inventories)
+    for serves in (False, True):
+        wanted = [name for name in names if seen.hosts[name].member.serves is serves]
+        inventories |= hosts.run(lambda host: host.call(list_sources, request, seen.hosts[host.name].member), wanted)
+    return replace(seen, inventories=inventories)
+
+
+def is_entry_of(entry: Member, member: MemberState) -> bool:
+    """Whether an entry in a cluster's list stands for the host of `member`."""
+    return name_of(entry) == member.name or not set(entry.peer_urls).isdisjoint(member.peer_urls)
+
+
+def _with_hashes(hosts: Hosts, request: Request, cluster: Mapping[str, HostState]) -> dict[str, HostState]:
+    """At the highest revision, so that a member that lacks it is noticed."""
+    revision = max(state.member.revision for state in cluster.values())
+    if len(cluster) < 2 or not revision:
+        return {}
+    hashes = hosts.run(lambda host: host.call(hash_own_member, request, cluster[host.name].member, revision), cluster)
+    return {name: replace(state, member=replace(state.member, hash=hashes[name])) for name, state in cluster.items()}

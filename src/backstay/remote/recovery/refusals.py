@@ -1,0 +1,110 @@
+"""The errors of `recover --hosts` for the verdicts that are no plan, and for mistakes in the list of hosts. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from backstay import errors
+from backstay.errors import BackstayError
+from backstay.errors.suggest import OWN, Command, on_host, options, suggest
+from backstay.recover.sources.choice import source_unclear
+from backstay.recover.sources.inventory import name_with_host
+from backstay.remote.hosts import Hosts
+from backstay.remote.recovery.inspection import Role
+from backstay.remote.recovery.observer import Observation
+from backstay.verdict import verdicts
+from backstay.verdict.description import describe, names_of
+from backstay.verdict.membership import name_of, serving_clusters
+from backstay.verdict.state import MemberState, Source, Status
+
+
+@dataclass(frozen=True, slots=True)
+class Refusals:
+    """`gone` are the values of --gone, as the user has typed them."""
+
+    hosts: Hosts
+    gone: tuple[str, ...]
+
+    def of_verdict(self, verdict: verdicts.Verdict, seen: Observation, *, has_tried_key: bool = False) -> BackstayError:
+        """Why `recover` does nothing."""
+        match verdict:
+            case verdicts.Finish(members):
+                resume = on_host(members[0].host, suggest(OWN, "sudo backstay recover --resume"))
+                return errors.RECOVERY_UNFINISHED.error(
+                    f"the join of {members[0].host} is not finished",
+                    next_step=f"run `{self.command(Command('--resume'))}`"
+                    + ("" if self.hosts.statefulset else f"; or, if it was begun without --hosts, `{resume}`"),
+                )
+            case verdicts.Start(missing):
+                return self._unaccounted(missing, serves=bool(serving_clusters(seen.state.members)))
+            case verdicts.Stranger(member):
+                why = f"its members are {', '.join(map(name_of, member.lists))}"
+                return errors.HOSTS_DIFFER.error(describe(verdict), why=why, next_step="correct --hosts")
+            case verdicts.NeedsKey(locked, others):
+                instead = " or ".join(f"`{self.command_for(source)}`" for source in others)
+                return errors.KEY_UNAVAILABLE.error(
+                    f"{name_with_host(locked)} may be the best source to recover from, but backstay needs a key to decrypt it",
+                    why="the given key does not fit" if has_tried_key else "",
+                    next_step="add --identity with the key or the recovery kit on this machine"
+                    + (f"; or, to give up its data, run {instead}" if instead else ""),
+                )
+            case verdicts.Healthy(unread):
+                return errors.CLUSTER_HEALTHY.error(
+                    "there is nothing to recover: all members serve the same data",
+                    why=f"{name_with_host(unread[0])} was not compared, because it needs --identity" if unread else "",
+                    next_step="to return to other data, specify it with --from or --at",
+                )
+            case verdicts.Refusing() | verdicts.Repair():
+                return errors.CLUSTER_HEALTHY.error(
+                    f"there is nothing to recover: all members serve the same data, but {describe(verdict)}",
+                    next_step=f"run `{suggest(OWN, 'backstay doctor {}', self.hosts.option)}`",
+                )
+        problems = (f"{host}: {why}" for host, found in seen.inventories.items() for why in found.problems[:3])
+        return errors.SOURCE_NOT_FOUND.error(
+            "no host has usable data to recover from",
+            why="\n".join(problems),
+            next_step=f"name the backups: `{self.command(Command('--from REPO --identity KEYFILE'))}`",
+        )
+
+    def of_choice(self, verdict: verdicts.Choose, lines: Sequence[str]) -> BackstayError:
+        """The error if nobody chooses."""
+        commands = [self.command_for(source) for source in verdict.sources]
+        return source_unclear(lines, commands, describe(verdict))
+
+    def refuse_wrong_hosts(self, seen: Observation, gone: Sequence[str]) -> None:
+        """Raise `NO_ETCD_FOUND`, `HOSTS_DIFFER` or `USAGE`. `gone` has the names of members."""
+        names = [member.name for member in seen.having(Role.MEMBER, Role.NEW)]
+        if not names:
+            raise errors.NO_ETCD_FOUND.error(
+                "etcd runs on none of these hosts", next_step="add the hosts of etcd to --hosts"
+            )
+        if twice := [name for name in names if names.count(name) > 1]:
+            raise errors.HOSTS_DIFFER.error(f"two of the hosts have the name {twice[0]}")
+        if running := [one.name for one in seen.elsewhere if one.name in names and one.status is not Status.SILENT]:
+            raise errors.HOSTS_DIFFER.error(
+                f"an empty host has the name {running[0]}, but that member still runs elsewhere"
+            )
+        for member in seen.having(Role.MEMBER):
+            if member.host in gone or member.name in gone:
+                raise errors.USAGE.error(f"{member.host} answers, so it is not gone", next_step="leave out its --gone")
+
+    def command_for(self, source: Source) -> Command:
+        """The command that chooses `source`."""
+        return self.command(source.options.on(source.host))
+
+    def command(self, more: Command) -> Command:
+        """This command, with `more` options."""
+        return suggest(OWN, "backstay recover {}{} {}", self.hosts.option, options("--gone", self.gone), more)
+
+    def _unaccounted(self, missing: tuple[MemberState, ...], *, serves: bool) -> BackstayError:
+        include = "scale the StatefulSet up" if self.hosts.statefulset else "add its host to --hosts"
+        if running := tuple(member for member in missing if member.status is not Status.SILENT):
+            return errors.MEMBERS_RUNNING.error(
+                f"the member {names_of(running)} runs on a host that this command does not reach", next_step=include
+            )
+        situation = "the cluster serves, but its member" if serves else "the member"
+        return errors.MEMBERS_UNACCOUNTED.error(
+            f"{situation} {names_of(missing)} does not answer",
+            next_step=f"{include}; or, if it is lost for good, add{options('--gone', [one.name for one in missing])}",
+        )

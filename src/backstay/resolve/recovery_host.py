@@ -1,0 +1,170 @@
+"""Prepares the recovery of one host, in the same way for a person at that host and for a command with --hosts."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import NamedTuple, Self
+
+from backstay.cluster.etcd_search import find_etcd_on
+from backstay.cluster.start_timeouts import ELECTION_SECONDS
+from backstay.host.discovery import EtcdHost, discover
+from backstay.recover import (
+    HostFacts,
+    JoinFacts,
+    JoinOptions,
+    JoinPlan,
+    RecoverFacts,
+    RecoverOptions,
+    RecoverPlan,
+    Recovery,
+    RecoveryTools,
+    gather_facts,
+    gather_host,
+    gather_join,
+    make_plan,
+    plan_join,
+)
+from backstay.recover.host.facts import files_of
+from backstay.recover.host.new_host import FilesOfNewHost
+from backstay.recover.observation import observe_cluster
+from backstay.recover.standby import later_than
+from backstay.repository.points.companions import CompanionFile
+from backstay.resolve.clusters import given_credentials
+from backstay.resolve.login import with_configured_login
+from backstay.resolve.own_backups import former_members, own_backups, remembered_members
+from backstay.resolve.recovery_choice import SourceChooser, SourceRequest
+from backstay.resolve.sources import Sources
+from backstay.runtime.wait import poll
+from backstay.telemetry import Reporter
+from backstay.verdict.state import ClusterState
+from backstay.verdict.table import decide
+from backstay.verdict.verdicts import Healthy, Refusing, Verdict
+
+
+class PlannedBootstrap(NamedTuple):
+    """A plan, and what it was made from."""
+
+    plan: RecoverPlan
+    facts: RecoverFacts
+    options: RecoverOptions
+
+
+@dataclass(frozen=True, slots=True)
+class RecoveryHost:
+    """`tools` and `sources` have the login for the etcd that is recovered."""
+
+    tools: RecoveryTools
+    sources: Sources
+    reporter: Reporter
+
+    @classmethod
+    def open(cls, tools: RecoveryTools, sources: Sources, reporter: Reporter) -> Self:
+        """Find the login for etcd, and ask for its password if `sources` does that."""
+        etcd, access = cls(tools, sources, reporter).discover().chosen, sources.access
+        urls = etcd.client_urls if etcd is not None else ()
+        connection = sources.complete(
+            with_configured_login(sources.connection, urls, access.environment, config=access.config)
+        )
+        unpacking = access.unpacking(tools.progress, adopt_log=sources.adopt_log, source_wal_dir=sources.source_wal_dir)
+        tools = replace(tools, credentials=given_credentials(connection), unpacking=unpacking)
+        return cls(tools, replace(sources, connection=connection), reporter)
+
+    @property
+    def recovery(self) -> Recovery:
+        """Carries the plans out."""
+        return Recovery(self.tools)
+
+    def discover(self) -> EtcdHost:
+        """What is installed, even if a recovery has stopped it."""
+        host = self.tools.host
+        return discover(host.root, files=files_of(host, self.recovery.stopped()), data_dir=self.tools.data_dir)
+
+    def facts(self, *, shall_start: bool = False, new_files: FilesOfNewHost | None = None) -> HostFacts:
+        """Raises as `gather_host` does."""
+        tools = self.tools
+        return gather_host(
+            tools.data_dir,
+            tools.host,
+            tools.clock,
+            self.recovery.stopped(),
+            shall_start=shall_start,
+            skip_preflight=tools.skip_preflight,
+            new_files=new_files,
+            credentials=tools.credentials,
+        )
+
+    def observe(self, *, recalls: bool = True) -> ClusterState | None:
+        """The cluster as this host sees it; None if it has no member. If it `recalls`, its last backups name members too."""
+        if (etcd := self.discover().chosen) is None or etcd.data_dir is None:
+            return None
+        etcd = replace(etcd, credentials=self.tools.credentials.with_defaults(etcd.credentials))
+        backups = own_backups(etcd, self.sources.access, self.tools.host.root) if recalls else []
+        remembered = [one for one in remembered_members(backups) if one.name not in former_members(backups)]
+        return observe_cluster(etcd, self.tools.clock, remembered, [series[-1] for series in backups])
+
+    def next_verdict(self) -> Verdict:
+        """The verdict after a recovery. A member that has just been restarted gets the time of an election."""
+        verdict: Verdict = Healthy()
+        recovered = replace(self, tools=replace(self.tools, data_dir=self.recovery.data_directory()))
+        for _ in poll(self.tools.clock, timeout=ELECTION_SECONDS):
+            state = recovered.observe(recalls=False)
+            assert state is not None
+            if isinstance(verdict := decide(state), Healthy | Refusing):
+                break
+        return verdict
+
+    def chooser(self, request: SourceRequest) -> SourceChooser:
+        """The caller closes it."""
+        tools = self.tools
+        return SourceChooser(request, tools.host, tools.clock, self.reporter, tools.progress)
+
+    def options(self, asked: RecoverOptions) -> RecoverOptions:
+        """`asked`, with the settings that all plans of this host share."""
+        tools = self.tools
+        return replace(
+            asked,
+            data_dir=tools.data_dir,
+            unpacking=tools.unpacking,
+            skip_preflight=tools.skip_preflight,
+            credentials=tools.credentials,
+        )
+
+    @contextmanager
+    def plan_bootstrap(
+        self, request: SourceRequest, asked: RecoverOptions, program: Path | None = None
+    ) -> Iterator[PlannedBootstrap]:
+        """The plan to create a cluster here, proven by the etcd `program`. The fetched source lasts as long as the `with` block."""
+        tools, recovery = self.tools, self.recovery
+        found = find_etcd_on(tools.host, program, self.sources.access.environment.get("PATH", ""))
+        # The time is taken first, so that any later recovery makes this plan invalid.
+        began = later_than(asked.seen, recovery.moment())
+        with self.chooser(request) as chooser:
+            with recovery.planning(ignores_join=tools.has_driver):
+                stopped = recovery.stopped()
+                options = chooser.for_host(replace(self.options(asked), program=found), stopped)
+                facts = gather_facts(options, tools.host, tools.clock, tools.progress, stopped)
+                plan = make_plan(facts, options, began, tools.host.root)
+            yield PlannedBootstrap(plan, facts, options)
+
+    @contextmanager
+    def plan_join(
+        self, request: SourceRequest, asked: JoinOptions, files: Sequence[CompanionFile] = ()
+    ) -> Iterator[tuple[JoinPlan, JoinFacts]]:
+        """The plan to join. A new host gets `files`, or those in the source of `request`; they last as long as the `with` block."""
+        tools, recovery = self.tools, self.recovery
+        began = recovery.moment()
+        with self.chooser(request) as chooser:
+            with recovery.planning(ignores_join=tools.has_driver):
+                options = replace(
+                    asked,
+                    data_dir=tools.data_dir,
+                    skip_preflight=tools.skip_preflight,
+                    credentials=tools.credentials,
+                    new_files=chooser.stage(chooser.saved_files() if request.text else files or None),
+                )
+                facts = gather_join(options, tools.host, tools.clock, tools.progress, recovery.stopped())
+                plan = plan_join(facts, began, tools.host.root)
+            yield plan, facts

@@ -1,0 +1,33 @@
+"""A verdict in one sentence for people, without advice: that depends on the way in."""
+
+from __future__ import annotations
+
+from backstay.verdict import verdicts
+from backstay.verdict.verdicts import Members, Verdict
+
+
+def describe(verdict: Verdict) -> str:
+    """It begins with a small letter, and has no full stop."""
+    match verdict:
+        case verdicts.Finish(members):
+            return f"a recovery is not finished on {names_of(members)}"
+        case verdicts.Repair(members):
+            return f"{names_of(members)} cannot start or connect"
+        case verdicts.Choose(conflict, _, members):
+            return conflict.value + (f" ({names_of(members)})" if members else "")
+        case verdicts.Join(_, joining, gone):
+            return f"the cluster serves without {names_of((*joining, *gone))}"
+        case verdicts.Start(missing):
+            return f"etcd on {names_of(missing)} does not serve this cluster"
+        case verdicts.Stranger(member):
+            return f"{member.host} belongs to another cluster"
+        case verdicts.Refusing(members):
+            return members[0].refusal
+        case verdicts.Healthy():
+            return "all members serve the same data"
+    return "no majority serves the data of the cluster"
+
+
+def names_of(members: Members) -> str:
+    """`cp1, cp2`."""
+    return ", ".join(member.name for member in members)

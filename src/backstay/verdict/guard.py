@@ -1,0 +1,28 @@
+"""When a person must type a member's name. Every command that stops a member and exchanges its data asks here first.
+
+The guard does not trust the verdict: it gets the members that a plan replaces, however that plan came about.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from backstay.verdict.state import ClusterState, MemberState
+from backstay.verdict.verdicts import Members
+from backstay.verdict.writes import has_open_break, lacks_writes
+
+
+def members_to_confirm(state: ClusterState, replaced: Iterable[MemberState], kept: Members = ()) -> Members:
+    """Those of `replaced` that serve, or that have acknowledged writes which the `kept` members lack."""
+    return tuple(
+        member
+        for member in replaced
+        if (member.serves and not _has_lost_everything(state, member)) or (kept and lacks_writes(state, kept, member))
+    )
+
+
+def _has_lost_everything(state: ClusterState, member: MemberState) -> bool:
+    """The one exception: a proven break has left nothing of users."""
+    alone = (member,)
+    is_proven = has_open_break(state, alone) or any(lacks_writes(state, alone, other) for other in state.members)
+    return state.is_empty(member) and is_proven

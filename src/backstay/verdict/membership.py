@@ -1,0 +1,104 @@
+"""Which members serve together, and which hosts belong to the cluster.
+
+Names, ids and URLs that etcd computes or sets by default prove nothing: each restore without flags gets the same ones, and an
+emptied member computes its old id again.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+
+from backstay.formats.membership import Member
+from backstay.history.relation import Relation
+from backstay.snapshot.restore.members import DEFAULT_PEER_URLS
+from backstay.text.values import hex_id
+from backstay.verdict.state import ClusterState, MemberState, Source
+from backstay.verdict.verdicts import Members
+
+
+def name_of(member: Member) -> str:
+    """The name of a member, or its id if it has not started yet."""
+    return member.name or hex_id(member.id)
+
+
+def serving_clusters(members: Iterable[MemberState]) -> list[Members]:
+    """The members that serve, by cluster. The largest cluster comes first."""
+    return _grouped((member for member in members if member.serves), serve_together)
+
+
+def serve_together(one: MemberState, other: MemberState) -> bool:
+    """Whether the two are different members of one list. A list or an id that is unknown contradicts nothing."""
+    if not (one.lists and other.lists):
+        return True
+    if one.cluster_id != other.cluster_id or (one.id and one.id == other.id):
+        return False
+    if one.id and other.id and not (is_listed_by(one, other) and is_listed_by(other, one)):
+        return False
+    has_common_id = not {member.id for member in one.lists}.isdisjoint(member.id for member in other.lists)
+    return has_common_id and not set(map(name_of, one.lists)).isdisjoint(map(name_of, other.lists))
+
+
+def is_listed_by(member: MemberState, other: MemberState) -> bool:
+    """Whether raft takes `member` for a member of the cluster of `other`."""
+    return member.cluster_id == other.cluster_id and any(listed.id == member.id for listed in other.lists)
+
+
+def with_equal_data(cluster: Members) -> list[Members]:
+    """The members of one serving cluster, by their data. The largest group comes first."""
+    return _grouped(cluster, lambda one, other: have_equal_hashes(one, other) is not False)
+
+
+def have_equal_hashes(one: MemberState, other: MemberState) -> bool | None:
+    """None if the hashes cannot be compared."""
+    if one.hash is None or other.hash is None:
+        return None
+    if one.hash.revision != other.hash.revision:
+        return False
+    return one.hash.value == other.hash.value if one.hash.compact_revision == other.hash.compact_revision else None
+
+
+def is_majority(group: Members) -> bool:
+    """Whether these serving members can keep their cluster running alone."""
+    return 2 * len(group) > sum(not listed.is_learner for listed in group[0].lists)
+
+
+def can_be_joined(group: Members) -> bool:
+    """Whether their cluster lists these serving members at the addresses at which they listen."""
+    listed = ((member, entry) for member in group for entry in member.lists if entry.id == member.id)
+    return all(not member.peer_urls or set(member.peer_urls) & set(entry.peer_urls) for member, entry in listed)
+
+
+def find_stranger(state: ClusterState, first: MemberState, source: Source | None) -> MemberState | None:
+    """A member with data that does not belong to the cluster of `first` and `source`. A mistyped host must not lose its data."""
+    addresses = {member.host: _addresses(member.lists, member.peer_urls) for member in state.members}
+    ours = addresses[first.host] | _addresses(source.members if source else ())
+    for _ in addresses:
+        ours.update(*(known for known in addresses.values() if known & ours))
+    suspects = (member for member in state.members if member.is_examined and member.lists and member is not first)
+    for member in suspects:
+        if not (state.is_empty(member) or addresses[member.host] & ours or _was_restored_from(state, member, first)):
+            return member
+    return None
+
+
+def _addresses(members: Iterable[Member], own: Iterable[str] = ()) -> set[str]:
+    return {*own, *(url for member in members for url in member.peer_urls)} - {DEFAULT_PEER_URLS}
+
+
+def _was_restored_from(state: ClusterState, member: MemberState, first: MemberState) -> bool:
+    """A restore without flags lists only the default address. Then only its data shows where it belongs."""
+    theirs, ours = state.data_of(member), state.data_of(first)
+    if _addresses(member.lists) or theirs is None or theirs.state is None or ours is None or ours.state is None:
+        return False
+    return theirs.state.relation_to(ours.state) not in (Relation.UNRELATED, Relation.UNKNOWN)
+
+
+def _grouped(members: Iterable[MemberState], fit: Callable[[MemberState, MemberState], bool]) -> list[Members]:
+    groups: list[list[MemberState]] = []
+    for member in members:
+        group = next((group for group in groups if all(fit(member, other) for other in group)), None)
+        if group is None:
+            groups.append([member])
+        else:
+            group.append(member)
+    return sorted(map(tuple, groups), key=len, reverse=True)

@@ -1,0 +1,82 @@
+"""The sources that no other one contains, on all hosts. `history.heads` has the rule; this module adds what raft knows."""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections.abc import Sequence
+from dataclasses import replace
+
+from backstay.history.fingerprint import Fingerprint
+from backstay.history.heads import find_heads
+from backstay.history.relation import Relation, compare
+from backstay.repository.points.source import RecordIndex
+from backstay.verdict.state import ClusterState, Source
+
+
+def usable_sources(state: ClusterState) -> list[Source]:
+    """The readable sources that somebody might want. Of equal ones, served data comes first, and then the longest log."""
+    served = {member.host for member in state.members if member.serves}
+    usable = [source for source in state.sources if source.state is not None and not _is_given_up(source, state)]
+    usable.sort(key=lambda source: (source.is_own and source.host in served, *_preference(source)), reverse=True)
+    return [source for source in usable if not source.is_last_resort] or usable
+
+
+def best_sources(state: ClusterState) -> list[Source]:
+    """The sources that no other one replaces, the highest revision first."""
+    usable = {source.state: source for source in usable_sources(state) if source.state is not None}
+    return [usable[head] for head in dict.fromkeys(find_heads(list(usable), state.max_key_loss))]
+
+
+def unread_sources(state: ClusterState, best: Sequence[Source]) -> list[Source]:
+    """The sources that may be better than `best`, but need a key. Those on the host of the first of `best` come first."""
+    first = next(iter(best), None)
+    unread = [source for source in state.sources if source.state is None and source.is_locked]
+    unread.sort(key=lambda source: first is None or source.host != first.host)
+    return [source for source in unread if first is None or _may_add_to(source, first, state)]
+
+
+def has_overruled(later: Source, cut_off: Source) -> bool:
+    """Whether `cut_off` differs only by entries that it wrote as a leader without a majority. raft has discarded those."""
+    if later.log is None or cut_off.log is None or later.state is None or cut_off.state is None:
+        return False
+    if later.log.last[0] <= cut_off.log.last[0] or not cut_off.log.uncommitted:
+        return False
+    if later.fingerprint.recoveries != cut_off.fingerprint.recoveries or later.fingerprint.is_empty:
+        return False
+    if later.state.relation_to(cut_off.state) not in (Relation.DIVERGED, Relation.BEHIND):
+        return False
+    # An entry makes at most one revision.
+    committed = _up_to(cut_off.fingerprint, cut_off.fingerprint.revision - cut_off.log.uncommitted)
+    return compare(later.fingerprint, committed).contains
+
+
+def _is_given_up(source: Source, state: ClusterState) -> bool:
+    assert source.state is not None
+    members = [other for other in state.sources if other.is_own and other.state is not None]
+    if source.is_replaced or (source.fingerprint.is_empty and not source.is_accepted):
+        return True
+    if source.is_own:
+        return any(has_overruled(other, source) for other in members)
+    if source.is_set_aside:
+        recoveries = (one for other in members if not other.is_replaced for one in other.fingerprint.recoveries)
+        return any(source.fingerprint.revision < recovery.raised_to for recovery in recoveries)
+    accepted = (other.state for other in members if other.is_accepted and other.state is not None)
+    return not source.is_held and any(empty.relation_to(source.state).contains for empty in accepted)
+
+
+def _may_add_to(unread: Source, best: Source, state: ClusterState) -> bool:
+    if unread.log is not None:  # a backup that is needed to use this log
+        return unread.log.last > state.member_on(best.host).log.last
+    return not (unread.is_archive and best.is_complete)  # a whole log has all that an archive has
+
+
+def _preference(source: Source) -> tuple[bool, bool, tuple[int, int]]:
+    return not source.problem, source.is_complete, source.log.last if source.is_own and source.log else (-1, -1)
+
+
+def _up_to(state: Fingerprint, revision: int) -> Fingerprint:
+    old = state.records
+    assert old is not None
+    end = bisect_right(old.mains, revision)
+    records = RecordIndex(mains=old.mains[:end], marks=old.marks[:end], digests=old.digests[:end], keys=old.keys[:end])
+    return replace(state, revision=revision, records=records, keys=None, raft_index=None)

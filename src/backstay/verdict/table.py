@@ -1,0 +1,188 @@
+"""The verdict on a cluster is the first row that applies.
+
+1  work is unfinished                                            Finish
+2  a member cannot start or connect, and not because of its data Repair
+3  members serve, but they differ, or a break is open, or        Choose; if only one source has data of users, it is taken
+   another member has writes that they lack
+4  a majority serves one history, and a member is outside        Join; if its host is silent, Start
+5  no majority, and a member is unaccounted for                  Start
+6  no majority                                                   Bootstrap from the best source
+7  all serve equal data, but clients cannot use them             Refusing
+8  otherwise                                                     Healthy
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from backstay.verdict.membership import can_be_joined, find_stranger, is_majority, serving_clusters, with_equal_data
+from backstay.verdict.sources import best_sources, unread_sources
+from backstay.verdict.state import ClusterState, Data, MemberState, Source, Status, Unfinished
+from backstay.verdict.verdicts import (
+    Bootstrap,
+    Choose,
+    Conflict,
+    Finish,
+    Healthy,
+    Join,
+    Members,
+    NeedsKey,
+    NoSource,
+    Refusing,
+    Repair,
+    Start,
+    Stranger,
+    Verdict,
+)
+from backstay.verdict.writes import has_open_break, lacks_writes, newer_member, newest_log
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Request:
+    """What a person has said. It narrows the choice, and switches no check off. `gone` has names of members."""
+
+    source: Source | None = None
+    is_named: bool = True
+    """False if nobody has named `source`: it is the best one that its host has."""
+    gone: tuple[str, ...] = ()
+
+
+NO_REQUEST = Request()
+
+
+def decide(state: ClusterState, request: Request = NO_REQUEST) -> Verdict:
+    """The verdict."""
+    groups = _serving_groups(state)
+    if begun := tuple(one for one in state.members if one.unfinished in (Unfinished.RECOVERY, Unfinished.ROLLBACK)):
+        return Finish(begun)
+    if blocked := tuple(member for member in state.members if _may_be_repaired(state, member, groups)):
+        return Repair(blocked)
+    if request.source is not None:
+        return _take(state, request, request.source)
+    if not groups:
+        return _account_for_members(state, request, _take_best_source(state, request, Conflict.SOURCES))
+    if conflict := _find_conflict(state, groups):
+        return _take_best_source(state, request, *conflict)
+    verdict = _keep(state, request, groups[0])
+    if state.has_all_sources and isinstance(verdict, Healthy | Refusing):
+        # Whoever asks for the recovery of a cluster that works may want what it has deleted, or a file with more data.
+        best = best_sources(state)
+        if any(_group_serving(state, source) is None for source in best) or (not best and unread_sources(state, best)):
+            return _take_best_source(state, request, Conflict.SOURCES)
+    return verdict
+
+
+def _serving_groups(state: ClusterState) -> list[Members]:
+    """The members that serve the same data in the same cluster."""
+    return [group for cluster in serving_clusters(state.members) for group in with_equal_data(cluster)]
+
+
+def _group_serving(state: ClusterState, source: Source) -> Members | None:
+    groups = _serving_groups(state) if source.is_own else ()
+    return next((group for group in groups if any(member.host == source.host for member in group)), None)
+
+
+def _may_be_repaired(state: ClusterState, member: MemberState, groups: list[Members]) -> bool:
+    """Row 2. If a member with other writes started, raft would mix both histories."""
+    return bool(member.obstacle) and (member.serves or not any(lacks_writes(state, group, member) for group in groups))
+
+
+def _find_conflict(state: ClusterState, groups: list[Members]) -> tuple[Conflict, Members] | None:
+    """Row 3."""
+    if len(groups) > 1:
+        conflict = Conflict.CLUSTERS if len(serving_clusters(state.members)) > 1 else Conflict.MEMBERS_DIFFER
+        return conflict, tuple(member for group in groups for member in group)
+    return _find_objection(state, groups[0])
+
+
+def _find_objection(state: ClusterState, group: Members) -> tuple[Conflict, Members] | None:
+    """What speaks against keeping the data that `group` serves."""
+    if ahead := tuple(member for member in state.members if lacks_writes(state, group, member)):
+        return Conflict.MEMBER_AHEAD, ahead
+    return (Conflict.BREAK, group) if has_open_break(state, group) else None
+
+
+def _take_best_source(state: ClusterState, request: Request, conflict: Conflict, members: Members = ()) -> Verdict:
+    """Rows 3 and 6: go on only if one source contains all others."""
+    best = _with_differing_members(state, best_sources(state))
+    served = _group_serving(state, best[0]) if len(best) == 1 else None
+    if served is not None and _find_objection(state, served) is None:
+        return _take(state, request, best[0])
+    if not state.has_all_sources:
+        return _without_backups(state, conflict, members, best)
+    unread = unread_sources(state, best)
+    if len(best) > 1 or (served is not None and not unread):
+        return Choose(conflict, (*best, *unread), members)
+    if locked := [source for source in (*best, *unread) if source.is_locked]:
+        return NeedsKey(locked[0], tuple(source for source in best if not source.is_locked))
+    return _take(state, request, best[0]) if best else NoSource()
+
+
+def _with_differing_members(state: ClusterState, best: list[Source]) -> list[Source]:
+    """Members can serve other bytes at the same revision. Then no revision says which of them is right."""
+    split = (groups for groups in map(with_equal_data, serving_clusters(state.members)) if len(groups) > 1)
+    represented = [_group_serving(state, source) for source in best]
+    others = (state.data_of(*group) for groups in split for group in groups if group not in represented)
+    return [*best, *(source for source in others if source is not None and not source.fingerprint.is_empty)]
+
+
+def _without_backups(state: ClusterState, conflict: Conflict, members: Members, best: list[Source]) -> Verdict:
+    """For an observer that knows only the members. `recover` compares the sources on the founder."""
+    if any(member.serves and not state.is_empty(member) for member in state.members):
+        return Choose(conflict, tuple(best), members)
+    examined = [member for member in state.members if member.is_examined]
+    whole = [member for member in examined if member.data is Data.WHOLE and not state.is_empty(member)]
+    founder = (
+        newest_log(whole) or newest_log(one for one in examined if not state.is_empty(one)) or newest_log(examined)
+    )
+    if founder is None or any(member.revision > founder.revision for member in whole):
+        return Choose(conflict, tuple(best), tuple(whole))  # the longest log lacks revisions: there are two histories
+    return Bootstrap(founder)
+
+
+def _take(state: ClusterState, request: Request, source: Source) -> Verdict:
+    """The least that makes `source` the data of all members."""
+    group, founder = _group_serving(state, source), state.member_on(source.host)
+    if group is not None:
+        is_whole_cluster = group in serving_clusters(state.members)
+        has_everybody = all(member in group for member in state.members)
+        if has_everybody or ((is_whole_cluster or is_majority(group)) and can_be_joined(group)):
+            return _keep(state, request, group)
+    if (source.is_own or source.members) and (stranger := find_stranger(state, founder, source)) is not None:
+        return Stranger(stranger)
+    newer = newer_member(state, source, is_named=source is request.source and request.is_named)
+    return _account_for_members(state, request, Bootstrap(founder, source, newer))
+
+
+def _keep(state: ClusterState, request: Request, group: Members) -> Verdict:
+    """Rows 4, 7 and 8. A join needs no backup and no key."""
+    outside = [member for member in state.members if member not in group]
+    joining = tuple(member for member in outside if member.is_examined)
+    if joining and not can_be_joined(group) and (served := state.data_of(*group)) is not None:
+        return _take(state, request, served)
+    if begun := tuple(member for member in state.members if member.unfinished is Unfinished.JOIN):
+        return Finish(begun)
+    if (stranger := find_stranger(state, group[0], None)) is not None:
+        return Stranger(stranger)
+    unexamined = [member for member in outside if not member.is_examined]
+    gone = tuple(member for member in unexamined if member.status is Status.SILENT and member.name in request.gone)
+    missing = tuple(member for member in unexamined if member not in gone)
+    verdict: Verdict = Healthy(tuple(unread_sources(state, best_sources(state))))
+    if joining or gone:
+        verdict = Join(group, joining, gone)
+    elif refusing := tuple(member for member in group if member.refusal):
+        verdict = Refusing(refusing)
+    return Start(missing, verdict) if missing else verdict
+
+
+def _account_for_members(state: ClusterState, request: Request, verdict: Verdict) -> Verdict:
+    """Row 5. A majority has every acknowledged write, and without it the silent members could continue the old cluster."""
+    if isinstance(verdict, Start):
+        return verdict
+    voters = [member for member in state.members if not member.is_learner]
+    unexamined = [member for member in voters if not member.is_examined]
+    has_majority = 2 * len(unexamined) < len(voters)
+    silent = (member for member in unexamined if member.status is Status.SILENT)
+    missing = [member for member in unexamined if member.status is not Status.SILENT]
+    missing += () if has_majority else (member for member in silent if member.name not in request.gone)
+    return Start(tuple(missing), verdict) if missing else verdict

@@ -1,0 +1,112 @@
+"""The results of `decide`. Each names the members that must change, which need not be those that complain."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from enum import Enum
+from typing import TypeAlias
+
+from backstay.verdict.state import MemberState, Source
+
+Members: TypeAlias = tuple[MemberState, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Finish:
+    """Resume or roll back the work that was begun on these `members`."""
+
+    members: Members
+
+
+@dataclass(frozen=True, slots=True)
+class Repair:
+    """Remove the obstacles of these `members`. Their data stays."""
+
+    members: Members
+
+
+class Conflict(Enum):
+    """Why no data is right without a decision. The values are for people."""
+
+    CLUSTERS = "the hosts serve different clusters"
+    MEMBERS_DIFFER = "the members serve different data"
+    MEMBER_AHEAD = "a member has writes that the serving cluster lacks"
+    BREAK = "the serving cluster has lost data"
+    SOURCES = "no source has all data of the others"
+
+
+@dataclass(frozen=True, slots=True)
+class Choose:
+    """A person chooses among `sources`; those without a state need a key. `members` are those that the conflict concerns."""
+
+    conflict: Conflict
+    sources: tuple[Source, ...]
+    members: Members = ()
+
+
+@dataclass(frozen=True, slots=True)
+class Join:
+    """The `kept` members go on serving. The `joining` ones copy their data, and the `gone` ones leave the cluster."""
+
+    kept: Members
+    joining: Members
+    gone: Members = ()
+
+
+@dataclass(frozen=True, slots=True)
+class Bootstrap:
+    """All members stop, the `founder` creates a new cluster from `source`, and the others join it.
+
+    `source` is None if the observer has not compared the sources. A person must confirm that the data of `newer` is given up.
+    """
+
+    founder: MemberState
+    source: Source | None = None
+    newer: MemberState | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Start:
+    """Start the `missing` members, or say that they are gone. If they are gone, the verdict is `otherwise`."""
+
+    missing: Members
+    otherwise: Verdict
+
+
+@dataclass(frozen=True, slots=True)
+class NeedsKey:
+    """The `locked` source may be the best. Without the key, a person may take one of the `others`."""
+
+    locked: Source
+    others: tuple[Source, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class NoSource:
+    """No host has usable data."""
+
+
+@dataclass(frozen=True, slots=True)
+class Stranger:
+    """Somebody has named the host of a `member` of another cluster."""
+
+    member: MemberState
+
+
+@dataclass(frozen=True, slots=True)
+class Refusing:
+    """All members serve the same data, but clients cannot use these `members`."""
+
+    members: Members
+
+
+@dataclass(frozen=True, slots=True)
+class Healthy:
+    """All members serve the same data. The `unread` sources need a key, and were not compared with it."""
+
+    unread: tuple[Source, ...] = ()
+
+
+Verdict: TypeAlias = (
+    Finish | Repair | Choose | Join | Bootstrap | Start | NeedsKey | NoSource | Stranger | Refusing | Healthy
+)
