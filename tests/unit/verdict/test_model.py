@@ -179,7 +179,8 @@ def is_plain(world: World) -> bool:
     histories = {host.history for host in world.majority}
     if len(histories) != 1 or world.has_lost_backup or any(host.condition is Condition.ALONE for host in world.hosts):
         return False
-    return all(contains(*histories, host) for host in world.answering)
+    (served,) = histories
+    return all(served[: len(host.history)] == host.history for host in world.answering)
 
 
 @pytest.mark.parametrize("size", [1, 3, 5])

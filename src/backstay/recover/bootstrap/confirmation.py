@@ -48,6 +48,7 @@ def refuse_unasked(facts: RecoverFacts, cluster_name: str, gone: tuple[str, ...]
             refuse_healthy(facts, cluster_name)
         _refuse_running(facts)
         if (problem := _objection(facts)) is not None:
+            refuse_bound(facts.voter, facts.votes, gone, facts.now)  # the other data may be that of the founder
             raise problem
     given_up = {member.name for member in facts.running}  # the user typed the name, or no member is running
     _refuse_second_founder(facts, given_up.union(gone))
