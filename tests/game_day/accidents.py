@@ -39,6 +39,16 @@ class Accidents:
             _copy(host.data, self._attic / host.name)
             host.process.send_signal(signal.SIGCONT)
 
+    def snapshot_hosts(self) -> None:
+        """As a hypervisor does: etcd's disk, and backstay's state with it."""
+        self._in_snapshot = self._cluster.last_served
+        for host in self._cluster.hosts:
+            assert host.process is not None
+            host.process.send_signal(signal.SIGSTOP)
+            _copy(host.data, self._attic / f"{host.name}.data")
+            _copy(host.root / STATE, self._attic / f"{host.name}.state")
+            host.process.send_signal(signal.SIGCONT)
+
     def strike(self, accident: Accident) -> list[Host]:
         """Returns the victims that are left."""
         cluster = self._cluster
@@ -49,6 +59,8 @@ class Accidents:
                 self._while_down(victims, self._empty)
             case "old-disk":
                 self._while_down(victims, self._put_old_disk_back)
+            case "reverted-host":
+                self._while_down(victims, self._revert)
             case "etcdutl-restore":
                 self._while_down(victims, self._restore_in_place)
             case "destroyed-database" | "killed-recovery":
@@ -95,6 +107,12 @@ class Accidents:
         shutil.rmtree(host.data)
         _copy(self._attic / host.name, host.data)
         self._cluster.disks[host] = Disk(state=self._old)
+
+    def _revert(self, host: Host) -> None:
+        for directory, saved in ((host.data, "data"), (host.root / STATE, "state")):
+            shutil.rmtree(directory)
+            _copy(self._attic / f"{host.name}.{saved}", directory)
+        self._cluster.disks[host] = Disk(state=self._in_snapshot)
 
     def _restore_in_place(self, host: Host) -> None:
         shutil.rmtree(host.data)

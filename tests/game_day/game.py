@@ -68,6 +68,8 @@ class _Game:
         self._cluster.write(2)
         if self._case.has_backups:
             self._backups.set_up()
+        if any(accident.kind == "reverted-host" for accident in self._case.accidents):
+            self._accidents.snapshot_hosts()
         if self._case.near == "silent":
             self._backups.unmount_near()
         self._cluster.write(3)

@@ -45,6 +45,7 @@ STORIES = {
         names_only_itself=True,
         accidents=(Accident(kind="empty-disk", victims=3, writes=2, timers_fire=True),),
     ),
+    "reverted-host": Case(near="absent", accidents=(Accident(kind="reverted-host", writes=25, is_noticed=False),)),
     "join-after-lost-logs": Case(
         release="3.5.35",
         members=3,
