@@ -86,12 +86,15 @@ def clean(
 def _keep_proofs(
     destination: Destination, backups: dict[str, Held], released: Collection[str], keep: Collection[str]
 ) -> frozenset[str]:
-    """Release the backups in `keep` whose proof is about to be removed. Returns their names."""
-    staying = [backups[name] for name in keep]
-    names = uncompared_files(staying, released) - uncompared_files(backups.values(), released)
+    """Release the backups in `keep` whose proof is about to be removed. Returns their names.
+
+    Holds count as removed here, because only a later record shows that such a removal is a release.
+    """
+    unheld = {name: replace(held, file=replace(held.file, is_held=False)) for name, held in backups.items()}
+    names = uncompared_files([unheld[name] for name in keep], released) - uncompared_files(unheld.values(), released)
     for name in sorted(names):
         with contextlib.suppress(errors.BlobExists):
-            destination.store.put(name + RELEASE_SUFFIX, b"a later backup was compared with this one\n")
+            destination.store.put(name + RELEASE_SUFFIX, b"this backup may expire, unless it has a hold\n")
     return names
 
 
