@@ -8,6 +8,10 @@ from pathlib import Path
 
 import pytest
 
+from backstay.blobs.local import LocalStore
+from backstay.history.retained import uncompared_points
+from backstay.repository.lineage.catalogue import read_catalogue
+from backstay.repository.repository import open_repository
 from backstay.runtime.clock import SystemClock
 from backstay.testing import Etcd
 from tests.support.repository_cli import RepositoryCli, forget_daily_keys
@@ -61,3 +65,18 @@ def test_a_second_repair_with_the_key_takes_the_backup_of_a_lost_manifest_with_i
     assert cli.json("repair", "near", "-i", key)["transferred"]
     assert is_oldest_held(cli)
     assert not cli.json("repair", "near", "-i", key)["changed"]
+
+
+@pytest.mark.parametrize("lost", ["manifests/*/*", "runs/*/base/*/*/*/*"])
+def test_the_replacement_takes_the_place_and_the_proof_of_the_lost_backup(cli: RepositoryCli, lost: str) -> None:
+    (original,) = cli.json("list", "near")
+    hold = cli.json("hold", "add", "near", "--reason", "audit")
+    lose(cli, lost)
+    cli.json("repair", "near", "--yes")
+    repository = open_repository(LocalStore(cli.directory / "near"), ())
+    catalogue = read_catalogue(repository)
+    replacement, newest = catalogue.points
+    assert replacement.original == (original["lineage"], original["sequence"])
+    assert uncompared_points(repository, catalogue) == {newest.id}
+    cli.json("hold", "remove", "near", hold["id"], "--reason", "done")
+    assert cli.json("hold", "list", "near") == []

@@ -1,0 +1,58 @@
+"""`repair` writes nothing off that an older version in a bucket could bring back."""
+
+from __future__ import annotations
+
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+
+from backstay.blobs import open_store
+from backstay.blobs.s3 import versions
+from tests.support import peers
+from tests.support.blob_servers import LockingS3Server
+from tests.support.google_stand_in import GoogleStandIn
+from tests.support.repository_cli import RepositoryCli
+from tests.support.sample_repository import small_history
+
+
+def fill(cli: RepositoryCli, location: str, environment: dict[str, str]) -> Path:
+    """Make a repository with one backup. Returns its source."""
+    source = small_history().file(cli.directory / "source.db")
+    cli.json("init", location, "--new-identity", cli.key, "--recovery-kit", cli.kit, **environment)
+    cli.json("backup", location, "--from", source, **environment)
+    return source
+
+
+def test_a_repository_comes_back_from_behind_delete_markers_and_newer_garbage(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(versions, "_KEYS_A_PAGE", 4)
+    cli = RepositoryCli(tmp_path, capsys)
+    with LockingS3Server(peers.tool("versitygw"), tmp_path) as server:
+        location, environment = server.location("etcd", server.LOCKED), dict(server.environment)
+        source = fill(cli, location, environment)
+        with closing(open_store(location, environment)) as store:
+            store.put(store.list("runs/")[0].name, b"garbage", create_only=False)
+            for prefix in ("runs/", "manifests/", "keys/", "trust/", "backstay.json"):
+                for blob in store.list(prefix):
+                    store.delete(blob.name)
+        repaired = cli.json("repair", location, "--from", source, **environment)
+        assert (repaired["written_off"], repaired["lost_files"]) == ([], [])
+        cli.json("verify", location, "--all", "--level", "rebuilt", "-i", cli.key, **environment)
+
+
+def test_nothing_is_written_off_where_versions_cannot_be_listed(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    cli = RepositoryCli(tmp_path, capsys)
+    with GoogleStandIn() as stand_in:
+        location, environment = stand_in.location("etcd"), dict(stand_in.environment)
+        repair = ("repair", location, "--yes", "--from", fill(cli, location, environment))
+        with closing(open_store(location, environment)) as store:
+            store.delete(store.list("runs/")[0].name)
+            before = store.list()
+            assert cli.run(*repair, **environment) != 0
+            assert "--versions-checked" in cli.err
+            assert store.list() == before
+        assert cli.json(*repair, "--versions-checked", **environment)["written_off"]
