@@ -25,6 +25,7 @@ MANIFESTS = "manifests/"
 CONFIRMATIONS = "confirmations/"
 WRITE_OFFS = "write-offs/"
 RELEASES = "releases/"
+RECORD = "record/"
 DAMAGE_REPORTS = "damage/"
 QUARANTINE = "quarantine/"
 PREFIXES = (
@@ -41,6 +42,7 @@ PREFIXES = (
     CONFIRMATIONS,
     WRITE_OFFS,
     RELEASES,
+    RECORD,
 )
 
 LINEAGE = "[0-9a-f]{16}"

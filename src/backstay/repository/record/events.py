@@ -1,0 +1,76 @@
+"""Records what the commands do. No function raises an error: the work is done, and `report` calls unrecorded time unknown."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable, Iterable, Sequence
+from datetime import datetime
+
+from backstay import errors
+from backstay.crypto.signatures import SigningKey
+from backstay.repository.lineage.catalogue import read_manifest
+from backstay.repository.lineage.manifest import BACKUP, Manifest
+from backstay.repository.record.entries import Entry, Kind
+from backstay.repository.record.segments import append, delete_covered
+from backstay.repository.repository import Repository
+from backstay.runtime.workers import outcome
+from backstay.telemetry.log import describe_failure
+
+_log = logging.getLogger(__name__)
+_MOST_COMMITS = 50
+"""How many maintenance commits are read to find the backup before a new one."""
+
+
+def record(repository: Repository, cluster: str, entries: Sequence[Entry], key: SigningKey) -> bool:
+    """Append `entries` to the record of `cluster`. Returns whether they are stored."""
+    return not entries or _attempt(lambda: append(repository, cluster, entries, key))
+
+
+def record_backup(
+    repository: Repository, backup: Manifest, key: SigningKey, *, seconds: float, others: Iterable[Entry] = ()
+) -> None:
+    """Record a new backup, and the `others` that it has brought to light."""
+    previous = outcome(lambda: _time_of_previous(repository, backup))
+    entry = Entry(
+        kind=Kind.BACKUP,
+        time=backup.time,
+        subject=backup.id,
+        milliseconds=round(seconds * 1000),
+        previous=previous if isinstance(previous, datetime) else None,
+    )
+    record(repository, backup.cluster, [*others, entry], key)
+
+
+def record_break(repository: Repository, last: Manifest, why: str, key: SigningKey, *, now: datetime) -> None:
+    """Record a break after the backup `last`. `why` is the public reason of its hold."""
+    record(repository, last.cluster, [Entry(kind=Kind.BREAK, time=now, result=why, subject=last.id)], key)
+
+
+def record_deletions(repository: Repository, backups: Sequence[Manifest], key: SigningKey, *, now: datetime) -> bool:
+    """Record that `backups` are deleted. Returns whether all entries are stored."""
+    entries: dict[str, list[Entry]] = {}
+    for backup in backups:
+        entry = Entry(kind=Kind.DELETION, time=now, subject=backup.id, made=backup.time)
+        entries.setdefault(backup.cluster, []).append(entry)
+    stored = [record(repository, cluster, own, key) for cluster, own in entries.items()]
+    return all(stored)
+
+
+def compact_record(repository: Repository, key: SigningKey | None) -> None:
+    """Delete the files of the record that merged ones have replaced. Every entry stays."""
+    _attempt(lambda: delete_covered(repository, key))
+
+
+def _attempt(work: Callable[[], None]) -> bool:
+    result = outcome(work)
+    if isinstance(result, errors.BackstayError):
+        _log.info("the record was not updated: %s", describe_failure(result))
+    return result is None
+
+
+def _time_of_previous(repository: Repository, backup: Manifest) -> datetime | None:
+    for sequence in range(backup.sequence - 1, 0, -1)[:_MOST_COMMITS]:
+        manifest = read_manifest(repository, backup.lineage, sequence, None)
+        if manifest.kind == BACKUP:
+            return manifest.time
+    return None

@@ -1,0 +1,243 @@
+"""The files of the record: signed segments, each with some entries of one cluster.
+
+    record/5d1c9f3a77e2b014/0000000017-0-3f9a0c5be1f2d4a6      the 17th segment that a host has appended
+    record/5d1c9f3a77e2b014/0000000016-2-77aa01ce5f3a9c21      level 2: the entries of 16 segments, up to number 16
+
+Hosts only add files, so they need no lock and no right to delete. Whoever appends also merges four segments of one level into one
+of the next level, as a log-structured merge tree does. So a year of hourly backups is read with about twenty requests. A merged
+segment names the segments that it covers: readers skip those, and a sweep deletes them.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import itertools
+import logging
+import re
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
+from datetime import datetime
+from typing import NamedTuple
+
+from backstay import errors
+from backstay.crypto.object_encryption import damaged
+from backstay.crypto.signatures import LARGEST_DOCUMENT, SigningKey, read_document, sign_document
+from backstay.repository import object_names
+from backstay.repository.document_fields import Fields, head_of, open_document
+from backstay.repository.lineage.catalogue import DAMAGE
+from backstay.repository.lineage.commit import put_once
+from backstay.repository.record.entries import Entry, Kind, decode_entry, encode_entry
+from backstay.repository.repository import Repository
+from backstay.runtime.quick_dataclass import dataclass
+
+_log = logging.getLogger(__name__)
+MERGED_AT_ONCE = 4
+_LARGEST_MERGE = LARGEST_DOCUMENT // 2
+_DOCUMENT = "record"
+_FILE = r"([0-9]{10})-([0-9]{1,2})-[0-9a-f]{16}"
+_NAME = re.compile(rf"({object_names.RECORD}[0-9a-f]{{16}}/)({_FILE})")
+
+
+@dataclass(frozen=True, slots=True)
+class Record:
+    """The entries of one cluster in one repository, oldest first. `lost` appended segments are missing or damaged."""
+
+    entries: tuple[Entry, ...] = ()
+    lost: int = 0
+
+
+class _File(NamedTuple):
+    """A segment in a listing. Files are sorted so that each comes after those that it may cover."""
+
+    number: int
+    level: int
+    name: str
+    directory: str
+    size: int
+
+
+class _Segment(NamedTuple):
+    file: _File
+    cluster: str
+    entries: tuple[Entry, ...]
+    covers: tuple[str, ...]
+
+
+def append(repository: Repository, cluster: str, entries: Iterable[Entry], key: SigningKey) -> None:
+    """Store `entries` as one segment. Those without a host get the label of `key`.
+
+    Raises `SIGNING_KEY_INVALID`, and the errors of the storage.
+    """
+    writer = repository.trust.writer(key.public)
+    if writer is None or writer.revoked is not None:
+        raise errors.SIGNING_KEY_INVALID.error("the repository does not trust the signing key of this host")
+    files = _list(repository, _directory(cluster))
+    own = [replace(entry, host=entry.host or writer.label) for entry in entries]
+    number = files[-1].number + 1 if files else 1
+    files.append(_put(repository, cluster, number, 0, own, (), key))
+    try:
+        for level in itertools.count():
+            if (merged := _merge(repository, files, level, key)) is None:
+                break
+            files.append(merged)
+    except errors.BackstayError as problem:  # the entries are stored, and the next host merges them
+        _log.info("the record was not merged: %s", problem)
+
+
+def read_record(repository: Repository, cluster: str) -> Record:
+    """The record of `cluster`. Raises the errors of the storage."""
+    files = _list(repository, _directory(cluster))
+    return _record_of(files, list(_uncovered(repository, files)))
+
+
+def read_records(repository: Repository) -> dict[str, Record]:
+    """The record of each cluster that has one. Raises the errors of the storage."""
+    read = ((files, list(_uncovered(repository, files))) for files in _files_by_cluster(repository))
+    return {segments[0].cluster: _record_of(files, segments) for files, segments in read if segments}
+
+
+def read_recent(repository: Repository, cluster: str, since: datetime) -> tuple[Entry, ...]:
+    """The entries from `since` on, and the last verdict before that. Raises the errors of the storage."""
+    segments = []
+    for segment in _uncovered(repository, _list(repository, _directory(cluster))):
+        segments.append(segment)
+        is_old = all(entry.time < since for entry in segment.entries)
+        if is_old and any(entry.kind is Kind.VERDICT for read in segments for entry in read.entries):
+            break
+    entries = _sorted_entries(segments)
+    earlier = [entry for entry in entries if entry.kind is Kind.VERDICT and entry.time < since]
+    return (*earlier[-1:], *(entry for entry in entries if entry.time >= since))
+
+
+def delete_covered(repository: Repository, key: SigningKey | None) -> None:
+    """Delete the segments whose entries are in a merged one. Raises the errors of the storage.
+
+    Any writer can sign a merged segment, so its word is not enough: entries that it lacks are appended again first.
+    """
+    for files in _files_by_cluster(repository):
+        if all(earlier.level >= later.level for earlier, later in itertools.pairwise(files)):
+            continue  # no file comes after one that it could cover
+        segments = list(_uncovered(repository, files))
+        covered = {name for segment in segments for name in segment.covers}
+        kept = set(_sorted_entries(segments))
+        for file in files:
+            if file.name not in covered or (part := _read(repository, file)) is None:
+                continue
+            if lacking := [entry for entry in part.entries if entry not in kept]:
+                if key is None:
+                    continue
+                append(repository, part.cluster, lacking, key)
+                kept.update(lacking)
+            repository.store.delete(file.directory + file.name)
+
+
+def _directory(cluster: str) -> str:
+    return f"{object_names.RECORD}{_short_hash(cluster.encode())}/"
+
+
+def _short_hash(data: bytes) -> str:
+    return hashlib.sha256(data).hexdigest()[:16]
+
+
+def _list(repository: Repository, prefix: str) -> list[_File]:
+    matches = ((_NAME.fullmatch(blob.name), blob.size) for blob in repository.store.list(prefix))
+    return sorted(_File(int(found[3]), int(found[4]), found[2], found[1], size) for found, size in matches if found)
+
+
+def _files_by_cluster(repository: Repository) -> Iterable[list[_File]]:
+    directories: dict[str, list[_File]] = {}
+    for file in _list(repository, object_names.RECORD):
+        directories.setdefault(file.directory, []).append(file)
+    return directories.values()
+
+
+def _record_of(files: Sequence[_File], segments: Sequence[_Segment]) -> Record:
+    appended = {int(name.partition("-")[0]) for segment in segments for name in (segment.file.name, *segment.covers)}
+    return Record(_sorted_entries(segments), lost=max(files[-1].number - len(appended), 0) if files else 0)
+
+
+def _uncovered(repository: Repository, files: Sequence[_File]) -> Iterator[_Segment]:
+    """The valid segments that no other one covers, the newest first."""
+    covered = set[str]()
+    for file in reversed(files):
+        if file.name not in covered and (segment := _read(repository, file)) is not None:
+            covered.update(segment.covers)
+            yield segment
+
+
+def _sorted_entries(segments: Iterable[_Segment]) -> tuple[Entry, ...]:
+    """Two hosts may have merged the same segments, so an entry can occur twice."""
+    ordered = sorted(segments, key=lambda segment: segment.file)
+    unique = dict.fromkeys(entry for segment in ordered for entry in segment.entries)
+    return tuple(sorted(unique, key=lambda entry: entry.time))
+
+
+def _merge(repository: Repository, files: Sequence[_File], level: int, key: SigningKey) -> _File | None:
+    """Merge the segments of `level` that came after the last merge, if there are enough."""
+    merged_up_to = max((file.number for file in files if file.level > level), default=0)
+    # Of a backlog, which hosts leave if their merges fail, only as much is read as does not delay this host.
+    waiting = [file for file in files if file.level == level and file.number > merged_up_to][: MERGED_AT_ONCE**2]
+    if len(waiting) < MERGED_AT_ONCE:
+        return None
+    parts = list(_uncovered(repository, [file for file in waiting if file.size <= _LARGEST_MERGE // len(waiting)]))
+    if not parts:
+        return None
+    covers = sorted({name for part in parts for name in (part.file.name, *part.covers)})
+    return _put(repository, parts[0].cluster, parts[0].file.number, level + 1, _sorted_entries(parts), covers, key)
+
+
+def _put(
+    repository: Repository,
+    cluster: str,
+    number: int,
+    level: int,
+    entries: Sequence[Entry],
+    covers: Sequence[str],
+    key: SigningKey,
+) -> _File:
+    fields = {
+        "cluster": cluster,
+        "number": number,
+        "level": level,
+        "entries": [encode_entry(entry) for entry in entries],
+        "covers": list(covers),
+    }
+    document = sign_document(head_of(_DOCUMENT, repository.id) | fields, key)
+    file = _File(number, level, f"{number:010d}-{level}-{_short_hash(document)}", _directory(cluster), len(document))
+    put_once(repository.store, file.directory + file.name, document)
+    return file
+
+
+def _read(repository: Repository, file: _File) -> _Segment | None:
+    """None if the segment is gone, damaged, or not signed by a writer."""
+    name = file.directory + file.name
+    try:
+        document = read_document(repository.fetch(name), name)
+        writer = repository.trust.writer(document.key)
+        if writer is None:
+            raise damaged(name, "it is not signed by a host of this repository")
+        fields = open_document(document.fields, _DOCUMENT, name, repository.id)
+        cluster = fields.text("cluster")
+        signed_name = _directory(cluster), fields.number("number"), fields.number("level")
+        if signed_name != (file.directory, file.number, file.level):
+            raise damaged(name, "it was signed under another name")
+        entries, covers = tuple(map(decode_entry, fields.objects("entries"))), fields.texts("covers", _FILE)
+        fields.finish()
+    except DAMAGE as problem:
+        _log.info("a segment of the record is ignored: %s", problem)
+        return None
+    if writer.revoked is not None:
+        end = _time_of_revocation(repository, writer.key)
+        entries = tuple(entry for entry in entries if entry.time <= end)
+    return _Segment(file, cluster, entries, covers)
+
+
+def _time_of_revocation(repository: Repository, key: str) -> datetime:
+    """The time of the first trust document in which `key` is revoked. What the host has recorded until then stays valid."""
+    for number in range(1, repository.trust.number):
+        name = object_names.trust(number)
+        if name in repository.root_documents:
+            trust = read_document(repository.root_documents[name], name, is_checked=True).fields
+            if any(writer["key"] == key and writer["revoked"] is not None for writer in trust["writers"]):
+                return Fields(trust, name).time("time")
+    return repository.trust.time
