@@ -26,6 +26,7 @@ from backstay.backup.changed_records import Computing
 from backstay.backup.comparison import BACKUP_NOT_REMEMBERED, Comparer
 from backstay.backup.continuity import first_lineage
 from backstay.backup.host_state import WriterState
+from backstay.backup.recovery_entries import recovery_entries
 from backstay.crypto.object_encryption import ObjectClass
 from backstay.crypto.signatures import SigningKey
 from backstay.durable import LocalDisk, require_room
@@ -49,6 +50,7 @@ from backstay.repository.points.draft import BackupDraft, CommittedPoint, Writer
 from backstay.repository.points.incremental import BaseRule, newest_lineage
 from backstay.repository.points.store_keys import with_store_keys
 from backstay.repository.points.writer import back_up
+from backstay.repository.record.events import record_backup
 from backstay.repository.records import record_of
 from backstay.repository.repository import Entropy, Repository
 from backstay.runtime import native
@@ -192,6 +194,7 @@ def run(
     if memory is None or options.rule.reason(memory, now):
         require_room_for_base(store.database.buffer, built.size, spill, repository.store.location)
     cluster_id = options.source.get("cluster", "")
+    remembered = state.last_backups(options.cluster).read()
     new = LastBackup(
         id="",
         name="",
@@ -240,7 +243,10 @@ def run(
     _tell_archive(state, committed, store)
     unstored = {finding.code: finding for finding in (*comparer.findings, *forgotten)}
     findings = (*found, *_missing_slots(repository, committed.manifest), *unstored.values())
-    return BackupReport(committed, clock.monotonic() - began, findings, comparer.broken)
+    seconds = clock.monotonic() - began
+    recoveries = recovery_entries(repository, committed.manifest, fingerprint, remembered)
+    record_backup(repository, committed.manifest, key, seconds=seconds, others=recoveries)
+    return BackupReport(committed, seconds, findings, comparer.broken)
 
 
 def _store_keys(store: OpenedStore) -> tuple[str, ...]:

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, TypeAlias
 
 from backstay import __version__, errors
 from backstay.blobs.wrappers.download import DownloadingStore
+from backstay.crypto.signatures import SigningKey
 from backstay.durable import scratch_directory
 from backstay.errors.findings import Finding, Severity
 from backstay.repository import object_names
@@ -19,8 +20,10 @@ from backstay.repository.archive.index import is_log
 from backstay.repository.lineage.catalogue import DAMAGE, Catalogue
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.lineage.point_states import as_stored
-from backstay.repository.notes.verification_results import Fact, PointFact
+from backstay.repository.notes.verification_results import Fact, PointFact, put_fact, rank
 from backstay.repository.points.reader import PointReader
+from backstay.repository.record.entries import OK, Entry, Kind
+from backstay.repository.record.events import record
 from backstay.repository.repository import Entropy, Repository
 from backstay.repository.retention.pins import pinned
 from backstay.restore.verify_levels import OBJECTS_UNUSED, POINT_UNAUTHENTIC, PointVerification, PointVerifier
@@ -132,6 +135,35 @@ def fact_of(verified: RepositoryVerification, now: datetime, level: str) -> Fact
             for point in verified.points
         ),
     )
+
+
+def store_verification(
+    repository: Repository,
+    verified: RepositoryVerification,
+    now: datetime,
+    level: str,
+    key: SigningKey,
+    entropy: Entropy,
+) -> Fact:
+    """Store the result of a verification up to `level`, and add its drills to the record. Raises the errors of the storage."""
+    fact = fact_of(verified, now, level)
+    put_fact(repository, fact, key, entropy)
+    drills: dict[str, list[Entry]] = {}
+    for point in verified.points:
+        if rank(point.tried(level)) >= rank(str(Level.REBUILT)):
+            failure = next((finding.code for finding in point.findings if finding.severity is Severity.ERROR), None)
+            entry = Entry(
+                kind=Kind.DRILL,
+                time=now,
+                result=failure or OK,
+                subject=point.manifest.id,
+                milliseconds=point.milliseconds,
+                level=point.level,
+            )
+            drills.setdefault(point.manifest.cluster, []).append(entry)
+    for cluster, entries in drills.items():
+        record(repository, cluster, entries, key)
+    return fact
 
 
 def _drilled(

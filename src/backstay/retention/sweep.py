@@ -35,6 +35,7 @@ from backstay.repository.lineage.catalogue import Catalogue, read_catalogue
 from backstay.repository.lineage.maintenance_changes import Sweep
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.notes.verification_results import Fact, read_facts
+from backstay.repository.record.events import compact_record, record_deletions
 from backstay.repository.repository import Repository
 from backstay.repository.retention.holds import read_holds
 from backstay.repository.retention.maintenance_lock import MaintenanceLease, maintaining
@@ -197,7 +198,12 @@ def sweep(
                     raise
         _log_plan(plan)
         sweeper = _Sweeper(repository, lease, progress or SilentProgress(), only_declared=key is None)
+        deleted = [point for lineage in plan.lineages for point in lineage.undeclared_points]
+        is_recorded = key is None or record_deletions(repository, deleted, key, now=clock.now())
         result = sweeper.execute(plan)
+        if key is not None and not is_recorded:  # a full storage has room now
+            record_deletions(repository, deleted, key, now=clock.now())
+        compact_record(repository, key)
         keep_room(repository.store)
         return result
 

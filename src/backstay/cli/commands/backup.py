@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -35,6 +35,8 @@ from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.repository.lineage.manifest import require_cluster
 from backstay.repository.notes.tags import require_tag
 from backstay.repository.points.companions import CompanionSet, companion_recipients
+from backstay.repository.record.entries import Entry, Kind
+from backstay.repository.record.events import record
 from backstay.repository.repository import Repository
 from backstay.repository.retention.break_holds import HISTORY_BREAK
 from backstay.repository.retention.holds import LONGEST_REASON, put_hold
@@ -172,6 +174,7 @@ def command(
         call.opened() as opened,
         scratch_directory(parent) as scratch_dir,
         Computing() as computing,
+        _recording_failure(call, opened, cluster or USUAL_CLUSTER),
     ):
         state = call.state(opened)
         state.pin(opened.description.root)
@@ -217,6 +220,20 @@ def command(
         call.reporting.warn(warning.sentence, code=warning.code)
     call.show({**as_data(report), "held": is_held}, lambda: as_text(report) + (f"\n\nHeld: {why}" if is_held else ""))
     return ExitStatus.WARNINGS if missing or report.broken or left_out or is_held != bool(why) else ExitStatus.OK
+
+
+@contextmanager
+def _recording_failure(call: RepositoryCall, repository: Repository, cluster: str) -> Iterator[None]:
+    """Add a failed backup to the record. A mistake on the command line is no attempt, and a failing storage would fail again."""
+    began = call.now()
+    try:
+        yield
+    except errors.BackstayError as problem:
+        if not call.dry_run and problem.kind is not errors.USAGE and problem.kind.side is not errors.Side.STORAGE:
+            entry = Entry(kind=Kind.BACKUP, time=began, result=problem.kind.code)
+            with suppress(errors.BackstayError):  # this host has no key
+                record(repository, cluster, [entry], call.state(repository).signing_key())
+        raise
 
 
 def _held(

@@ -29,11 +29,11 @@ from backstay.errors import ExitStatus
 from backstay.errors.findings import Finding, Severity, worst
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.lineage.manifest import Manifest
-from backstay.repository.notes.verification_results import DRILLED, Fact, put_fact, rank, read_facts
+from backstay.repository.notes.verification_results import DRILLED, Fact, rank, read_facts
 from backstay.repository.points.selection import choose_point
 from backstay.repository.repository import Repository
 from backstay.resolve.repositories import Access, state_of
-from backstay.restore.verify import RepositoryVerification, fact_of, verify
+from backstay.restore.verify import RepositoryVerification, store_verification, verify
 from backstay.restore.verify_archive import archive_findings
 from backstay.restore.verify_levels import POINT_SEALED
 from backstay.runtime.clock import SystemClock
@@ -193,7 +193,7 @@ def store_fact(repository: Repository, access: Access, verified: RepositoryVerif
     if not verified.points or not state.has_signing_key():
         return _NO_KEY
     try:
-        put_fact(repository, fact_of(verified, SystemClock().now(), level), state.signing_key(), os.urandom)
+        store_verification(repository, verified, SystemClock().now(), level, state.signing_key(), os.urandom)
     except errors.BackstayError as problem:
         return str(problem)
     return ""

@@ -15,6 +15,7 @@ from backstay.errors.findings import Finding, Severity, declare
 from backstay.errors.suggest import OWN, suggest
 from backstay.repository.lineage.catalogue import DAMAGE, read_manifest
 from backstay.repository.lineage.manifest import Manifest
+from backstay.repository.record.events import record_break
 from backstay.repository.repository import Entropy, Repository
 from backstay.repository.retention.holds import Hold, put_hold, read_holds
 
@@ -48,7 +49,9 @@ def put_break_hold(
     """Hold `points`, of which the first is the last backup before the break. Raises as `put_hold` does."""
     head = entropy(4).hex()
     reason = f"after this backup, {why}"
-    return put_hold(repository, points, reason, None, key, now=now, entropy=entropy, name=head + _mark(head))
+    hold = put_hold(repository, points, reason, None, key, now=now, entropy=entropy, name=head + _mark(head))
+    record_break(repository, points[0], why, key, now=now)
+    return hold
 
 
 def carry_hold(repository: Repository, hold: Hold, point: Manifest, key: SigningKey, *, entropy: Entropy) -> Hold:
