@@ -180,6 +180,10 @@ class StateCache:
         try:
             with state.lock:
                 yield state
+        except errors.BackstayError as problem:
+            if errors.is_refusal(problem):  # the next page opens the storage with the credentials of that time
+                self._retire(name)
+            raise
         finally:
             self._put_back(state)
 

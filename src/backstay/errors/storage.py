@@ -297,3 +297,12 @@ class LockUnsupported(BackstayError):
 
 
 LOCK_UNSUPPORTED = LockUnsupported.kind
+
+
+def is_refusal(problem: BackstayError) -> bool:
+    """Whether the storage may accept the same request after it is opened again, with the credentials of that time.
+
+    Servers do not agree on how they refuse an unknown access key. Some answer with an error of their own, or say that the
+    bucket does not exist.
+    """
+    return isinstance(problem, StorageDenied | StorageCertificate | StorageFailed | StorageAbsent | StorageReadOnly)

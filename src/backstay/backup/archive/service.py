@@ -134,7 +134,7 @@ def _follow(
     ):  # fmt: skip
 
         def report_status(status: FollowerStatus) -> None:
-            renewal.note_problem(status.problem)
+            renewal.note_problem(status.problem or daily.problem)
             report(replace(status, problem=status.problem or daily.problem))
 
         follower.run(
@@ -153,7 +153,7 @@ class _Renewal:
 
     def note_problem(self, problem: errors.BackstayError | None) -> None:
         """After a refusal, open the repository again soon: somebody may have replaced the credentials or the certificate."""
-        if isinstance(problem, errors.StorageDenied | errors.StorageCertificate):
+        if problem is not None and errors.is_refusal(problem):
             retry_seconds = (self._job.pace or Pace()).retry
             self._at = min(self._at, self._clock.monotonic() + _RETRIES_BEFORE_RENEWAL * retry_seconds)
 
