@@ -77,7 +77,8 @@ schedule: ""
 # The directory of the node for its signing keys, and for what backstay remembers. Unless given, it is `state_dir` of the
 # configuration, or /var/lib/backstay.
 stateDir: ""
-# The directory of the node in which node_exporter looks for *.prom files: backstay writes its metrics there.
+# The directory of the node in which node_exporter looks for *.prom files: backstay writes its metrics there. Unless
+# given, it is `metrics_dir` of the configuration.
 metricsDir: ""
 
 # The memory limit of a container, and the size of its temporary volume, which needs three times the size of etcd's database for a drill.

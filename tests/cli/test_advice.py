@@ -12,7 +12,7 @@ from backstay.cli.app import run
 from backstay.cli.command_groups import load
 from backstay.cli.command_table import TABLE
 from backstay.cli.error_handler import describe
-from backstay.errors.suggest import WITH_CONFIG, WITH_STATE
+from backstay.errors.suggest import WITH_CONFIG, reads_state
 from backstay.testing import Etcd
 from tests.support.alert_servers import web_hook
 from tests.support.repository_cli import RepositoryCli
@@ -112,7 +112,7 @@ def test_the_commands_that_repeat_config_and_state_dir_are_those_that_take_them(
         row for row in TABLE if row.path.split()[0] not in ("ctl", "serve")
     ):  # `serve` needs them only with --from
         names = {name for parameter in load(row).params for name in parameter.opts}
-        has_state = row.path.split()[0] in WITH_STATE
+        has_state = reads_state(row.path)
         assert ("--state-dir" in names, "--config" in names) == (has_state, has_state or row.path in WITH_CONFIG), (
             row.path
         )

@@ -213,7 +213,7 @@ def test_status_begins_with_its_verdict_and_fits_one_screen(host: Host) -> None:
     Path("b").rename("unmounted")
     host.run("run", "--now", status=3)
     Path("unmounted").rename("b")
-    assert first_line(0).startswith("FAILED: far: the last backup failed")
+    assert first_line(3).startswith("FAILED: far: the last backup failed")
 
 
 def test_restore_takes_a_snapshot_file(host: Host) -> None:

@@ -196,3 +196,22 @@ def test_the_alert_unit_reports_only_what_the_run_could_not(
     variables = {"PATH": f"{host.root}:{os.defpath}", "BACKSTAY_ALERT": str(host.root / "alert")}
     assert subprocess.run(command, env=host.environment | variables, check=False).returncode in (0, 3)
     assert (host.root / "told").exists() is is_told
+
+
+def test_deploying_again_keeps_the_metrics_until_they_are_ended(host: Host) -> None:
+    unit = host.units / "backstay-etcd.service"
+    host.run("deploy", "systemd", "--start", "--metrics-dir", str(host.root))
+    assert run(["deploy", "systemd", "--start"], host.environment) == 0
+    assert "the units keep `--metrics-dir" in host.printed()
+    assert "--metrics-file" in unit.read_text()
+    host.run("deploy", "systemd", "--start", "--metrics-dir", "")
+    assert "--metrics-file" not in unit.read_text()
+
+
+def test_the_metrics_are_a_setting_of_the_configuration(host: Host) -> None:
+    file, metrics = host.root / "backstay.toml", host.root / "metrics"
+    metrics.mkdir()
+    file.write_text(f'metrics_dir = "{metrics}"\n{file.read_text()}')
+    host.run("deploy", "systemd", "--start")
+    assert "backstay_last_success_timestamp_seconds" in (metrics / "backstay-etcd.prom").read_text()
+    assert str(metrics) in (host.units / "backstay-etcd.service").read_text(), "the sandbox lets the run write there"

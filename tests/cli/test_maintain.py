@@ -110,7 +110,7 @@ def test_the_host_drills_and_deletes_and_cannot_read_yesterday(host: Host) -> No
     said = host.nights(5)["maintenance"]
     assert (said["restored"]["level"], said["deleted"]) == ("rebuilt", 1)
     assert said["waiting"][0]["why"].startswith("marked at 2022-06-06 02:00, and can be brought back until ")
-    assert not host.findings()
+    assert not host.findings(status=0)
     assert len(list((host.root / "near").glob("runs/*/base/*/*/*/*"))) == 4
     yesterday = host.run("list", "near")[-2]["id"]
     host.run("restore", "near", "--at", yesterday, "--to", "old.db", status=7)
@@ -136,7 +136,7 @@ def test_without_the_line_nothing_is_deleted_and_status_names_it(host: Host) -> 
     assert "`maintain = true` below [clusters.etcd]" in " ".join(host.run("status", status=3, text=True).split())
     host.edit("#  # this host", "maintain = true #")
     assert host.nights(1)["maintenance"]["deleted"] == 5
-    assert not host.findings()
+    assert not host.findings(status=0)
 
 
 def test_a_failed_drill_alerts_and_stops_deletion_until_one_passes(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -150,7 +150,7 @@ def test_a_failed_drill_alerts_and_stops_deletion_until_one_passes(host: Host, m
     assert host.subjects() == ["Backups of etcd fail their checks"]
     broken.unlink()
     assert host.nights(1)["maintenance"]["deleted"] == 3
-    assert (host.subjects(), host.findings()) == (["Backups of etcd pass their checks again"], set())
+    assert (host.subjects(), host.findings(status=0)) == (["Backups of etcd pass their checks again"], set())
 
     def killed(*_: object) -> None:
         raise KeyboardInterrupt
@@ -166,7 +166,7 @@ def test_a_failed_drill_alerts_and_stops_deletion_until_one_passes(host: Host, m
 def test_changing_the_retention_is_never_reported_as_an_attack(host: Host) -> None:
     host.nights(4)
     host.edit("keep_daily = 3", "keep_daily = 7")
-    assert not host.findings()
+    assert not host.findings(status=0)
     host.nights(3)
     assert len(host.run("list", "near")) == 7, "the marked one is back"
     host.edit("keep_daily = 7", "keep_daily = 2")

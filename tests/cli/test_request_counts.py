@@ -53,7 +53,7 @@ def test_status_reads_only_what_is_new_and_still_notices_a_deleted_backup(
     repeated = requests()
     assert repeated <= 20, [path for _, path, _ in bucket.asked]
     upload_backups(cli, bucket, cluster, 1)
-    assert repeated < requests() <= repeated + 3
+    assert repeated < requests() <= repeated + 4  # one is for the record
     del bucket.objects[max(name for name in bucket.objects if "/manifests/" in name)]
     requests(status=6)
 

@@ -197,7 +197,7 @@ def test_a_maintainer_measures_the_rto_and_status_says_level_date_and_engine(hos
     assert text.startswith("OK: ")
     assert "by backstay" in host.say("status", "-v")
     (only,) = json.loads(host.say("status", "near", "-o", "json"))
-    assert only["rpo"]["promised_seconds"] is None
+    assert only["rpo"]["promised_seconds"] == 900
     assert only["copies"][0]["verified"]["level"]
 
 
@@ -227,7 +227,7 @@ def test_two_clusters_with_one_name_are_reported_if_an_identity_is_given(
     maintained = by_name(host.once("--identity", host.key, status=3))
     assert "cluster-name-shared" in {each["code"] for each in maintained["near"]["findings"]}
     (found,) = json.loads(host.say("status", "near", "-i", host.key, "-o", "json", status=3))
-    assert [each["code"] for each in found["findings"]] == ["cluster-name-shared"]
+    assert [each["code"] for each in found["findings"] if each["severity"] != "note"] == ["cluster-name-shared"]
     for words in (("list",), ("check",), ("verify",), ("restore", "--to", host.root / "restored.db")):
         host.say(*words, "near", "-i", host.key)
         assert "two clusters store their backups under the same name, eu: " in host.err, words

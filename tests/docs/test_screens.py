@@ -15,7 +15,7 @@ import re
 import shlex
 import sys
 from collections.abc import Iterator
-from contextlib import contextmanager, redirect_stdout
+from contextlib import chdir, contextmanager, redirect_stdout
 from datetime import UTC, datetime, timedelta
 from io import StringIO
 from pathlib import Path
@@ -190,6 +190,22 @@ def outage(host: Host) -> Iterator[tuple[str, str]]:
     yield "doctor", f"{healthy}\n{host.screen(DOCTOR)}"
 
 
+def many_clusters(host: Host) -> str:
+    """The host's own cluster, one whose backups have stopped, and one whose disk is not mounted."""
+    (host.root / "clusters").mkdir()
+    (host.root / "clusters/payments-fra.toml").write_text((host.root / "backstay.toml").read_text())
+    now, host.now = host.now, host.now - timedelta(days=9)
+    for name in ("shop-ams", "edge-17"):
+        (host.root / name).mkdir()
+        with chdir(host.root / name):
+            host.do(f"config init --cluster {name} --to ../mnt/{name} --schedule 16:00 --timezone UTC")
+            host.do(f"backup near --cluster {name}")
+        (host.root / name / "backstay.toml").rename(host.root / f"clusters/{name}.toml")
+    (host.root / "mnt/edge-17").rename(host.root / "edge-17/unmounted")
+    host.now = now
+    return host.screen("status --config clusters", "report --config clusters --since 4w")
+
+
 def day_30(host: Host) -> Iterator[tuple[str, str]]:
     """The screens after thirty nights. Only the last night has the whole run, because its drills take seconds."""
     host.now = LAST_NIGHT - timedelta(days=NIGHTS)
@@ -206,6 +222,8 @@ def day_30(host: Host) -> Iterator[tuple[str, str]]:
     yield "run", host.screen("run --dry-run", "run --once", "run --once")
     host.now += timedelta(hours=14, minutes=20)
     yield "status", host.screen("status", "status -v")
+    yield "report", host.screen("report --since 4w", "report")
+    yield "many-clusters", many_clusters(host)
     yield "list", host.screen("list", f"list {KEY}")
     yield "show", host.screen("show")
     yield "check", host.screen("check", "check --read-data")

@@ -8,6 +8,7 @@ from pathlib import Path
 from backstay.agent.status import ClusterStatus
 from backstay.console.backup_list import Backup
 from backstay.console.site import Dataset, Site
+from backstay.repository.record.entries import Entry, Kind, Promise
 from tests.support.console_server import site_of
 
 
@@ -16,11 +17,20 @@ def site_with(tmp_path: Path, found: dict[str, list[Backup]], status: ClusterSta
     (tmp_path / "settings.db").write_bytes(b"")
     site = site_of(tmp_path / "settings.db", tmp_path)
     site.datasets = {
-        name: Dataset(name, "near", is_repository=True, backups=tuple(each), read_at=float("inf"))
+        name: Dataset(
+            name, "near", is_repository=True, backups=tuple(each), entries=record_of(each), read_at=float("inf")
+        )
         for name, each in found.items()
     }
     site._status = lambda _: status
     return site
+
+
+def record_of(made: list[Backup]) -> tuple[Entry, ...]:
+    """The record of these backups, with the promise of one in seven hours."""
+    promise = Promise(rpo=timedelta(hours=7), rto=timedelta(hours=1), retention="30d", repositories=())
+    verdicts = (Entry(kind=Kind.VERDICT, time=first.time, promise=promise) for first in made[:1])
+    return (*verdicts, *(Entry(kind=Kind.BACKUP, time=backup.time, subject=backup.id) for backup in made))
 
 
 NOW = datetime(2026, 12, 24, 10, 10, tzinfo=UTC)

@@ -1,1 +1,1 @@
-../../../docs/reference/prometheus-rules.yaml
+../../../src/backstay/deploy/files/prometheus-rules.yaml

@@ -170,7 +170,7 @@ tolerations:
     {{- $number = add1 $number -}}
   {{- end -}}
 {{- end -}}
-{{- with $values.metricsDir -}}
+{{- with $description.metrics -}}
   {{- $found = append $found (dict "name" "metrics" "path" . "source" (dict "hostPath" (dict "path" . "type" "Directory"))) -}}
 {{- end -}}
 {{- with $description.signingKey -}}

@@ -3,7 +3,7 @@
 {{- $values := .root.Values -}}
 {{- $service := $values.service | default dict -}}
 {{- $description := .description -}}
-{{- if or $description.companions $values.metricsDir }}{{ fail "`companions` and `metricsDir` need the files of a node, but this etcd is behind a Service" }}{{ end -}}
+{{- if or $description.companions $description.metrics }}{{ fail "`companions` and `metricsDir` need the files of a node, but this etcd is behind a Service" }}{{ end -}}
 {{- if ne (len $description.places) (empty $service.backupsClaim | ternary 0 1) -}}
   {{- fail "a repository in a directory needs `service.backupsClaim`, and that claim needs exactly one such repository" -}}
 {{- end -}}

@@ -48,7 +48,7 @@ spec:
       volumes:
         - name: metrics
           hostPath:
-            path: {{ required "set `metricsDir` for `monitoring.serviceMonitor`: a directory of the nodes, where backstay writes its metrics" .Values.metricsDir }}
+            path: {{ required "set `metricsDir` for `monitoring.serviceMonitor`: a directory of the nodes, where backstay writes its metrics" $description.metrics }}
             type: Directory
 ---
 apiVersion: v1

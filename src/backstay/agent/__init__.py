@@ -5,7 +5,8 @@
     alerts       tells people when that fails: `troubles` finds what to tell, `alert_delivery` sends it
     problems     what a run has met, as values
     maintainer   verifies them, merges runs, and deletes old points
-    status       compares the result with the promise
+    status       the one verdict on the backups; `last_verdict` keeps it between runs
+    report       compares the record with the promise; `gaps` finds the times without a backup, `record_spool` records the runs
     destination  the interface of one place for copies; `repository_destination` and `plain_destination` implement it
     journal      the state of a host between runs
     metrics      exports everything to Prometheus

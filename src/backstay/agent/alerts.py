@@ -102,6 +102,13 @@ ARCHIVE = Topic(
 STALLED_ARCHIVE = replace(
     ARCHIVE, name="BackstayArchiveStalled", failing="The archive of {} has stopped", patience=timedelta(minutes=10)
 )
+VERDICT = Topic(
+    name="BackstayNeedsAttention",
+    failing="Backups of {} need attention",
+    ok="The trouble with the backups of {} is over",
+    left_to_others=REMIND_AFTER,
+    ok_text="On {}, the repositories no longer show the trouble of the last message.\n",
+)
 # Each topic has its own file, because the agent, the maintainer and the archive of a host are different processes.
 _FILES = {
     BACKUPS: "agent",
@@ -113,6 +120,7 @@ _FILES = {
     MAINTENANCE: "maintainer",
     ARCHIVE: "archive",
     STALLED_ARCHIVE: "stalled-archive",
+    VERDICT: "verdict",
 }
 TOPICS = tuple(_FILES)
 

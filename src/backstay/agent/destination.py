@@ -18,6 +18,7 @@ from typing import Protocol, TypeVar
 from backstay import errors
 from backstay.errors.findings import Finding, Severity, declare
 from backstay.policy.three_two_one import CopyStorage
+from backstay.repository.record.entries import Entry
 from backstay.runtime.quick_dataclass import dataclass
 
 Source = TypeVar("Source", contravariant=True)
@@ -167,6 +168,10 @@ class CopyState:
     """When a secret key last decrypted a backup on this host, or passed `recipient test` anywhere."""
     breaks: tuple[Finding, ...] = ()
     """The breaks about which nobody has decided."""
+    left_behind: tuple[tuple[str, str], ...] = ()
+    """The id of each backup that cannot expire because its host has gone, and a sentence that says so."""
+    recent: tuple[Entry, ...] = ()
+    """What other hosts have recorded lately, oldest first."""
 
 
 @dataclass(frozen=True, slots=True)

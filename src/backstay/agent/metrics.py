@@ -12,9 +12,8 @@ from datetime import datetime
 
 from backstay.agent.journal import RunMemory
 from backstay.agent.objectives import Promised
-from backstay.agent.problems import Problem
 from backstay.agent.scheduler import plans_of
-from backstay.agent.status import is_current
+from backstay.agent.status import ClusterStatus, is_current
 from backstay.backup.archive.status_files import ArchiveReport
 from backstay.policy.three_two_one import CopyStorage, missing
 
@@ -39,6 +38,7 @@ class Sample:
 
 AGENT = "agent"
 MAINTAINER = "maintainer"
+OBSERVER = "status"
 _CLUSTER = ("cluster",)
 _COPY = ("cluster", "copy")
 
@@ -112,7 +112,7 @@ ARCHIVE_HOLES = Metric(
 )
 TROUBLE = Metric(
     "backstay_trouble",
-    "1 for each promise of backstay.toml that does not hold now. `code` names the error or the finding.",
+    "1 for each trouble that `backstay status` shows. `code` names the finding; the error behind it, if any, has a series too.",
     ("cluster", "copy", "code"),
 )
 
@@ -192,22 +192,57 @@ def samples(
         yield Sample(MAINTAINED, cluster, memory.maintained.timestamp())
 
 
-def trouble_samples(cluster: str, troubles: Iterable[Problem]) -> list[Sample]:
-    """One sample for each trouble, even if several topics have it."""
-    return list(dict.fromkeys(Sample(TROUBLE, (cluster, trouble.copy, trouble.code), 1.0) for trouble in troubles))
+def trouble_labels(status: ClusterStatus) -> list[tuple[str, str]]:
+    """The repository and the code of each trouble of the verdict, and of each error or finding behind one."""
+    labels = []
+    for finding in status.troubles:
+        cause = status.causes.get(finding)
+        labels += [(status.repository_of(finding), code) for code in (finding.code, *([cause.code] if cause else ()))]
+    return list(dict.fromkeys(labels))
+
+
+def trouble_samples(cluster: str, labels: Iterable[tuple[str, str]]) -> list[Sample]:
+    """One sample for each repository and code."""
+    return [Sample(TROUBLE, (cluster, copy, code), 1.0) for copy, code in dict.fromkeys(labels)]
+
+
+def status_samples(status: ClusterStatus) -> Iterator[Sample]:
+    """The samples that the repositories alone show, for a host that only watches them."""
+    cluster = (status.cluster,)
+    yield Sample(LAST_RUN, (*cluster, OBSERVER), status.now.timestamp())
+    if status.rpo is not None:
+        yield Sample(RPO_PROMISED, cluster, status.rpo.total_seconds())
+    if status.promised is not None:
+        yield Sample(RTO_PROMISED, cluster, status.promised.rto.total_seconds())
+        yield Sample(COPIES_MISSING, cluster, float(len(status.missing)))
+    for name, state in ((copy.name, copy.state) for copy in status.copies if copy.state is not None):
+        labels = (status.cluster, name)
+        if state.newest is not None:
+            yield Sample(LAST_SUCCESS, labels, state.newest.timestamp())
+        if state.verified is not None:
+            yield Sample(LAST_VERIFIED, (*labels, state.verified.level), state.verified.time.timestamp())
+        if state.rebuilt is not None and state.rebuilt.seconds is not None:
+            yield Sample(RTO_MEASURED, labels, state.rebuilt.seconds)
+        if state.points is not None:
+            yield Sample(POINTS, labels, float(state.points))
+        if state.archived is not None:
+            yield Sample(ARCHIVED, labels, state.archived.timestamp())
+    yield from trouble_samples(status.cluster, trouble_labels(status))
 
 
 def exposition(found: Iterable[Sample], *, without: Set[str] = frozenset()) -> str:
     """The samples in Prometheus' text format, except the series in `without`, which another file already has."""
-    by_metric: dict[Metric, list[Sample]] = {}
+    by_metric: dict[Metric, dict[tuple[str, ...], Sample]] = {}
     for sample in found:
         if f"{sample.metric.name}{_labels(sample.metric.labels, sample.labels)}" in without:
             continue
-        by_metric.setdefault(sample.metric, []).append(sample)
+        by_metric.setdefault(sample.metric, {}).setdefault(sample.labels, sample)  # a series may occur only once
     lines: list[str] = []
     for metric, own in by_metric.items():
         lines += [f"# HELP {metric.name} {metric.help}", f"# TYPE {metric.name} gauge"]
-        lines += [f"{metric.name}{_labels(metric.labels, measured.labels)} {measured.value!r}" for measured in own]
+        lines += [
+            f"{metric.name}{_labels(metric.labels, measured.labels)} {measured.value!r}" for measured in own.values()
+        ]
     return "\n".join(lines) + "\n" if lines else ""
 
 

@@ -23,6 +23,13 @@ VERIFIED_WITHIN = timedelta(days=30)
 LONGEST_PATIENCE = timedelta(hours=1)
 LEAST_PATIENCE = timedelta(seconds=10)
 LEAST_REACH = timedelta(seconds=5)
+RECHECK_TROUBLE = timedelta(minutes=10)
+"""While the backups have a trouble, `run` checks this often whether it has ended."""
+
+
+def report_lifetime(rpo: timedelta) -> timedelta:
+    """How long the troubles count that another host has recorded. A host that is still there renews them sooner."""
+    return min(rpo, timedelta(days=1)) + 2 * RECHECK_TROUBLE
 
 
 @dataclass(frozen=True, slots=True)

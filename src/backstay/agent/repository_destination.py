@@ -25,7 +25,7 @@ from backstay.agent.destination import (
     Verified,
 )
 from backstay.agent.objectives import OVERDUE_AFTER, REBUILD_EVERY
-from backstay.agent.repository_state import Heads, copy_state_of, newest_time, read_heads
+from backstay.agent.repository_state import Heads, copy_state_of, newest_time, read_heads, recent_entries
 from backstay.agent.scheduled_retention import RetentionResult, mark, merge, recall, sweep
 from backstay.backup import create as create_backup
 from backstay.backup.archive.root_backup import expect_archive
@@ -35,7 +35,7 @@ from backstay.backup.host_state import WriterState
 from backstay.blobs.capability_probe import lifecycle_findings
 from backstay.crypto.signatures import SigningKey
 from backstay.errors.findings import Finding, Severity
-from backstay.history.retained import released_backups
+from backstay.history.retained import left_behind, released_backups
 from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.policy.retention.policy import Policy
 from backstay.policy.three_two_one import CopyStorage
@@ -50,7 +50,6 @@ from backstay.repository.notes.verification_results import (
     LEVELS,
     Fact,
     newest_by_point,
-    put_fact,
     rank,
     read_facts,
 )
@@ -58,9 +57,10 @@ from backstay.repository.notes.write_offs import written_off
 from backstay.repository.points.damage import damaged_points
 from backstay.repository.points.name_conflicts import NAME_SHARED, conflicting_clusters
 from backstay.repository.points.store_keys import newest_store_keys
+from backstay.repository.record.entries import Entry
 from backstay.repository.repository import Documents, Entropy, Repository
 from backstay.repository.retention.break_holds import AFTER_UNHELD_BREAK, HISTORY_BREAK, break_findings
-from backstay.restore.verify import Drill, RepositoryVerification, fact_of, verify
+from backstay.restore.verify import Drill, RepositoryVerification, store_verification, verify
 from backstay.retention.object_lock import extend, lock, lock_earlier, lock_merged
 from backstay.retention.other_copies import Opened, held_elsewhere
 from backstay.retention.policy_check import disputed_points, marks_of, overdue_points
@@ -290,6 +290,7 @@ class OpenRepositoryCopy:
         shared = conflicting_clusters(self._repository, points)
         best = newest_by_point(facts)
         end = Timeline(self._repository, points).archive_end()
+        staying = left_behind(self._repository, catalogue)
         return replace(
             copy_state_of(points, facts, now),
             points=len(points),
@@ -304,10 +305,19 @@ class OpenRepositoryCopy:
             breaks=self.breaks(),
             is_encrypted=self._repository.is_sealed,
             key_used=self._last_key_use(),
+            left_behind=tuple((point.id, staying[point.id]) for point in points if point.id in staying),
+            recent=self._entries_of_other_hosts(now),
             listed=tuple(
                 (point.id, point.time, best[point.id][1].level if point.id in best else "") for point in points
             ),
         )
+
+    def _entries_of_other_hosts(self, now: datetime) -> tuple[Entry, ...]:
+        """The state directory has newer news about this host than the record."""
+        key = outcome(self._state.signing_key)
+        own = self._repository.trust.writer(key.public) if isinstance(key, SigningKey) else None
+        entries = recent_entries(self._repository, self._copy.cluster, now)
+        return tuple(entry for entry in entries if own is None or entry.host != own.label)
 
     def _last_key_use(self) -> datetime | None:
         tested = last_proven(read_proofs(self._repository)).values()
@@ -523,9 +533,8 @@ class OpenRepositoryCopy:
         """Store the results as a fact if this host has a trusted key. Returns the stored facts."""
         if not verified.points or not self._state.has_signing_key():
             return []
-        fact = fact_of(verified, now, wanted)
-        put_fact(self._repository, fact, self._state.signing_key(), self._copy.tools.entropy)
-        return [fact]
+        key = self._state.signing_key()
+        return [store_verification(self._repository, verified, now, wanted, key, self._copy.tools.entropy)]
 
     def _check_result(
         self,

@@ -4,13 +4,16 @@ from __future__ import annotations
 
 import heapq
 from collections.abc import Iterator, Sequence
-from datetime import datetime
+from datetime import datetime, timedelta
 
 from backstay import errors
 from backstay.agent.destination import CopyState, Verified
+from backstay.agent.objectives import report_lifetime
 from backstay.repository.lineage.catalogue import BROKEN, is_authorized, listed_manifests, read_manifest
 from backstay.repository.lineage.manifest import BACKUP, Manifest
 from backstay.repository.notes.verification_results import Fact, PointFact, rank, standing_failures
+from backstay.repository.record.entries import Entry
+from backstay.repository.record.segments import read_recent
 from backstay.repository.repository import Repository
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.snapshot.verify import Level
@@ -52,6 +55,14 @@ def copy_state_of(points: Sequence[Manifest], facts: Sequence[Fact], now: dateti
 def _verified(fact: Fact, point: PointFact) -> Verified:
     seconds = None if point.milliseconds is None else point.milliseconds / 1000
     return Verified(point=point.point, level=point.level, time=fact.time, engine=fact.engine, seconds=seconds)
+
+
+def recent_entries(repository: Repository, cluster: str, now: datetime) -> tuple[Entry, ...]:
+    """The entries of the record that may still count for the verdict; none if the record cannot be read."""
+    try:
+        return read_recent(repository, cluster, now - report_lifetime(timedelta.max))
+    except errors.BackstayError:
+        return ()  # the backups do not depend on the record
 
 
 def newest_time(heads: Heads, now: datetime) -> datetime | None:

@@ -1,19 +1,21 @@
-"""Compares the backups of a cluster with the promise of its tier.
+"""The one verdict on the backups of a cluster: `judge` turns its promise, its repositories and its record into findings. Pure.
 
-`backstay status` reads each repository, so it works on any host, even one that never made a backup. Each broken promise
-is a finding, and the worst finding decides the exit status. A level of verification always comes with its date and the programs
-that reached it.
+A finding is a *trouble* if backstay.toml promises something that does not hold, and otherwise a note. `status` in all its forms,
+`doctor`, `report`, the console, the metrics and the alerts show these troubles, and judge nothing themselves. A level of
+verification always comes with its date and the programs that reached it.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from dataclasses import replace
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import field, replace
 from datetime import datetime, timedelta
+from typing import NamedTuple
 
 from backstay import errors
 from backstay.agent.destination import POINTS_DISPUTED, CopyState, Verified
-from backstay.agent.objectives import OVERDUE_AFTER, Promised
+from backstay.agent.objectives import OVERDUE_AFTER, Promised, report_lifetime
+from backstay.agent.problems import Problem
 from backstay.errors import ExitStatus
 from backstay.errors.findings import Finding, Severity, declare
 from backstay.errors.known_values import known
@@ -21,6 +23,8 @@ from backstay.errors.suggest import advice
 from backstay.policy.schedule import Run
 from backstay.policy.three_two_one import CopyStorage, missing
 from backstay.repository.points.name_conflicts import NAME_SHARED
+from backstay.repository.record.entries import OK, Entry, Kind
+from backstay.repository.retention.break_holds import HISTORY_BREAK
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.text.values import span_text
 
@@ -79,6 +83,13 @@ DELETION_OVERDUE = declare(
     "Backups expired days ago, and nobody has deleted them. The repository may fill up.",
     _LET_MAINTAIN,
 )
+BACKUP_LEFT_BEHIND = declare(
+    "backup-left-behind",
+    Severity.NOTE,
+    "The last backup of a host does not expire, because no later backup was compared with it. The host has gone, or has lost "
+    "its state.",
+    "if etcd has lost nothing since that backup, let it expire with `backstay hold remove REPO ID --reason TEXT`",
+)
 NOTHING_SAVED = declare(
     "nothing-saved",
     Severity.ERROR,
@@ -112,7 +123,8 @@ COPIES_MISSING = declare(
     Severity.WARNING,
     "A recommended copy of the backups is missing or out of date. By the 3-2-1 rule, you need two copies beside etcd itself, on "
     "different storage systems, and one of them at another site. backstay also asks for a copy in an object store, and for a "
-    "copy that is readable without backstay. If at least two repositories have up-to-date backups, this finding is only a note.",
+    "copy that is readable without backstay. This finding is only a note if at least two repositories have up-to-date backups, "
+    "or if backstay.toml names only one.",
     "add a repository with `backstay config add --to REPO`; if one is out of date, run `backstay run --now --cluster NAME`",
 )
 VERIFICATION_OLD = declare(
@@ -133,9 +145,9 @@ VERIFICATION_FAILED = declare(
 
 ATTEMPT_FAILED = declare(
     "attempt-failed",
-    Severity.NOTE,
-    "The last attempt of this host to make a backup failed. This is only a note; `backstay status` reports an error when the "
-    "newest backup becomes too old.",
+    Severity.WARNING,
+    "The last scheduled attempt to make a backup failed. `backstay status` reports an error when the newest backup becomes "
+    "too old.",
     "run `backstay run --now --cluster NAME`, which tries again at once, and prints the error if it fails",
 )
 
@@ -160,7 +172,7 @@ HOST_SILENT = declare(
 TROUBLE_OPEN = declare(
     "trouble-open",
     Severity.WARNING,
-    "The last run on this host could not keep a promise of backstay.toml, such as a lock, a recipient or the retention.",
+    "The last run on a host could not keep a promise of backstay.toml, such as a lock, a recipient or the retention.",
     "solve the problem that this finding names; `backstay run --now` then shows whether it is over",
 )
 
@@ -200,6 +212,14 @@ _STATUSES = (
     (NOTHING_SAVED.code, ExitStatus.NOT_RESTORABLE),
 )
 """The exit status of each finding, the worst first."""
+_WORST_FIRST = (
+    ExitStatus.TAMPERED,
+    ExitStatus.VERIFICATION_FAILED,
+    ExitStatus.NOT_RESTORABLE,
+    ExitStatus.STORAGE,
+    ExitStatus.WARNINGS,
+    ExitStatus.OK,
+)
 _REPOSITORY = "repository"
 ENOUGH_COPIES = 2
 """With this many up-to-date copies, no single failure loses the backups."""
@@ -207,11 +227,29 @@ ENOUGH_COPIES = 2
 
 @dataclass(frozen=True, slots=True)
 class FailedAttempts:
-    """The runs of this host that have failed since its last success. `time` and the error `code` are those of the last run."""
+    """The runs that have failed since the last backup. `time`, the error `code` and `host` are those of the last run."""
 
     count: int
     time: datetime
     code: str
+    host: str = ""
+    """Empty for this host."""
+
+
+@dataclass(frozen=True, slots=True)
+class HostState:
+    """What this host knows, and no repository shows: the `problems` of its runs, and the files that its backups are `lacking`."""
+
+    problems: tuple[Problem, ...] = ()
+    lacking: tuple[Finding, ...] = ()
+    is_running: bool = False
+
+
+class Cause(NamedTuple):
+    """The code of the error or finding behind a trouble that only a `host` could see; that is empty for this host."""
+
+    code: str
+    host: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -243,6 +281,31 @@ class ClusterStatus:
     findings: tuple[Finding, ...]
     is_running: bool = False
     """Whether a run on this host is making a backup now."""
+    rpo: timedelta | None = None
+    """That of `promised`. Without a configuration, the last one in the record."""
+    causes: Mapping[Finding, Cause] = field(default_factory=dict)
+
+    @property
+    def troubles(self) -> tuple[Finding, ...]:
+        """The findings that rule out OK, the most urgent first."""
+
+        def urgency(finding: Finding) -> tuple[bool, Severity, bool]:
+            return finding.code == HISTORY_BREAK.code, finding.severity, finding.code == ATTEMPT_FAILED.code
+
+        troubles = (finding for finding in self.findings if finding.severity > Severity.NOTE)
+        return tuple(sorted(troubles, key=urgency, reverse=True))
+
+    @property
+    def sort_key(self) -> tuple[int, int, float, str]:
+        """Puts the worst cluster first. Lost data is worse than a late backup, and of two late ones the older is worse."""
+        rank = _WORST_FIRST.index(self.exit_status)
+        has_break = any(finding.code == HISTORY_BREAK.code for finding in self.findings)
+        newest = self.newest.timestamp() if self.troubles and self.newest is not None else 0.0
+        return 0 if has_break and rank else min(rank, 1), rank, newest, self.cluster
+
+    def repository_of(self, finding: Finding) -> str:
+        """The name of the copy that `finding` is about; empty if it is about the cluster."""
+        return finding.subject if any(copy.name == finding.subject for copy in self.copies) else ""
 
     @property
     def newest(self) -> datetime | None:
@@ -290,63 +353,124 @@ class ClusterStatus:
         )
 
 
+def worst_status(clusters: Iterable[ClusterStatus]) -> ExitStatus:
+    """The exit status for several clusters."""
+    return min((cluster.exit_status for cluster in clusters), key=_WORST_FIRST.index, default=ExitStatus.OK)
+
+
 def judge(
     cluster: str,
     promised: Promised | None,
     copies: Sequence[CopyStatus],
     now: datetime,
     next_start: datetime | None = None,
+    host: HostState | None = None,
 ) -> ClusterStatus:
-    """Compare the state of `copies` with the promise."""
+    """Compare the state of `copies` with the promise. Without a configuration, the record supplies the RPO."""
+    host = host or HostState()
+    recent = {entry for copy in copies if copy.state is not None for entry in copy.state.recent}
+    entries = sorted(recent, key=lambda entry: (entry.time, entry.host))
+    recorded_rpo = next((entry.promise.rpo for entry in reversed(entries) if entry.promise is not None), None)
+    rpo = recorded_rpo if promised is None else promised.rpo
+    valid = [entry for entry in entries if rpo is not None and abs(now - entry.time) <= report_lifetime(rpo)]
+    status = ClusterStatus(
+        cluster=cluster,
+        now=now,
+        promised=promised,
+        copies=tuple(_with_recorded_attempts(copy, valid) for copy in copies),
+        next_start=next_start,
+        missing=() if promised is None else missing_now(promised, copies),
+        findings=(),
+        is_running=host.is_running,
+        rpo=rpo,
+    )
     first = next((copy.name for copy in copies if copy.form == _REPOSITORY), "")
     with known(cluster=cluster, repository=first):
-        return _judge(cluster, promised, copies, now, next_start)
+        attempts = _attempt_findings(status.copies)
+        of_hosts = _host_findings(cluster, host, valid)
+        findings = (*_storage_findings(status), *attempts, *of_hosts)
+    return replace(status, findings=findings, causes={**attempts, **of_hosts})
 
 
-def _judge(
-    cluster: str, promised: Promised | None, copies: Sequence[CopyStatus], now: datetime, next_start: datetime | None
-) -> ClusterStatus:
+def _storage_findings(status: ClusterStatus) -> list[Finding]:
+    cluster, promised, copies, now = status.cluster, status.promised, status.copies, status.now
     found = [finding for copy in copies if copy.state is not None for finding in copy.state.breaks]
     newest = _newest(copies)
     for copy in copies:
         with known(repository=copy.name if copy.form == _REPOSITORY else ""):
             found += _copy_findings(copy, promised, newest, now)
-        found += [_attempts_finding(copy, copy.attempts)] if copy.attempts is not None else []
     if newest is None and any(copy_status.state is not None for copy_status in copies):
         read = [copy.name for copy in copies if copy.state is not None]
         where = "yet" if len(read) == len(copies) else f"in {' or '.join(read)}"
         found.append(NOTHING_SAVED.at(cluster, f"there is no backup {where}"))
-    wanted: tuple[str, ...] = ()
+    found += _rpo_findings(status)
     if promised is not None:
-        status = ClusterStatus(
-            cluster=cluster,
-            now=now,
-            promised=promised,
-            copies=tuple(copies),
-            next_start=next_start,
-            missing=(),
-            findings=(),
+        found += [*_drill_findings(status, promised), *_copies_missing(status, promised)]
+    return found
+
+
+def _copies_missing(status: ClusterStatus, promised: Promised) -> list[Finding]:
+    if not status.missing:
+        return []
+    if len(status.copies) < ENOUGH_COPIES:  # backstay.toml promises no second one
+        return [_as_note_if(COPIES_MISSING.at(status.cluster, "there is only one repository"), is_advice=True)]
+    is_safe = sum(_keeps_up(copy, promised, status.newest) for copy in status.copies) >= ENOUGH_COPIES
+    evidence = f"missing: {'; '.join(status.missing)}" if is_safe else "fewer than two repositories are up to date"
+    return [_as_note_if(COPIES_MISSING.at(status.cluster, evidence), is_advice=is_safe)]
+
+
+def _host_findings(cluster: str, host: HostState, entries: Sequence[Entry]) -> dict[Finding, Cause]:
+    """What this host knows, and what each other host has recorded with its last verdict."""
+    findings = {finding: Cause(finding.code) for finding in host.lacking}
+    for problem in host.problems:
+        findings[TROUBLE_OPEN.at(problem.copy or cluster, problem.evidence, remedy=problem.remedy)] = Cause(
+            problem.code
         )
-        found += _promise_findings(status, promised)
-        wanted = missing_now(promised, copies)
-        if wanted:
-            is_safe = sum(_keeps_up(copy_status, promised, newest) for copy_status in copies) >= ENOUGH_COPIES
-            evidence = f"missing: {'; '.join(wanted)}" if is_safe else "fewer than two repositories are up to date"
-            found.append(_as_note_if(COPIES_MISSING.at(cluster, evidence), is_advice=is_safe))
-    return ClusterStatus(
-        cluster=cluster,
-        now=now,
-        promised=promised,
-        copies=tuple(copies),
-        next_start=next_start,
-        missing=wanted,
-        findings=tuple(found),
-    )
+    seen = {(problem.copy, problem.code) for problem in host.problems} | {
+        ("", finding.code) for finding in host.lacking
+    }
+    for verdict in {entry.host: entry for entry in entries if entry.kind is Kind.VERDICT}.values():
+        for trouble in verdict.troubles:
+            if (
+                trouble.cause
+                and trouble.code != ATTEMPT_FAILED.code
+                and (trouble.repository, trouble.cause) not in seen
+            ):
+                seen.add((trouble.repository, trouble.cause))
+                finding = TROUBLE_OPEN.at(
+                    trouble.repository or cluster,
+                    f"{verdict.host} reported `{trouble.cause}` at {verdict.time:%Y-%m-%d %H:%M} UTC",
+                    remedy=advice("run `backstay status` on {}, which shows the details", verdict.host),
+                )
+                findings[finding] = Cause(trouble.cause, verdict.host)
+    return findings
+
+
+def _with_recorded_attempts(copy: CopyStatus, entries: Sequence[Entry]) -> CopyStatus:
+    """`copy` with the runs of other hosts that have failed since its newest backup."""
+    if copy.attempts is not None or copy.state is None:
+        return copy
+    own = (entry for entry in entries if entry.kind is Kind.BACKUP and entry.repository == copy.name)
+    newest = copy.state.newest
+    failed = [entry for entry in own if entry.result != OK and (newest is None or entry.time > newest)]
+    if not failed:
+        return copy
+    last = failed[-1]
+    return replace(copy, attempts=FailedAttempts(count=len(failed), time=last.time, code=last.result, host=last.host))
+
+
+def _attempt_findings(copies: Sequence[CopyStatus]) -> dict[Finding, Cause]:
+    return {
+        _attempts_finding(copy, copy.attempts): Cause(copy.attempts.code, copy.attempts.host)
+        for copy in copies
+        if copy.attempts is not None
+    }
 
 
 def _attempts_finding(copy: CopyStatus, attempts: FailedAttempts) -> Finding:
     kind = errors.catalogue().get(attempts.code)
-    evidence = f"the last backup failed at {attempts.time:%Y-%m-%d %H:%M} UTC with the error {attempts.code}"
+    where = f" on {attempts.host}" if attempts.host else ""
+    evidence = f"the last backup failed{where} at {attempts.time:%Y-%m-%d %H:%M} UTC with the error {attempts.code}"
     if attempts.count > 1:
         evidence = f"{evidence}; at least {attempts.count} attempts in a row have failed"
     again = "run `backstay run --now --cluster NAME` to try again and see the details. {}"
@@ -418,6 +542,9 @@ def _copy_findings(
         found.append(
             DRILL_FAILED.at(copy.name, f"the backup {drill.point} failed on {drill.time:%Y-%m-%d}, with {drill.engine}")
         )
+    for point, sentence in state.left_behind:
+        remedy = "if etcd has lost nothing since then, let it expire with `backstay hold remove REPO {} --reason TEXT`"
+        found.append(BACKUP_LEFT_BEHIND.at(copy.name, sentence, remedy=advice(remedy, point)))
     if state.archive_gap:
         found.append(ARCHIVE_GAP.at(copy.name, state.archive_gap))
     if state.archived is not None and state.archived - now > ARCHIVE_PAUSE:
@@ -452,17 +579,21 @@ def _copy_findings(
     return found
 
 
-def _promise_findings(status: ClusterStatus, promised: Promised) -> list[Finding]:
+def _rpo_findings(status: ClusterStatus) -> list[Finding]:
+    lost, rpo = status.lost_now, status.rpo
+    # The tier promises backups, so a fresh archive does not excuse missing ones.
+    if rpo is None or lost is None or status.newest is None or (age := status.now - status.newest) <= rpo:
+        return []
+    what = f"the writes of {span_text(lost)} would be lost"
+    if lost <= rpo:
+        what = f"only the archive has the writes of the last {span_text(age)}"
+    return [RPO_BREACHED.at(status.cluster, f"{what}; the limit is {span_text(rpo)}")]
+
+
+def _drill_findings(status: ClusterStatus, promised: Promised) -> list[Finding]:
     found: list[Finding] = []
-    lost = status.lost_now
     rebuilt = status.rebuilt
     patience = OVERDUE_AFTER * promised.rebuild_every
-    # The tier promises backups, so a fresh archive does not excuse missing ones.
-    if lost is not None and status.newest is not None and (age := status.now - status.newest) > promised.rpo:
-        what = f"the writes of {span_text(lost)} would be lost"
-        if lost <= promised.rpo:
-            what = f"only the archive has the writes of the last {span_text(age)}"
-        found.append(RPO_BREACHED.at(status.cluster, f"{what}; the limit is {span_text(promised.rpo)}"))
     if rebuilt is None or rebuilt.seconds is None:
         if status.newest is not None:
             states = [copy.state for copy in status.copies if copy.state is not None]

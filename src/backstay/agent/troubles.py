@@ -1,6 +1,7 @@
 """Whatever backstay.toml promises and a run could not keep is a trouble. It shows in `status` and the metrics, and causes alerts.
 
-The functions `of_...` find the troubles of one topic of `alerts` in the report of a run. None means that the run has no news.
+The functions `of_...` find the troubles of one topic of `alerts` in the report of a run, or in the verdict after it. None means
+that the run has no news.
 """
 
 from __future__ import annotations
@@ -10,6 +11,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from backstay import errors
+from backstay.agent import status as verdict
 from backstay.agent.alerts import (
     BACKUPS,
     BREAKS,
@@ -18,6 +20,7 @@ from backstay.agent.alerts import (
     MAINTENANCE,
     PROMISES,
     RETENTION,
+    Topic,
     open_problems,
 )
 from backstay.agent.destination import POINTS_DISPUTED, POINTS_VANISHED
@@ -26,7 +29,15 @@ from backstay.agent.objectives import Promised
 from backstay.agent.problems import Problem, Trouble
 from backstay.agent.scheduled_retention import RETENTION_WAITS
 from backstay.agent.scheduler import AgentReport, CopyOutcome
-from backstay.agent.status import HOST_SILENT, REVOKE_SILENT, RTO_BREACHED, RUN_KILLED, TROUBLE_OPEN, UNIT_FAILED
+from backstay.agent.status import (
+    HOST_SILENT,
+    REVOKE_SILENT,
+    RTO_BREACHED,
+    RUN_KILLED,
+    TROUBLE_OPEN,
+    UNIT_FAILED,
+    ClusterStatus,
+)
 from backstay.backup.companions.collect import LACKS
 from backstay.backup.create import SLOT_MISSING
 from backstay.blobs.capability_probe import STORE_EXPIRES_OBJECTS
@@ -35,6 +46,7 @@ from backstay.errors.suggest import advice
 from backstay.repository.notes.turns import Heartbeat
 from backstay.repository.retention.break_holds import HISTORY_BREAK
 from backstay.retention.object_lock import NOT_LOCKED
+from backstay.snapshot.verify import Level
 from backstay.text.values import span_text
 
 Problems = Iterator[Problem]
@@ -43,6 +55,26 @@ _OF_PROMISES = frozenset((SLOT_MISSING.code, NOT_LOCKED.code, STORE_EXPIRES_OBJE
 """Warnings about a backup that exists, but lacks something."""
 INTERRUPTED = "interrupted"
 """The code of a run that has ended during its maintenance."""
+_WITH_OWN_TOPIC = frozenset(
+    kind.code
+    for kind in (HISTORY_BREAK, TROUBLE_OPEN, verdict.ATTEMPT_FAILED, verdict.ARCHIVE_BEHIND, verdict.ARCHIVE_FAILING)
+)
+_OF_FAILED_CHECKS = (
+    verdict.COPY_TAMPERED,
+    verdict.DELETION_OVERDUE,
+    verdict.DRILL_FAILED,
+    verdict.DRILL_OVERDUE,
+    verdict.RTO_UNMEASURED,
+    verdict.VERIFICATION_FAILED,
+    verdict.VERIFICATION_OLD,
+)
+_EXPLAINED_BY = {
+    CHECKS: {kind.code for kind in _OF_FAILED_CHECKS},
+    MAINTENANCE: {kind.code for kind in _OF_FAILED_CHECKS},
+    PROMISES: {RTO_BREACHED.code, *LACKS},
+    RETENTION: {POINTS_DISPUTED.code, verdict.DELETION_OVERDUE.code},
+}
+"""The troubles of the verdict that an open alert of another topic explains. One about failing backups explains all."""
 
 
 def of_backups(report: AgentReport) -> Trouble | None:
@@ -73,12 +105,14 @@ def of_breaks(report: AgentReport) -> Trouble | None:
 
 def of_promises(report: AgentReport, promised: Promised) -> Trouble | None:
     """What the new backups lack, and drills that took too long."""
+    drills = ((report.memory.of(name).levels.get(str(Level.REBUILT)), name) for name in report.copies)
+    _, drilled_last = max(((time, name) for time, name in drills if time is not None), default=(None, ""))
 
     def problems(outcome: CopyOutcome) -> Problems:
         yield from _finding_problems(outcome.name, _broken_promises(outcome.findings))
-        yield from _finding_problems(
-            outcome.name, _slow_restore(report.memory.of(outcome.name).rebuilt_seconds, promised)
-        )
+        if outcome.name == drilled_last:  # as in the verdict, the newest drill counts
+            seconds = report.memory.of(outcome.name).rebuilt_seconds
+            yield from _finding_problems(outcome.name, _slow_restore(seconds, promised))
 
     return _of_copies(report, problems, lambda outcome: outcome.stored is not None)
 
@@ -159,6 +193,34 @@ def of_silent_hosts(heartbeats: Iterable[Heartbeat]) -> Trouble:
     return Trouble.of(map(problem, heartbeats))
 
 
+def of_verdict(status: ClusterStatus, open_topics: Collection[Topic], told: Collection[str]) -> Trouble:
+    """The troubles of the verdict that no other alert covers. Those whose keys are in `told` stay until they end."""
+    is_failing = BACKUPS in open_topics or any(copy.attempts is not None for copy in status.copies)
+    explained = {code for topic in open_topics for code in _EXPLAINED_BY.get(topic, ())}
+    return Trouble.of(
+        problem
+        for problem in problems_of(status)
+        if problem.code not in _WITH_OWN_TOPIC
+        and (problem.key in told or not (is_failing or problem.code in explained))
+    )
+
+
+def of_held_breaks(status: ClusterStatus) -> Trouble:
+    """The breaks in the verdict. Since the last backup, another host may have found one, or a person may have accepted one."""
+    breaks = (
+        Problem.of_finding(finding, copy.name)
+        for copy in status.copies
+        for finding in (copy.state.breaks if copy.state is not None else ())
+        if finding.code == HISTORY_BREAK.code
+    )
+    return Trouble.of(breaks, (copy.name for copy in status.copies if copy.state is None))
+
+
+def problems_of(status: ClusterStatus) -> list[Problem]:
+    """The troubles of the verdict, in the form that alerts have."""
+    return [Problem.of_finding(finding, status.repository_of(finding)) for finding in status.troubles]
+
+
 def troubled_copies(state: Path, cluster: str, copies: Collection[str]) -> Collection[str]:
     """The copies with a trouble whose end this host learns only from a backup of its own."""
     names = {own.copy for own in open_problems(state, cluster, (BACKUPS, BREAKS, CHECKS, PROMISES, RETENTION))}
@@ -170,24 +232,25 @@ def copies_to_recheck(state: Path, cluster: str) -> frozenset[str]:
     return frozenset(trouble.copy for trouble in open_problems(state, cluster, (CHECKS, PROMISES, RETENTION)))
 
 
-def status_findings(state: Path, cluster: str) -> list[Finding]:
-    """The open troubles that only this host knows. `status` finds the others in the storages, where they may have ended."""
-    found_by_status = (*LACKS, RTO_BREACHED.code, POINTS_DISPUTED.code)
-    of_runs = (RUN_KILLED.code, UNIT_FAILED.code, errors.CONFIGURATION_INVALID.code)
-    troubles = [
+def host_problems(
+    state: Path, cluster: str, plain_copies: Collection[str], source_problem: str, *, is_running: bool
+) -> tuple[Problem, ...]:
+    """The open problems that only this host knows. The verdict finds the others in the storages, where they may have ended.
+
+    `source_problem` is the code with which the last reading of etcd has failed; the verdict has that as a failed attempt.
+    """
+    in_storages = (*LACKS, RTO_BREACHED.code, POINTS_DISPUTED.code)
+    of_runs = (RUN_KILLED.code, UNIT_FAILED.code, *_OF_PROMISES, *(() if is_running else (INTERRUPTED,)))
+    problems = [
+        *open_problems(state, cluster, (PROMISES, RETENTION, HOSTS)),
+        *(own for own in open_problems(state, cluster, (BACKUPS,)) if not own.copy and own.code != source_problem),
         *(
             own
-            for own in open_problems(state, cluster, (PROMISES, RETENTION, HOSTS))
-            if own.code not in found_by_status
+            for own in open_problems(state, cluster, (CHECKS, MAINTENANCE))
+            if own.code in errors.catalogue() or own.code in of_runs or own.copy in plain_copies
         ),
-        *(own for own in open_problems(state, cluster, (CHECKS, MAINTENANCE)) if own.code in errors.catalogue()),
-        *(own for own in open_problems(state, cluster, (BACKUPS, MAINTENANCE)) if own.code in of_runs),
     ]
-    return [
-        TROUBLE_OPEN.at(own.copy or cluster, own.evidence, remedy=own.remedy)
-        for own in troubles
-        if not _is_damage(own.code)
-    ]
+    return tuple(own for own in problems if own.code not in in_storages and not _is_damage(own.code))
 
 
 def _is_damage(code: str) -> bool:

@@ -140,7 +140,7 @@ _MISSING_OPTIONS = {
     "--background --foreground --detach":
         "`backstay run` stays in the foreground, and `sudo backstay deploy systemd --start` lets systemd start it",
     "--metrics-port --metrics-addr --metrics-address":
-        "`backstay run` writes metrics to a file with --metrics-file, or sends them with --push-to",
+        "`backstay run` writes metrics into `metrics_dir` of backstay.toml, or sends them to `push_to`",
     "--node-selector --affinity --storage-class --labels --annotations":
         "Change the manifests that the command prints, or use the Helm chart",
 }  # fmt: skip

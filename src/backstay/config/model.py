@@ -80,6 +80,11 @@ class Cluster:
         return {entry.name: entry.location for entry in self.repositories}
 
     @property
+    def plain_copies(self) -> tuple[str, ...]:
+        """The names of the copies that are plain files."""
+        return tuple(entry.name for entry in self.repositories if entry.form is Form.PLAIN)
+
+    @property
     def paces(self) -> Mapping[str, timedelta]:
         """The intervals of the copies that do not use the interval of the tier, by name."""
         return {entry.name: entry.every.length for entry in self.repositories if entry.every is not None}
@@ -100,6 +105,10 @@ class Configuration:
     limit_upload: int | None = None
     limit_download: int | None = None
     alert: str | tuple[str, ...] = ""
+    metrics_dir: Path | None = None
+    """The directory in which node_exporter looks for metrics."""
+    push_to: str = ""
+    """The address of a Pushgateway."""
 
     @property
     def receivers(self) -> tuple[str, ...]:

@@ -3,6 +3,7 @@
     [tiers.payments]               a tier of your own: like (a built-in tier), every or schedule, keep or keep_daily, ... (`tiers`)
     state_dir = "/..."             the state directory; limit_upload, limit_download: KiB per second
     alert = "ops@example.org"      who is told when backups fail
+    metrics_dir = "/..."           where node_exporter looks for metrics; push_to: a Pushgateway
     [repositories.near]            location; identity; site; keep; lock; requires_copy; form = "plain" with recipients, every
     [clusters.eu]                  endpoints, tier, repositories; cacert, cert, key, user, site, companions, maintain
 
@@ -32,6 +33,8 @@ Keys = Mapping[str, Reader]
 _OF_HOST: Keys = {
     "state_dir": values.state_directory,
     "alert": values.alert,
+    "metrics_dir": values.metrics_directory,
+    "push_to": values.pushgateway,
     **dict.fromkeys(("limit_upload", "limit_download"), values.rate),
 }
 _SECTIONS = ("clusters", "repositories", "tiers", *_OF_HOST)

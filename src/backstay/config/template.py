@@ -31,6 +31,7 @@ class ClusterSettings:
     companions: Sequence[str] = ()
     receivers: tuple[str, ...] = ()
     state_directory: str = ""
+    metrics_dir: str = ""
     changes: Mapping[str, str | int] = field(default_factory=dict)
 
 
@@ -63,6 +64,8 @@ def _lines(options: ClusterSettings) -> Iterator[str]:
         yield f"alert = {receivers}  # is told when backups fail, and when they work again"
     else:
         yield '# alert = "ops@example.org"  # is told when backups fail; also https://HOOK, or the path of a program'
+    if options.metrics_dir:
+        yield f"metrics_dir = {_text(options.metrics_dir)}  # node_exporter finds the metrics of each run there"
     if options.state_directory:
         yield f"state_dir = {_text(options.state_directory)}  # has the key that signs the backups of this host"
     if options.changes:

@@ -239,6 +239,29 @@ def state_directory(value: object) -> Path:
     return path(value, "/var/lib")
 
 
+def metrics_directory(value: object) -> Path:
+    """The directory of node_exporter's textfile collector."""
+    directory = path(value, "/var/lib")
+    if directory.suffix == ".prom" or ".." in directory.parts:
+        meant = os.path.normpath(directory.parent if directory.suffix == ".prom" else directory)
+        raise Wrong(f"{shown(value)} is a file, or contains `..`", "the path of a directory", f"write {shown(meant)}")
+    return directory
+
+
+def pushgateway(value: object) -> str:
+    """The address of a Pushgateway."""
+    expected = "an address such as http://pushgateway:9091"
+    written = text(value, expected)
+    if "@" in written:
+        hint = "remove `push_to`, and set the address in the variable BACKSTAY_PUSH_TO"
+        raise Wrong(
+            "the address contains a user name or a password, and other users may read this file", expected, hint
+        )
+    if not re.fullmatch(r"https?://(\[[0-9a-fA-F:]+\]|[\w.-]+)(:[0-9]{1,5})?(/[^\s?#]*)?", written):
+        raise Wrong(f"{shown(written)} is not the address of a web server", expected, "begin with http:// or https://")
+    return written
+
+
 def _without_variable(written: str, checked: str) -> str:
     """`written`, unless it has a variable. Nothing would replace it, so backups would go to a place of that name.
 

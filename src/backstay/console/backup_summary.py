@@ -13,12 +13,14 @@ from backstay.agent.status import (
     COPY_UNREACHABLE,
     NOTHING_SAVED,
     RPO_BREACHED,
+    VERIFICATION_FAILED,
     ClusterStatus,
 )
+from backstay.agent.status_summary import summary
 from backstay.console.backup_list import Backup
-from backstay.console.charts import usual_interval
 from backstay.console.text_format import moment, span
 from backstay.repository.notes.verification_results import rank
+from backstay.repository.retention.break_holds import HISTORY_BREAK
 
 _NIGHT = timedelta(hours=6)
 """A night begins this long before midnight and ends this long after it, in UTC."""
@@ -31,18 +33,17 @@ _PROOFS = {
 }
 _CLOCKS = timedelta(minutes=10)
 """The clocks of two hosts may differ by this much."""
-_LATE = 2.5
-"""Without a promise, a backup is late after this many usual intervals."""
 LARGE_LOSS = 0.05
 """If at least this share of the keys was deleted between two backups, the console points it out."""
 
 
 class Verdict(NamedTuple):
-    """`rank` sorts clusters, the worst first; 0 is good. `backup` is the backup that the sentence describes."""
+    """`backup` is the backup that the sentence describes. `code` is that of the trouble that it names, if any."""
 
     sentence: str
-    rank: int = 0
     backup: Backup | None = None
+    code: str = ""
+    is_verified: bool = True
 
 
 class Drop(NamedTuple):
@@ -54,45 +55,48 @@ class Drop(NamedTuple):
 
 
 def verdict(backups: Sequence[Backup], status: ClusterStatus | None, now: datetime) -> Verdict:
-    """The verdict about the backups of a cluster. `backups` must be sorted, the oldest first."""
+    """The verdict of `status` as a sentence about the `backups`, which must be sorted, the oldest first."""
     found = _about_backups(backups, status, now)
-    if found.rank < 4 and ATTEMPT_FAILED.code in _codes(status):
-        joined = "and" if found.rank > 1 else "but"
-        return found._replace(sentence=f"{found.sentence}, {joined} the last attempt failed", rank=max(2, found.rank))
+    if status is None or not status.troubles:
+        return found
+    if not found.code:
+        return found._replace(sentence=f"{found.sentence}, but {summary(status)}")
+    if found.code == RPO_BREACHED.code and ATTEMPT_FAILED.code in _codes(status):
+        return found._replace(sentence=f"{found.sentence}, and the last attempt failed")
     return found
 
 
 def _codes(status: ClusterStatus | None) -> set[str]:
-    return {finding.code for finding in status.findings} if status is not None else set()
+    return {finding.code for finding in status.troubles} if status is not None else set()
 
 
 def _about_backups(backups: Sequence[Backup], status: ClusterStatus | None, now: datetime) -> Verdict:
     codes = _codes(status)
     if COPY_TAMPERED.code in codes:
-        return Verdict("The backups are damaged, or somebody changed them", 6)
-    if status is not None and status.breaks:
-        return Verdict("etcd has lost data: the last backup before that is held", 5)
+        return Verdict("The backups are damaged, or somebody changed them", code=COPY_TAMPERED.code)
+    if HISTORY_BREAK.code in codes:
+        return Verdict("etcd has lost data: the last backup before that is held", code=HISTORY_BREAK.code)
     if not backups:
         is_dark = COPY_UNREACHABLE.code in codes and NOTHING_SAVED.code not in codes
-        return Verdict("The backups cannot be read" if is_dark else "There is no backup", 5)
+        return Verdict("The backups cannot be read" if is_dark else "There is no backup", code=NOTHING_SAVED.code)
     newest, failed = backups[-1], failed_ids(status)
     if newest.id in failed:
-        return Verdict(f"{_subject(newest, now, 'The newest')} is damaged", 4, newest)
+        return Verdict(f"{_subject(newest, now, 'The newest')} is damaged", newest, VERIFICATION_FAILED.code)
     age = now - newest.time
     if age < -_CLOCKS:
-        return Verdict("The newest backup has a time in the future: a clock is wrong", 3, newest)
-    if RPO_BREACHED.code in codes or (_has_no_promise(status) and _is_late(backups, age)):
-        return Verdict(f"No backup for {span(age)}", 3, newest)
+        return Verdict("The newest backup has a time in the future: a clock is wrong", newest)
+    if RPO_BREACHED.code in codes:
+        return Verdict(f"No backup for {span(age)}", newest, RPO_BREACHED.code)
     best = _of_last_night([backup for backup in backups if backup.id not in failed], now) or newest
     if rank(best.level) > 0:
-        found = Verdict(f"{_subject(best, now, 'The newest')} is good", 0, best)
+        found = Verdict(f"{_subject(best, now, 'The newest')} is good", best)
     else:
-        found = Verdict("The newest backup is not verified yet", 1, newest)
+        found = Verdict("The newest backup is not verified yet", newest, is_verified=False)
     if failed:
         damaged = next((backup for backup in reversed(backups) if backup.id in failed), None)
         # `backups` does not have those of other storages.
         which = "another backup" if damaged is None else f"the backup of {moment(damaged.time, now)}"
-        return found._replace(sentence=f"{found.sentence}, but {which} is damaged", rank=2)
+        return found._replace(sentence=f"{found.sentence}, but {which} is damaged", code=VERIFICATION_FAILED.code)
     return found
 
 
@@ -131,12 +135,3 @@ def _of_last_night(backups: Sequence[Backup], now: datetime) -> Backup | None:
     """The backup of last night with the highest level of verification."""
     found = [backup for backup in backups if _is_of_last_night(backup, now)]
     return max(found, key=lambda backup: (rank(backup.level), backup.time), default=None)
-
-
-def _has_no_promise(status: ClusterStatus | None) -> bool:
-    return status is None or status.promised is None
-
-
-def _is_late(backups: Sequence[Backup], age: timedelta) -> bool:
-    usual = usual_interval([backup.time for backup in backups[-20:]])
-    return usual is not None and age > max(_LATE * usual, timedelta(minutes=10))

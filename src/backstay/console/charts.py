@@ -8,17 +8,14 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 from datetime import UTC, datetime, timedelta
-from itertools import pairwise
 from typing import NamedTuple
+
+from backstay.agent.gaps import Span
 
 _WIDTH = 1000
 _MOST_LABELS = 15
 _MOST_TICKS = 400
 _STEPS = [timedelta(hours=hours) for hours in (1, 3, 6, 12, 24, 48, 24 * 7, 24 * 14, 24 * 30, 24 * 90, 24 * 365)]
-_LATE = 2.2
-"""If an interval between two backups is longer than the usual interval times this number, it is a hole."""
-_NEAR = 5
-"""How many intervals before and after it decide what is usual."""
 
 
 class Label(NamedTuple):
@@ -35,12 +32,13 @@ class Label(NamedTuple):
 
 
 class Hole(NamedTuple):
-    """A time without backups."""
+    """A time without backups, or without a record."""
 
     x: str
     width: str
     begin: datetime
     end: datetime
+    is_unknown: bool
 
 
 class Flag(NamedTuple):
@@ -112,23 +110,11 @@ def percent(share: float) -> str:
     return f"{share * 100:.3f}%"
 
 
-def holes(times: Sequence[datetime], scale: Scale) -> Iterator[Hole]:
-    """The intervals between backups that are much longer than those before and after.
-
-    Retention deletes some of the older backups. So an interval counts as a hole only if its neighbours are shorter.
-    """
-    intervals = [after - before for before, after in pairwise(times)]
-    for index, (before, after) in enumerate(pairwise(times) if len(intervals) > 2 else ()):
-        earlier, later = intervals[max(0, index - _NEAR) : index], intervals[index + 1 : index + 1 + _NEAR]
-        usual = max(sorted(gaps)[len(gaps) // 2] for gaps in (earlier, later) if gaps)
-        if after - before > _LATE * usual:
-            yield Hole(scale.x(before), percent(scale.share(after) - scale.share(before)), before, after)
-
-
-def usual_interval(times: Sequence[datetime]) -> timedelta | None:
-    """The median time between two backups; None if there are too few backups."""
-    intervals = sorted(after - before for before, after in pairwise(times))
-    return intervals[len(intervals) // 2] if len(intervals) > 2 else None
+def holes(spans: Iterable[Span], scale: Scale) -> Iterator[Hole]:
+    """The part of each of the `spans` of the record that lies on the scale."""
+    for begin, end, is_unknown in spans:
+        if width := scale.share(end) - scale.share(begin):
+            yield Hole(scale.x(begin), percent(width), begin, end, is_unknown)
 
 
 def marks(shares: Iterable[float], top: float, height: float = 0) -> str:
@@ -137,13 +123,13 @@ def marks(shares: Iterable[float], top: float, height: float = 0) -> str:
     return "".join(f"M{offset:g} {top:g}{f'v{height:g}' if height else 'h.01'}" for offset in offsets)
 
 
-def ruler_of_times(times: Sequence[datetime], moments: Sequence[datetime]) -> Ruler:
+def ruler_of_times(times: Sequence[datetime], moments: Sequence[datetime], spans: Iterable[Span]) -> Ruler:
     """The ruler of a repository: each small tick is a backup."""
     scale = Scale.of(times)
     return _ruler(
         marks(map(scale.share, times), 0, 8),
         tuple(scale.labels()),
-        tuple(holes(times, scale)),
+        tuple(hole for hole in holes(spans, scale) if not hole.is_unknown),
         (scale.begin.timestamp(), scale.end.timestamp()),
         list(map(scale.share, moments)),
     )
@@ -184,7 +170,9 @@ class Timeline(NamedTuple):
     scale: Scale
 
 
-def timeline(times: Sequence[datetime], keys: Sequence[int | None], *, top: float, bottom: float) -> Timeline:
+def timeline(
+    times: Sequence[datetime], keys: Sequence[int | None], spans: Iterable[Span], *, top: float, bottom: float
+) -> Timeline:
     """The time line, drawn between the heights `top` and `bottom`. `times` must be sorted."""
     scale = Scale.of(times)
     known = [(scale.share(time) * _WIDTH, count) for time, count in zip(times, keys, strict=True) if count is not None]
@@ -199,7 +187,7 @@ def timeline(times: Sequence[datetime], keys: Sequence[int | None], *, top: floa
     grid = tuple(
         (round(bottom - tick / highest * (bottom - top), 1), tick) for tick in range(unit, int(highest) + 1, unit)
     )
-    return Timeline(area, line, grid if known else (), tuple(scale.labels()), tuple(holes(times, scale)), scale)
+    return Timeline(area, line, grid if known else (), tuple(scale.labels()), tuple(holes(spans, scale)), scale)
 
 
 class Tile(NamedTuple):

@@ -10,9 +10,11 @@ import threading
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass, field, replace
+from datetime import timedelta
 from pathlib import Path
 
 from backstay import errors
+from backstay.agent.gaps import Promises, Span, find_spans
 from backstay.agent.status import ClusterStatus
 from backstay.console.backup_list import Backup, read_backups
 from backstay.console.responses import Options
@@ -20,6 +22,8 @@ from backstay.kube.api_server.kubeconfig import kubeconfig_to_name
 from backstay.kube.objects import Objects, Settings
 from backstay.repository import object_names
 from backstay.repository.lineage.catalogue import read_catalogue
+from backstay.repository.record.entries import Entry
+from backstay.repository.record.segments import read_record
 from backstay.repository.repository import Repository
 from backstay.resolve.buckets import is_address
 from backstay.resolve.clusters import host_root
@@ -52,6 +56,10 @@ class Dataset:
     has_objects: bool = True
     """Whether the dataset has Kubernetes objects. The value is right as soon as a page has read the dataset."""
     backups: tuple[Backup, ...] = ()
+    entries: tuple[Entry, ...] = ()
+    """The record of the cluster."""
+    spans: Sequence[Span] = ()
+    """The gaps and the unknown times between the first and the last of `backups`, by the promises in the record."""
     listed: frozenset[str] | None = None
     """The names of the documents that `backups` were read from; None before the first reading."""
     read_at: float = field(default=float("-inf"))
@@ -61,6 +69,15 @@ class Dataset:
     def is_live(self) -> bool:
         """Whether the dataset is a running etcd, whose newest revision changes."""
         return self.source == LIVE
+
+    def find_spans(self, present_rpo: timedelta | None = None) -> list[Span]:
+        """Compute `spans`. `present_rpo` counts if the record has no promise."""
+        if not self.backups:
+            return []
+        first, last = self.backups[0].time, self.backups[-1].time
+        rpos = Promises.of(self.entries).rpos() or ([(first, present_rpo)] if present_rpo else [])
+        own = (entry for entry in self.entries if not entry.repository)
+        return find_spans(own, rpos, since=first, now=last, newest=last)
 
     def backup(self, at: str) -> Backup | None:
         """The backup with this name in an address."""
@@ -104,7 +121,9 @@ class Site:
                     documents = _documents(repository)
                     if documents != dataset.listed:
                         self._statuses.pop(dataset.name, None)
-                        dataset.backups, dataset.listed = read_backups(repository, dataset.cluster), documents
+                        dataset.backups = read_backups(repository, dataset.cluster)
+                        dataset.entries = read_record(repository, dataset.cluster).entries
+                        dataset.spans, dataset.listed = dataset.find_spans(), documents
                 dataset.read_at = self.clock.monotonic()
             return dataset.backups
 

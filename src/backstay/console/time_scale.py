@@ -22,7 +22,9 @@ def ruler_of(visit: Visit, state: State, *moments: Moment, names: Sequence[str] 
     if visit.dataset.is_repository:
         backups = visit.site.backups(visit.dataset)
         found = ruler_of_times(
-            [backup.time for backup in backups], [moment.backup.time for moment in flags if moment.backup]
+            [backup.time for backup in backups],
+            [moment.backup.time for moment in flags if moment.backup],
+            visit.dataset.spans,
         )
     else:
         found = ruler_of_revisions(*_revisions(state), [moment.revision or newest for moment in flags])

@@ -43,6 +43,8 @@ class Deployment:
     needs_password: bool = False
     companions: tuple[str, ...] = ()
     metrics: PurePosixPath | None = None
+    is_metrics_configured: bool = False
+    """Whether `metrics` is the `metrics_dir` of the configuration, which `run` reads itself."""
     has_archive: bool = False
     rpo: timedelta = timedelta(hours=1)
     interval: timedelta = timedelta(0)
@@ -66,10 +68,11 @@ class Deployment:
         found = [name for scheme in self.credentials for name in _VARIABLES.get(scheme, ())]
         return (*found, *(["BACKSTAY_PASSWORD"] if self.needs_password else []))
 
-    @property
-    def metrics_file(self) -> PurePosixPath | None:
-        """The metrics file that node_exporter reads."""
-        return None if self.metrics is None else self.metrics / f"{self.name}.prom"
+    def metrics_file(self, *, is_maintainer: bool) -> PurePosixPath | None:
+        """The value of --metrics-file; None if `run` needs none."""
+        if self.metrics is None or self.is_metrics_configured:
+            return None
+        return self.metrics / metrics_name(self.cluster, is_maintainer=is_maintainer)
 
 
 _VARIABLES = {
@@ -148,6 +151,11 @@ def cron_text(minutes: int) -> str:
 def calendar_text(minutes: int) -> str:
     """The schedule as `OnCalendar` of a systemd timer."""
     return "*-*-* *:*:00" if minutes == 1 else f"*-*-* *:0/{minutes}:00"
+
+
+def metrics_name(cluster: str, *, is_maintainer: bool) -> str:
+    """The name of the file that node_exporter reads."""
+    return f"{deployment_name(cluster)}{'-maintain' if is_maintainer else ''}.prom"
 
 
 def deployment_name(cluster: str) -> str:

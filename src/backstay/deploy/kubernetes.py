@@ -173,9 +173,8 @@ def command_of(deployment: Deployment, options: PodOptions, role: str = "") -> l
     words = _words(deployment, ["backstay", "run", "--once", "--cluster", deployment.cluster])
     if options.signing_key_secret:
         words += ["--signing-key", str(SIGNING_KEY)]
-    if deployment.metrics_file is not None:
-        file = deployment.metrics_file
-        words += ["--metrics-file", str(file.with_stem(f"{file.stem}{role}"))]
+    if (file := deployment.metrics_file(is_maintainer=bool(role))) is not None:
+        words += ["--metrics-file", str(file)]
     return words
 
 

@@ -172,9 +172,8 @@ def _words(
     words += ["--state-dir", str(deployment.state)]
     if identity is not None:
         words += ["--identity", str(identity)]
-    if deployment.metrics_file is not None and command[0] == "run":
-        file = deployment.metrics_file
-        words += ["--metrics-file", str(file.with_stem(f"{file.stem}-maintain") if identity is not None else file)]
+    if (file := deployment.metrics_file(is_maintainer=identity is not None)) is not None and command[0] == "run":
+        words += ["--metrics-file", str(file)]
     return words
 
 

@@ -56,7 +56,7 @@ class MetricsUnsent(BackstayError):
         side=Side.YOU,
         meaning="The metrics of a run could not be written to the metrics file or sent to the Pushgateway. The backup itself "
         "is not affected.",
-        next_step="check the directory of --metrics-file and the address of --push-to",
+        next_step="check `metrics_dir` and `push_to` in backstay.toml, or the options --metrics-file and --push-to",
         retryable=True,
     )
 

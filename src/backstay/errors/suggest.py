@@ -58,12 +58,13 @@ _SUBJECTS = {
 
 WITH_STATE = frozenset((
     "admit", "archive", "backup", "check", "console", "copy", "deploy", "drill", "get", "hold", "import", "init", "keys", "kit",
-    "kube", "list", "maintainers", "recipient", "recover", "repair", "restore", "restore-keys", "retention", "revoke", "run",
-    "show", "status", "tag", "verify",
+    "kube", "list", "maintainers", "recipient", "recover", "repair", "report", "restore", "restore-keys", "retention", "revoke",
+    "run", "show", "status", "tag", "verify",
 ))  # fmt: skip
 """The commands and groups that read --config and --state-dir."""
 WITH_CONFIG = frozenset(("config add", "config check", "config explain"))
 """The commands that read only --config."""
+_ONLY_PRINTING = frozenset(("deploy dashboard", "deploy rules"))
 _COMPLETE_ALONE = frozenset(("config check", "list", "recover", "run", "status"))
 """A sentence that has another command without arguments speaks of it, and does not suggest it."""
 _NOT_OF_THIS_HOST = frozenset(("--help", "--hosts", "--statefulset"))
@@ -129,7 +130,7 @@ class _Call(NamedTuple):
             return f"{line} {shell.statefulset}{rest}"
         line += rest
         if rest or self.name in _COMPLETE_ALONE:
-            has_state = self.name.partition(" ")[0] in WITH_STATE
+            has_state = reads_state(self.name)
             if shell.config and (has_state or self.name in WITH_CONFIG) and "--config" not in self.options:
                 line += " --config " + _word(shell.config)
             if shell.state_directory and has_state and "--state-dir" not in self.options:
@@ -369,3 +370,8 @@ def _escaped(character: str) -> str:
 def _one_line(note: str) -> str:
     """The note on one line: a comment ends with its line, and a shell would run the next line."""
     return "".join(char if char.isprintable() else " " for char in note)
+
+
+def reads_state(command: str) -> bool:
+    """Whether the command with this name reads --config and --state-dir."""
+    return command.partition(" ")[0] in WITH_STATE and command not in _ONLY_PRINTING

@@ -26,6 +26,7 @@ from backstay.config.search_path import SYSTEM
 from backstay.crypto.signatures import SEED_SIZE, SigningKey
 from backstay.deploy.deployment import Deployment, deployment_name
 from backstay.deploy.environment import needed_variables, save_variables
+from backstay.deploy.installed_options import UnitOptions, installed_options, with_installed
 from backstay.deploy.systemd import systemd_units
 from backstay.deploy.systemd_install import UNITS, changed_units, enabled_units, install, start
 from backstay.durable import rewrite
@@ -48,6 +49,7 @@ from backstay.resolve.deployments import deployment_from
 from backstay.resolve.repositories import Access, opened_repository, remember_trust, state_of
 from backstay.resolve.repository_names import connection_to, named_cluster
 from backstay.runtime.child_processes import program_of
+from backstay.telemetry import Reporter, SilentReporter
 from backstay.text.encoding import decode_text
 
 
@@ -57,7 +59,7 @@ class Setup:
 
     configuration: str
     cluster: str = ""
-    metrics_dir: str = ""
+    metrics_dir: str | None = None
     variables: Mapping[str, str] = field(default_factory=dict, repr=False)
 
 
@@ -148,7 +150,7 @@ def _with_variables(setup: Setup, environment: Mapping[str, str], key_services: 
 
 def _deployment(setup: Setup, text: str, state: str, key_services: Sequence[str]) -> Deployment:
     configuration, cluster = _parse(text, setup.cluster)
-    deployment = deployment_from(configuration, cluster, text, state=state, metrics=setup.metrics_dir)
+    deployment = deployment_from(configuration, cluster, text, state=state, metrics=setup.metrics_dir or "")
     return replace(deployment, credentials=(*deployment.credentials, *key_services))
 
 
@@ -212,7 +214,7 @@ def plan_host(session: Session, setup: Setup) -> HostPlan:
     connection = connection_to(local.cluster, resolve({}, local.access.environment))
     with Client(reach(connection, root=local.root).options) as client:
         cluster_id = client.maintenance.status().header.cluster_id
-    files = [f"/{UNITS}/{name}" for name in changed_units(local.units(), local.root / UNITS, local.state)]
+    files = [f"/{UNITS}/{name}" for name in changed_units(local.units(session), local.root / UNITS, local.state)]
     if local.text != local.old_text:
         files.insert(0, str(SYSTEM))
     return HostPlan(cluster_id=cluster_id, files=tuple(files), admit=admit, key_services=tuple(sorted(key_services)))
@@ -255,7 +257,7 @@ def start_backups(session: Session, setup: Setup, plan: HostPlan) -> Started:
             rewrite(session.disk, local.file.with_suffix(".toml.previous"), local.old_text.encode(), mode=0o600)
         rewrite(session.disk, local.file, local.text.encode())
     save_variables(deployment, setup.variables, local.variables_file, session)
-    units = local.units()
+    units = local.units(SilentReporter())
     replaced = install(units, local.root / UNITS, local.state, session.disk)
     if plan.changes_anything:
         RunJournal(local.state, deployment.cluster, session.disk).request()
@@ -275,6 +277,7 @@ class _Installation:
         self.old_text = decode_text(self.file.read_bytes()) if self.file.exists() else None
         self.text = self._choose_text()
         configuration, self.cluster = _parse(self.text, setup.cluster)
+        self._configuration = configuration
         self.variables_file = self.file.with_name(f"{deployment_name(self.cluster.name)}.env")
         self.variables = setup.variables
         if self.variables_file.exists():  # it stays, so the units will have these
@@ -282,10 +285,15 @@ class _Installation:
         self.access = Access.from_arguments((), {**session.environment, **self.variables}).of(configuration)
         self.state = self.access.state_directory
 
-    def units(self) -> Mapping[str, str]:
-        deployment = _deployment(self._setup, self.text, str(self.state), ())
-        program = program_of(sys.argv, sys.executable)
-        return systemd_units(deployment, program, configuration=PurePosixPath(self.file), identity=None)
+    def units(self, reporter: Reporter) -> Mapping[str, str]:
+        """They keep the options of the installed ones, and `reporter` is told so. The state directory is that of the keys."""
+        program = tuple(program_of(sys.argv, sys.executable))
+        wanted = UnitOptions(program, str(self.file), str(self.state), self._setup.metrics_dir)
+        installed = installed_options(self.cluster.name, self.root / UNITS)
+        options = with_installed(wanted, installed, self._configuration, reporter)
+        deployment = _deployment(replace(self._setup, metrics_dir=options.metrics_dir), self.text, str(self.state), ())
+        identity = PurePosixPath(options.identity) if options.identity else None
+        return systemd_units(deployment, program, configuration=PurePosixPath(self.file), identity=identity)
 
     @contextmanager
     def open(self, name: str, *, read_only: bool = False) -> Iterator[tuple[Repository, WriterState]]:

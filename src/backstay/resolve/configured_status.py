@@ -5,18 +5,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
+from typing import TypeVar
 
 from backstay import errors
 from backstay.agent.destination import CopyState
 from backstay.agent.journal import CopyMemory, RunJournal, RunMemory
 from backstay.agent.objectives import Promised
+from backstay.agent.problems import Problem
 from backstay.agent.scheduler import plans_of
-from backstay.agent.status import ClusterStatus, CopyStatus, FailedAttempts, judge
-from backstay.agent.troubles import status_findings
+from backstay.agent.status import ClusterStatus, CopyStatus, FailedAttempts, HostState, judge
+from backstay.agent.troubles import host_problems
 from backstay.backup.archive.status_files import present_problems
 from backstay.backup.companions.collect import COMPANION_LEFT_OUT
 from backstay.backup.companions.gaps import gaps
@@ -34,13 +36,25 @@ from backstay.runtime.clock import SystemClock
 from backstay.runtime.workers import ThreadedWorkers, of_all_clusters
 from backstay.telemetry import Reporter
 
-_ASKING_SECONDS = 60.0
+Result = TypeVar("Result")
+ASKING_SECONDS = 60.0
 
 
 def configured_statuses(
     files: Sequence[Path], cluster: str, scale: float, access: Access, reporter: Reporter
 ) -> list[ClusterStatus]:
-    """The state of `cluster` in the configuration `files`, or of all their clusters if it is empty."""
+    """The verdict on `cluster` in the configuration `files`, or on all their clusters if it is empty."""
+
+    def status(configured: Cluster, wiring: Wiring) -> ClusterStatus:
+        return cluster_status(configured, promised_to(configured, scale), wiring)
+
+    return for_each_cluster(files, cluster, access, reporter, status)
+
+
+def for_each_cluster(
+    files: Sequence[Path], cluster: str, access: Access, reporter: Reporter, work: Callable[[Cluster, Wiring], Result]
+) -> list[Result]:
+    """The result of `work` for `cluster`, or for every cluster. Raises `USAGE`, and the errors of reading the `files`."""
     jobs = []
     for file in files:
         configuration = load(file)
@@ -52,8 +66,8 @@ def configured_statuses(
             reporter.warn(f"{file} has no cluster to check; add a section [clusters.NAME] for each cluster")
         wiring = Wiring(access=own, reporter=reporter, tools=usual_tools(own, reporter), reads_only_new=True)
         with typed_in(current_shell()._replace(config=str(file) if access.config else "")):  # not their directory
-            of_cluster = with_known_values(_of_cluster)
-        jobs += [partial(of_cluster, configured, promised_to(configured, scale), wiring) for configured in chosen]
+            of_cluster = with_known_values(work)
+        jobs += [partial(of_cluster, configured, wiring) for configured in chosen]
     if cluster and not jobs:
         raise errors.USAGE.error(
             f"none of the configuration files has a cluster called `{cluster}`",
@@ -63,17 +77,30 @@ def configured_statuses(
     return of_all_clusters(jobs)
 
 
-def _of_cluster(cluster: Cluster, promise: Promised, wiring: Wiring) -> ClusterStatus:
+def cluster_status(
+    cluster: Cluster,
+    promise: Promised,
+    wiring: Wiring,
+    *,
+    unreachable: Mapping[str, errors.BackstayError] | None = None,
+    is_own_run: bool = False,
+) -> ClusterStatus:
+    """Read the repositories of `cluster` and the state of this host, and judge them.
+
+    The caller has just failed to reach the copies in `unreachable`, or knows that they would hang. With `is_own_run`, the caller
+    holds the lock of the run.
+    """
     now = SystemClock().now()
     copies = wiring.copies(cluster, promise)
-    answers = ThreadedWorkers().work({copy.name: _asking(copy) for copy in copies}, _ASKING_SECONDS)
+    asking = {copy.name: _asking(copy) for copy in copies if copy.name not in (unreachable or ())}
+    answers = {**(unreachable or {}), **ThreadedWorkers().work(asking, ASKING_SECONDS)}
     by_name = {copy.name: copy for copy in promise_of(cluster).copies}
     problems = present_problems(wiring.access.state_directory, cluster.name, now)
     journal = RunJournal(wiring.access.state_directory, cluster.name, LocalDisk(), cluster.places)
     memory = journal.load()
     statuses = [
-        _with_attempts(_copy_status(by_name[name], answer, problems.get(name, "")), memory.of(name))
-        for name, answer in answers.items()
+        _with_attempts(copy_status(by_name[name], answers[name], problems.get(name, "")), memory.of(name))
+        for name in cluster.places
     ]
     next_start = None
     if any(copy.runs for copy in memory.copies.values()):
@@ -83,10 +110,18 @@ def _of_cluster(cluster: Cluster, promise: Promised, wiring: Wiring) -> ClusterS
         newest = max((status.state.newest for status in statuses if status.state and status.state.newest), default=None)
         if newest is not None:
             next_start = newest + promise.interval if promise.schedule is None else promise.schedule.after(newest)
-    status = judge(cluster.name, promise, statuses, now, next_start)
-    lacking = _lacking(cluster, memory, host_root(wiring.access.environment))
-    troubles = status_findings(wiring.access.state_directory, cluster.name)
-    return replace(status, findings=(*status.findings, *lacking, *troubles), is_running=journal.is_running)
+    is_running = not is_own_run and journal.is_running
+    host = HostState(
+        problems=problems_of_host(cluster, wiring.access.state_directory, memory, is_running=is_running),
+        lacking=tuple(_lacking(cluster, memory, host_root(wiring.access.environment))),
+        is_running=is_running,
+    )
+    return judge(cluster.name, promise, statuses, now, next_start, host)
+
+
+def problems_of_host(cluster: Cluster, state: Path, memory: RunMemory, *, is_running: bool) -> tuple[Problem, ...]:
+    """The open problems in the state directory that no repository shows."""
+    return host_problems(state, cluster.name, cluster.plain_copies, memory.source_problem, is_running=is_running)
 
 
 def _lacking(cluster: Cluster, memory: RunMemory, root: Path) -> list[Finding]:
@@ -123,7 +158,8 @@ def _asking(copy: ConfiguredCopy) -> Callable[[], CopyState]:
     return ask
 
 
-def _copy_status(copy: Copy, answer: CopyState | errors.BackstayError, archive_problem: str) -> CopyStatus:
+def copy_status(copy: Copy, answer: CopyState | errors.BackstayError, archive_problem: str = "") -> CopyStatus:
+    """A configured copy with its state, or with the error of reading it."""
     if isinstance(answer, errors.BackstayError):
         return CopyStatus(
             name=copy.name, form=copy.form.value, location=copy.location, place=copy.place, state=None, failure=answer

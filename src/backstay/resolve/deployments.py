@@ -36,6 +36,7 @@ def deployment_from(
     """The deployment of a cluster of the `configuration` with this `text`. Raises `USAGE`."""
     promise = promise_of(chosen)
     state = state or str(configuration.state_dir or repositories.SYSTEM_STATE)
+    configured_metrics = PurePosixPath(configuration.metrics_dir) if configuration.metrics_dir else None
     rpo, schedule = chosen.tier.rpo.length, chosen.tier.schedule
     # A run that hangs must not delay the next run beyond the RPO.
     minutes, longest = minutes_between_looks(promise.interval, rpo), min(rpo, _LONGEST_RUN)
@@ -53,7 +54,8 @@ def deployment_from(
         credentials=_schemes(chosen),
         needs_password=bool(chosen.user),
         companions=chosen.companions,
-        metrics=host_path(metrics, "--metrics-dir") if metrics else None,
+        metrics=host_path(metrics, "--metrics-dir") if metrics else configured_metrics,
+        is_metrics_configured=not metrics,
         has_archive=chosen.tier.archive is not None,
         rpo=rpo,
         interval=promise.interval,

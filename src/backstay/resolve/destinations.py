@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import math
 import os
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager
 from dataclasses import field
+from datetime import timedelta
 from pathlib import Path
 from typing import TypeAlias
 
@@ -21,6 +23,7 @@ from backstay.crypto import read_recipients
 from backstay.crypto.signatures import SigningKey
 from backstay.durable import LocalDisk
 from backstay.policy.three_two_one import CopyStorage
+from backstay.repository.record.entries import Promise
 from backstay.repository.repository import Documents, Repository
 from backstay.resolve.hints import require_mounted
 from backstay.resolve.identities import with_recipient_files
@@ -134,6 +137,21 @@ class Wiring:
 def promised_to(cluster: Cluster, times: float = 1) -> Promised:
     """The promise to `cluster`. For a demonstration, its intervals are divided by `times`; the retention does not change."""
     return promised(cluster.name, cluster.site, cluster.tier, times, cluster.paces, maintains=cluster.maintain)
+
+
+def recorded_promise(cluster: Cluster, promise: Promised) -> Promise:
+    """The `promise` to `cluster`, as the record keeps it."""
+    exceptions = (f"{entry.keep} in {entry.name}" for entry in cluster.repositories if entry.keep is not None)
+    return Promise(
+        rpo=_whole_seconds(promise.rpo),
+        rto=_whole_seconds(promise.rto),
+        retention="; ".join((cluster.tier.kept, *exceptions)),
+        repositories=tuple((name, _whole_seconds(promise.rpo_of(name))) for name in cluster.places),
+    )
+
+
+def _whole_seconds(span: timedelta) -> timedelta:
+    return timedelta(seconds=math.ceil(span.total_seconds()))
 
 
 def usual_tools(access: Access, reporter: Reporter, scratch: Path | None = None) -> Tools:

@@ -5,8 +5,11 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import NamedTuple
 
-from backstay.agent.repository_state import copy_state_of
+from backstay import errors
+from backstay.agent.destination import CopyState
+from backstay.agent.repository_state import copy_state_of, recent_entries
 from backstay.agent.status import ClusterStatus, CopyStatus, judge
+from backstay.history.retained import left_behind
 from backstay.policy.three_two_one import CopyStorage
 from backstay.repository.archive.timeline import Timeline
 from backstay.repository.lineage.catalogue import Catalogue, read_catalogue
@@ -29,6 +32,13 @@ class RepositoryStatus(NamedTuple):
     notice: str
 
 
+def unconfigured_copy(location: str, answer: CopyState | errors.BackstayError) -> CopyStatus:
+    """A repository that backstay.toml does not describe, with its state or with the error of reading it."""
+    place = CopyStorage("", "", object_store=False, plain=False)
+    state, failure = (None, answer) if isinstance(answer, errors.BackstayError) else (answer, None)
+    return CopyStatus(name=location, form="repository", location=location, place=place, state=state, failure=failure)
+
+
 def read_status(location: str, cluster: str, access: Access, reporter: Reporter) -> RepositoryStatus:
     """All clusters with backups in one repository, without their promises."""
     now = SystemClock().now()
@@ -43,13 +53,15 @@ def read_status(location: str, cluster: str, access: Access, reporter: Reporter)
         store_keys = {name: newest_store_keys(repository, own) for name, own in points.items()}
         breaks = {name: tuple(break_findings(repository, location, name)) for name in names}
         damaged = damaged_points(repository, catalogue.points)
-    place = CopyStorage("", "", object_store=False, plain=False)
+        staying = left_behind(repository, catalogue)
+        recent = {name: recent_entries(repository, name, now) for name in names}
     found = []
     for name, own in points.items():
         state = replace(
             copy_state_of(own, facts, now), points=len(own), name_conflict=shared.get(name, ""),
             archived=ends[name].time, archive_gap=ends[name].problem, store_keys=store_keys[name], breaks=breaks[name],
-            damaged=tuple(point.id for point in damaged if point.cluster == name),
+            damaged=tuple(point.id for point in damaged if point.cluster == name), recent=recent[name],
+            left_behind=tuple((point.id, staying[point.id]) for point in own if point.id in staying),
         )  # fmt: skip
-        found.append(judge(name, None, [CopyStatus(location, "repository", location, place, state)], now))
+        found.append(judge(name, None, [unconfigured_copy(location, state)], now))
     return RepositoryStatus(found, catalogue, told)

@@ -101,7 +101,7 @@ def test_two_copies_that_are_up_to_date_are_healthy_and_the_rest_is_advice() -> 
     two = [CopyStatus(name, "repository", f"/srv/{name}", PLACES["near"], new) for name in ("near", "shelf")]
     found = judge("prod", PROMISE, two, NOW)
     assert (codes(found), found.exit_status) == (["rto-unmeasured", "copies-missing"], ExitStatus.OK)
-    assert judge("prod", PROMISE, two[:1], NOW).exit_status is ExitStatus.WARNINGS
+    assert judge("prod", PROMISE, two[:1], NOW).exit_status is ExitStatus.OK, "backstay.toml promises no second one"
     assert judge("prod", replace(PROMISE, is_own_tier=True), two, NOW).exit_status is ExitStatus.WARNINGS
     old = [replace(each, state=replace(new, oldest=NOW - timedelta(days=31))) for each in two]
     assert judge("prod", PROMISE, old, NOW).exit_status is ExitStatus.WARNINGS

@@ -16,21 +16,16 @@ from backstay.blobs.local import LocalStore
 from backstay.console import server
 from backstay.console.backup_list import Backup
 from backstay.console.backup_summary import verdict
-from backstay.console.charts import Scale, holes
 from backstay.console.pages.backups import contents
 from backstay.console.site import Dataset
 from backstay.policy.three_two_one import CopyStorage
 from tests.support.console_server import served, site_of
-from tests.support.console_sites import NOW, backups
+from tests.support.console_sites import NOW, backups, record_of, site_with
 from tests.support.sample_repository import Cluster, SampleRepository
 
 
 def test_a_thousand_backups_are_a_small_page_with_their_hole(tmp_path: Path) -> None:
-    (tmp_path / "settings.db").write_bytes(b"")
-    site = site_of(tmp_path / "settings.db", tmp_path)
-    dataset = Dataset("shop", "near", is_repository=True, backups=tuple(backups(1000)), read_at=float("inf"))
-    site.datasets = {"shop": dataset}
-    with served(site) as console:
+    with served(site_with(tmp_path, {"shop": backups(1000)})) as console:
         page = console.get("/shop").body
     assert len(page) < 300_000
     assert "992 backups since" in page
@@ -43,7 +38,6 @@ def test_a_thousand_backups_are_a_small_page_with_their_hole(tmp_path: Path) -> 
     [
         ([], NOW, "There is no backup"),
         (backups(9), NOW, "Last night’s backup is good"),
-        (backups(9), NOW.replace(hour=23, minute=59), "No backup for 15 h"),
         (backups(9, level=""), NOW, "The newest backup is not verified yet"),
         (backups(2, every=1), NOW, "The newest backup is good"),
     ],
@@ -64,13 +58,26 @@ def test_a_large_loss_of_keys_is_pointed_out(tmp_path: Path) -> None:
     assert re.fullmatch(r"\d+\.\d+%", values["picture"].drop)
 
 
+def test_a_backup_is_late_only_by_the_promise() -> None:
+    found, now = backups(9), NOW.replace(hour=23, minute=59)
+    place = CopyStorage("", "", object_store=False, plain=False)
+    state = CopyState(found[-1].id, found[-1].time, None, None, recent=record_of(found))
+    status = judge("shop", None, [CopyStatus("near", "repository", "near", place, state)], now)
+    assert verdict(found, status, now).sentence == "No backup for 15 h"
+    assert verdict(found, None, now).sentence == "Last night’s backup is good"
+
+
 def test_backups_that_retention_has_thinned_out_are_no_holes() -> None:
-    """Daily backups for two weeks, hourly ones for the last day, and five hours without any."""
-    daily = [NOW - timedelta(days=each) for each in range(14, 1, -1)]
-    hourly = [NOW - timedelta(hours=each) for each in range(24, -1, -1) if not 8 < each < 13]
-    times = daily + hourly
-    found = list(holes(times, Scale.of(times)))
-    assert [each.end - each.begin for each in found] == [timedelta(hours=5)]
+    """Of the backups of four weeks, every eighth is left. One outage was real."""
+    made = backups(112)
+    dataset = Dataset("shop", "near", is_repository=True, backups=tuple(made[::8]), entries=record_of(made))
+    assert [(span.end - span.begin, span.is_unknown) for span in dataset.find_spans()] == [(timedelta(hours=54), False)]
+
+
+def test_without_a_record_a_pause_is_unknown() -> None:
+    made = backups(112)
+    dataset = Dataset("shop", "near", is_repository=True, backups=tuple(made))
+    assert dataset.find_spans(timedelta(hours=7)) == [(made[0].time, made[-1].time, True)]
 
 
 def test_a_new_backup_is_noticed_at_once(tmp_path: Path) -> None:
@@ -102,7 +109,7 @@ def test_a_damaged_backup_is_neither_hidden_nor_taken_for_another(level: str, da
     state = CopyState(found[-1].id, found[-1].time, None, None, Verified(damaged, "none", NOW, ""))
     status = judge("shop", None, [CopyStatus("near", "repository", "near", place, state)], NOW)
     said = verdict(found, status, NOW)
-    assert (said.sentence, said.rank) == (sentence, 2)
+    assert said.sentence == sentence
     assert said.backup is not None
     assert said.backup.id != damaged
 

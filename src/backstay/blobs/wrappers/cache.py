@@ -141,14 +141,20 @@ class ListingCacheStore(ForwardingStore):
         ):
             yield from self._inner.get(name, offset=offset, length=length)
             return
-        key = hashlib.sha256(
-            f"{self.location}\n{name}\n{blob.size}\n{blob.modified}\n{offset}\n{length}".encode()
-        ).hexdigest()
+        key = self._key(blob, offset, length)
         content = self._disk.read(key)
         if content is None:
             content = b"".join(self._inner.get(name, offset=offset, length=length))
             self._disk.write(key, content)
         yield content
+
+    def unread(self, prefix: str, limit_bytes: int) -> int:
+        """How many objects below `prefix` would cost a request if `read_all` read them with this limit."""
+        return sum(not self._disk.has(self._key(blob, 0, limit_bytes + 1)) for blob in self.list(prefix))
+
+    def _key(self, blob: Blob, offset: int, length: int | None) -> str:
+        text = f"{self.location}\n{blob.name}\n{blob.size}\n{blob.modified}\n{offset}\n{length}"
+        return hashlib.sha256(text.encode()).hexdigest()
 
 
 class _Blocks:

@@ -7,15 +7,15 @@ from pathlib import Path
 import click
 
 from backstay.agent.destination import Verified
-from backstay.agent.status import ClusterStatus, CopyStatus
+from backstay.agent.status import ClusterStatus, CopyStatus, worst_status
+from backstay.agent.status_summary import worst_first
 from backstay.cli.options.repository import RepositoryCall, repository_command
 from backstay.cli.options.shared import chosen_files
 from backstay.cli.output.backups import time_plain
 from backstay.cli.output.findings import findings_plain
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.repository_status import repository_statuses
-from backstay.cli.output.status import WORST_FIRST, status_text
-from backstay.errors import ExitStatus
+from backstay.cli.output.status import status_text
 
 
 @repository_command(
@@ -39,20 +39,28 @@ from backstay.errors import ExitStatus
     "--html",
     type=click.Path(path_type=Path, dir_okay=False),
     metavar="FILE",
-    help="Also write this status to FILE as a web page, for mails and audits.",
+    help="Also write this status to FILE as a web page.",
+)
+@click.option(
+    "--metrics-file",
+    type=click.Path(path_type=Path, dir_okay=False),
+    metavar="FILE",
+    help="Also write this status to FILE as metrics for node_exporter, on a host that watches many clusters.",
 )
 @click.argument("repository", required=False, default="", metavar="[REPO]")
-def command(call: RepositoryCall, *, cluster: str, scale: float, html: Path | None) -> int:
+def command(call: RepositoryCall, *, cluster: str, scale: float, html: Path | None, metrics_file: Path | None) -> int:
     """Show whether the backups of each cluster in backstay.toml are recent, and tested.
 
     The first line says OK, or what is wrong. Then follow how much would be lost now (RPO), how long the last drill took (RTO),
     and the state of each repository. -v adds advice, and the next step for every problem.
-    With REPO, it shows the clusters in that repository, and checks no RPO or RTO. --config also takes a directory of
-    configurations. If there are several clusters, each gets one line, and the worst comes first.
+    With REPO, it shows the clusters in that repository; those that backstay.toml lacks have the RPO that their last run recorded.
+    --config also takes a directory of configurations. Of several clusters, the worst comes first.
 
     The command reads the repositories, so it works on any host that reaches them. The exit status is that of the worst
     problem: 6 for a forged or replaced repository, 4 for a failed verification, 5 for a missed RPO or RTO or no backup at all,
     8 if no repository answers, and 3 for smaller problems.
+
+    `backstay report` shows the past.
 
     For the health of etcd itself, use `backstay doctor`; for a snapshot file, `backstay snapshot status`.
     """
@@ -63,15 +71,22 @@ def command(call: RepositoryCall, *, cluster: str, scale: float, html: Path | No
 
         statuses = configured_statuses(chosen_files(call.access.config), cluster, scale, call.access, call.reporting)
     if html is not None:
-        from backstay.cli.commands.console.site import write_report
+        from backstay.cli.commands.console.site import write_status
 
         words = ("status", *((call.location,) if call.location else ()))
-        write_report(html, call.location or "", cluster, call.access, call.reporting, words)
+        write_status(html, statuses, call.location or "", cluster, call.access, call.reporting, words)
+    if metrics_file is not None:
+        from backstay.agent.metrics import exposition, status_samples
+        from backstay.agent.metrics_export import write_textfile
+        from backstay.durable import LocalDisk
+
+        samples = (sample for status in worst_first(statuses) for sample in status_samples(status))
+        write_textfile(LocalDisk(), metrics_file, exposition(samples))
     call.show(
         [as_plain(status) for status in statuses],
         lambda: status_text(statuses, verbose=call.reporting.verbose),
     )
-    return min((status.exit_status for status in statuses), key=WORST_FIRST.index, default=ExitStatus.OK)
+    return worst_status(statuses)
 
 
 def as_plain(cluster: ClusterStatus) -> dict[str, Plain]:
@@ -81,7 +96,7 @@ def as_plain(cluster: ClusterStatus) -> dict[str, Plain]:
         "cluster": cluster.cluster,
         "now": time_plain(cluster.now),
         "rpo": {
-            "promised_seconds": None if promise is None else promise.rpo.total_seconds(),
+            "promised_seconds": None if cluster.rpo is None else cluster.rpo.total_seconds(),
             "now_seconds": None if lost is None else round(lost.total_seconds(), 3),
         },
         "rto": {

@@ -2,16 +2,23 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from backstay.agent.status import ClusterStatus
 from backstay.cli.output.backups import say_other_clusters
 from backstay.cli.output.reporter import Reporting
 from backstay.errors.suggest import advice
 from backstay.resolve.repositories import Access
 from backstay.resolve.repository_status import read_status
+from backstay.resolve.retention_policy import with_entry_of
+from backstay.telemetry import SilentReporter
 
 
 def repository_statuses(location: str, cluster: str, access: Access, reporting: Reporting) -> list[ClusterStatus]:
-    """All clusters with backups in one repository, without their promises."""
+    """The verdicts on the clusters in one repository. Raises the errors of reading it.
+
+    A cluster for which backstay.toml names this repository gets the same verdict as without REPO, but only this copy is listed.
+    """
     status = read_status(location, cluster, access, reporting)
     say_other_clusters(status.catalogue, cluster, reporting)
     if status.notice:
@@ -22,4 +29,15 @@ def repository_statuses(location: str, cluster: str, access: Access, reporting: 
                 status.notice,
             )
         )
-    return status.clusters
+    access = with_entry_of(location, access)
+    if (named := access.named) is None:
+        return status.clusters
+    from backstay.resolve.configured_status import configured_statuses
+
+    verdicts = {found.cluster: found for found in status.clusters}
+    for configured in named.configuration.clusters_of(named.entry.name):
+        if cluster in ("", configured.name):
+            (whole,) = configured_statuses([named.file], configured.name, 1.0, access, SilentReporter())
+            own = tuple(copy for copy in whole.copies if copy.name == named.entry.name)
+            verdicts[configured.name] = replace(whole, copies=own)
+    return [verdicts[name] for name in sorted(verdicts)]

@@ -7,53 +7,29 @@ from datetime import timedelta
 
 from backstay.agent.destination import Verified
 from backstay.agent.status import ATTEMPT_FAILED, ClusterStatus, CopyStatus
+from backstay.agent.status_summary import headline, summary, worst_first
 from backstay.cli.output.backups import level_text
 from backstay.cli.output.findings import findings_table
-from backstay.cli.output.line_wrap import paragraph
+from backstay.cli.output.line_wrap import is_screen, paragraph
 from backstay.cli.output.tables import Cell, columns, pairs, printable
 from backstay.cli.output.times import day, moment, time_cell
-from backstay.errors import ExitStatus
-from backstay.errors.findings import Finding, Severity
+from backstay.errors.findings import Finding
 from backstay.errors.suggest import OWN, suggest
 from backstay.repository.notes.verification_results import DRILLED
 from backstay.text.plural import counted
 from backstay.text.times import age_text
 from backstay.text.values import span_text
 
-WORST_FIRST = (
-    ExitStatus.TAMPERED,
-    ExitStatus.VERIFICATION_FAILED,
-    ExitStatus.NOT_RESTORABLE,
-    ExitStatus.STORAGE,
-    ExitStatus.WARNINGS,
-    ExitStatus.OK,
-)
 _PROBLEMS_SHOWN = 3
 _HEADER = ("REPOSITORY", Cell("NEWEST BACKUP", "NEWEST BACKUP (UTC)"), Cell("VERIFIED", "CHECKED"))
 
 
 def status_text(clusters: Sequence[ClusterStatus], *, verbose: bool) -> str:
     """One cluster in full, or one line for each of several. With `verbose`, all in full, and with every finding."""
-    ordered = sorted(
-        clusters, key=lambda cluster: (WORST_FIRST.index(cluster.exit_status), not _problems(cluster), cluster.cluster)
-    )
+    ordered = worst_first(clusters)
     if len(ordered) > 1 and not verbose:
         return _overview(ordered)
     return "\n\n".join(_cluster_text(cluster, verbose=verbose) for cluster in ordered) or "No backups yet."
-
-
-def _problems(cluster: ClusterStatus) -> list[Finding]:
-    """The findings that rule out OK, the most urgent first. A failed backup is one, although the exit status allows it."""
-
-    def urgency(finding: Finding) -> tuple[bool, ...]:
-        return (
-            finding in cluster.breaks,
-            finding.severity is Severity.ERROR,
-            finding.code == ATTEMPT_FAILED.code,
-            finding.severity is Severity.WARNING,
-        )
-
-    return sorted((finding for finding in cluster.findings if any(urgency(finding))), key=urgency, reverse=True)
 
 
 def _label(problem: Finding) -> str:
@@ -61,25 +37,38 @@ def _label(problem: Finding) -> str:
 
 
 def _overview(clusters: Sequence[ClusterStatus]) -> str:
-    worst = [problem for cluster in clusters for problem in _problems(cluster)[:1]]
-    verdict = f"OK: all {len(clusters)} clusters are backed up."
-    if worst:
-        verdict = f"{_label(worst[0])}: the backups of {len(worst)} of {len(clusters)} clusters need attention."
+    """A terminal gets the clusters with a trouble, and a pipe gets all."""
+    troubled = [cluster for cluster in clusters if cluster.troubles]
+    verdict = f"{headline(len(troubled), len(clusters))}."
+    if not is_screen():
+        return f"{verdict}\n\n{_whole_table(clusters)}\n\nTo see everything about one cluster, add --cluster NAME."
+    if not troubled:
+        return verdict
+    rows = [(cluster.cluster, _age(cluster), summary(cluster)) for cluster in troubled]
+    others = len(clusters) - len(troubled)
+    rest = f"\n{counted(others, 'other is', 'others are')} OK." if others else ""
+    return f"{verdict}\n\n{columns(('CLUSTER', 'LAST BACKUP', 'PROBLEM'), rows)}{rest}"
+
+
+def _age(cluster: ClusterStatus) -> str:
+    return "-" if cluster.newest is None else f"{age_text(max(cluster.now - cluster.newest, timedelta()))} ago"
+
+
+def _whole_table(clusters: Sequence[ClusterStatus]) -> str:
     rows = [
         (
             cluster.cluster,
             "-" if cluster.lost_now is None else age_text(cluster.lost_now),
             "-" if cluster.newest is None else time_cell(cluster.newest),
-            next(map(str, _problems(cluster)), "OK"),
+            next(map(str, cluster.troubles), "OK"),
         )
         for cluster in clusters
     ]
-    table = columns(("CLUSTER", "AT RISK", Cell("LAST BACKUP", "LAST BACKUP (UTC)"), "STATE"), rows)
-    return f"{verdict}\n\n{table}\n\nTo see everything about one cluster, add --cluster NAME."
+    return columns(("CLUSTER", "AT RISK", "LAST BACKUP", "STATE"), rows)
 
 
 def _cluster_text(cluster: ClusterStatus, *, verbose: bool) -> str:
-    problems = _problems(cluster)
+    problems = cluster.troubles
     parts = [
         "\n".join(paragraph(printable(line)) for line in _verdict(cluster, problems)),
         pairs(list(_facts(cluster))),
@@ -107,7 +96,7 @@ def _verdict(cluster: ClusterStatus, problems: Sequence[Finding]) -> Iterator[st
         yield "No backups yet."
         return
     age = age_text(max(cluster.now - cluster.newest, timedelta()))
-    unchecked = " Without backstay.toml, any age counts as OK." if cluster.promised is None else ""
+    unchecked = " Without backstay.toml, any age counts as OK." if cluster.rpo is None else ""
     yield f"OK: the last backup is {age} old.{unchecked}"
 
 
@@ -129,7 +118,7 @@ def _facts(cluster: ClusterStatus) -> Iterator[tuple[str, object]]:
 def _at_risk(cluster: ClusterStatus) -> str:
     if cluster.lost_now is None:
         return "unknown, because no backup was found"
-    limit = "" if cluster.promised is None else f"; the limit is {span_text(cluster.promised.rpo)} (RPO)"
+    limit = "" if cluster.rpo is None else f"; the limit is {span_text(cluster.rpo)} (RPO)"
     return f"the changes of the last {span_text(cluster.lost_now)}{limit}"
 
 

@@ -8,7 +8,9 @@ from itertools import pairwise
 from typing import Any, NamedTuple
 
 from backstay import errors
+from backstay.agent.gaps import Span
 from backstay.agent.status import ClusterStatus
+from backstay.agent.status_summary import headline, summary, worst_first
 from backstay.console.backup_list import Backup
 from backstay.console.backup_summary import Drop, failed_ids, largest_drop, proof, verdict
 from backstay.console.charts import Label, Timeline, marks, percent, timeline
@@ -18,6 +20,7 @@ from backstay.console.site import Dataset, Site
 from backstay.console.text_format import day, moment, span
 from backstay.policy.schedule import Run
 from backstay.repository.notes.verification_results import rank
+from backstay.repository.record.entries import OK, Entry, Kind
 
 ROWS = 20
 _TOP, _BOTTOM, _DOTS, _BAR = 26.0, 158.0, 173.0, 11.0
@@ -32,7 +35,7 @@ class Row(NamedTuple):
     change: int | None
     before: Backup | None = None
     gap: timedelta | None = None
-    """The time since the backup `before`, if it is much longer than usual."""
+    """The time without a backup, if the record has a gap that ends with this one."""
 
 
 class Attempt(NamedTuple):
@@ -70,6 +73,8 @@ class Picture(NamedTuple):
     verified: str
     unverified: str
     areas: tuple[Area, ...]
+    deleted: str
+    """The path of the backups that only the record still has."""
     drop: str
     """The position of the largest loss of keys; empty if there was none."""
     labels: tuple[Label, ...]
@@ -85,11 +90,22 @@ def page(visit: Visit) -> Answer:
     )
 
 
-def report(site: Site, words: Words) -> Page:
-    """The backups of all clusters as one page without links, to be kept as a file."""
-    clusters = [(dataset.name, contents(site, dataset, "")) for dataset in site.datasets.values()]
-    title = " · ".join(name for name, _ in clusters[:3])
-    return Page("report.html", {"title": title, "clusters": clusters, "words": words, "now": site.clock.now()})
+def status_page(site: Site, statuses: Sequence[ClusterStatus], words: Words) -> Page:
+    """The backups of all clusters as one page without links, to be kept as a file. Of several, those that are OK are folded."""
+    ordered = worst_first(statuses)
+    names = [status.cluster for status in ordered]
+    troubled = [status.cluster for status in ordered if status.troubles]
+    datasets = sorted(site.datasets.values(), key=lambda own: names.index(own.cluster) if own.cluster in names else 0)
+    values = {
+        "title": headline(len(troubled), len(names)) if len(names) > 1 else " · ".join(site.datasets),
+        "lines": [(status, summary(status)) for status in ordered],
+        "clusters": [
+            (own.name, contents(site, own, ""), len(names) < 2 or own.cluster in troubled) for own in datasets
+        ],
+        "words": words,
+        "now": site.clock.now(),
+    }
+    return Page("status.html", values)
 
 
 def contents(site: Site, dataset: Dataset, before: str) -> dict[str, Any]:
@@ -97,8 +113,9 @@ def contents(site: Site, dataset: Dataset, before: str) -> dict[str, Any]:
     (backups, status), now = site.overview(dataset), site.clock.now()
     said, drop = verdict(backups, status, now), largest_drop(backups, now)
     end = next((number for number, backup in enumerate(backups) if backup.at == before), len(backups))
-    picture = _picture(backups, drop) if len(backups) > 1 else None
-    gaps = {hole.end: hole.end - hole.begin for hole in picture.line.holes} if picture is not None else {}
+    spans = dataset.find_spans(status.rpo if status is not None else None)
+    picture = _picture(backups, dataset.entries, spans, drop) if len(backups) > 1 else None
+    gaps = {gap.end: gap.end - gap.begin for gap in spans if not gap.is_unknown}
     rows = _rows(backups[max(0, end - ROWS - 1) : end])[-ROWS:][::-1]
     rows = [row._replace(gap=gaps.get(row.backup.time)) for row in rows]
     return {
@@ -148,9 +165,13 @@ def _rows(backups: Sequence[Backup]) -> list[Row]:
     ]
 
 
-def _picture(backups: Sequence[Backup], drop: Drop | None) -> Picture:
+def _picture(backups: Sequence[Backup], entries: Sequence[Entry], spans: Sequence[Span], drop: Drop | None) -> Picture:
     times = [backup.time for backup in backups]
-    line = timeline(times, [backup.keys for backup in backups], top=_TOP, bottom=_BOTTOM)
+    line = timeline(times, [backup.keys for backup in backups], spans, top=_TOP, bottom=_BOTTOM)
+    made = {
+        entry.time for entry in entries if entry.kind is Kind.BACKUP and entry.result == OK and not entry.repository
+    }
+    deleted = marks((line.scale.share(time) for time in sorted(made - {*times}) if time > times[0]), _DOTS - 3, 6)
 
     def dots(lowest: int, highest: int, height: float = 0) -> str:
         shares = (line.scale.share(backup.time) for backup in backups if lowest <= rank(backup.level) <= highest)
@@ -160,7 +181,7 @@ def _picture(backups: Sequence[Backup], drop: Drop | None) -> Picture:
     shown = [backups[min(first + step, len(backups)) - 1] for first in range(0, len(backups), step)]
     return Picture(
         line, dots(5, 5), dots(4, 4), dots(1, 3, _BAR), dots(-1, 0), tuple(_areas(shown, line)),
-        line.scale.x(drop.after.time) if drop is not None else "", line.labels,
+        deleted, line.scale.x(drop.after.time) if drop is not None else "", line.labels,
     )  # fmt: skip
 
 
@@ -177,7 +198,7 @@ def _promise(status: ClusterStatus | None) -> Iterator[Kept]:
         return
     promised, lost, rebuilt = status.promised, status.lost_now, status.rebuilt
     if lost is not None:
-        allowed = promised.rpo if promised is not None else None
+        allowed = status.rpo
         following = f"; the next backup is at {moment(status.next_start)}" if status.next_start is not None else ""
         yield Kept(
             "Lost if etcd broke now", span(lost), _share(lost, allowed), f"{_of(allowed)}{following}".removeprefix("; ")

@@ -8,23 +8,23 @@ from typing import NamedTuple
 
 from backstay import errors
 from backstay.agent.status import ClusterStatus
+from backstay.agent.status_summary import headline
 from backstay.console.backup_list import Backup
 from backstay.console.backup_summary import Verdict, verdict
 from backstay.console.responses import Page
 from backstay.console.site import Dataset, Site
 from backstay.console.text_format import counted
-from backstay.errors.findings import Severity
 from backstay.runtime.workers import of_all_clusters
-from backstay.text.plural import plural
 
 
 class Line(NamedTuple):
-    """One cluster. `newest` is its newest backup, and `tasks` is the number of findings that somebody must act on."""
+    """One cluster. `newest` is its newest backup, and `tasks` is the number of its troubles."""
 
     dataset: Dataset
     verdict: Verdict
     newest: Backup | None
     tasks: int
+    status: ClusterStatus | None = None
 
 
 def page(site: Site) -> Page:
@@ -34,19 +34,18 @@ def page(site: Site) -> Page:
 
 
 def _title(lines: Sequence[Line]) -> str:
-    bad, unproven = (sum(line.verdict.rank in ranks for line in lines) for ranks in (range(2, 10), (1,)))
-    if bad:
-        return f"{bad} of {len(lines)} clusters {plural(bad, 'needs', 'need')} you"
+    if troubled := sum(bool(line.tasks) for line in lines):
+        return headline(troubled, len(lines))
+    unproven = sum(not line.verdict.is_verified for line in lines)
     if unproven:
         proof = counted(unproven, "newest backup is", "newest backups are")
         return f"All {len(lines)} clusters have backups, but {proof} not verified yet"
     return f"All {len(lines)} clusters have good backups"
 
 
-def _sort_key(line: Line) -> tuple[int, float, str]:
-    """The sort key: the worst verdict first. Clusters with equally bad verdicts are sorted by the time of their newest backup."""
-    newest = line.newest.time.timestamp() if line.newest is not None else 0.0
-    return -line.verdict.rank, newest if line.verdict.rank else 0.0, line.dataset.name
+def _sort_key(line: Line) -> tuple[object, ...]:
+    """The order of `backstay status`."""
+    return (not line.tasks, line.status.sort_key if line.status is not None else (), line.dataset.name)
 
 
 def _overview(site: Site, dataset: Dataset) -> tuple[Sequence[Backup], ClusterStatus | None]:
@@ -68,6 +67,6 @@ def _line(site: Site, dataset: Dataset) -> Line:
     try:
         backups, status = _overview(site, dataset)
     except errors.BackstayError as problem:
-        return Line(dataset, Verdict(problem.what, 5), None, 0)
-    tasks = sum(finding.severity > Severity.NOTE for finding in status.findings) if status is not None else 0
-    return Line(dataset, verdict(backups, status, site.clock.now()), backups[-1] if backups else None, tasks)
+        return Line(dataset, Verdict(problem.what), None, 1)
+    newest, tasks = backups[-1] if backups else None, len(status.troubles) if status is not None else 0
+    return Line(dataset, verdict(backups, status, site.clock.now()), newest, tasks, status)

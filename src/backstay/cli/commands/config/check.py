@@ -9,7 +9,7 @@ import click
 
 from backstay import errors
 from backstay.cli.context import Call, own_command
-from backstay.cli.options.shared import chosen_file, config_option, switch_option
+from backstay.cli.options.shared import chosen_file, chosen_files, config_option, switch_option
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.tables import printable
 from backstay.config.model import Configuration
@@ -25,6 +25,7 @@ from backstay.text.plural import counted
     examples="""
     backstay config check
     backstay config check deploy/backstay.toml
+    backstay config check clusters/    # every configuration in a directory
     backstay config check --test-alert
     backstay config check -o json | jq -r '.mistakes[] | "\\(.line): \\(.suggestion)"'
     """
@@ -38,14 +39,28 @@ def check(call: Call, *, file: str, config: str, test_alert: bool) -> int:
     If the key file that a repository names as `identity` is on this host, the command checks that it fits the repository.
     It contacts nothing else. The exit status is 2 if there are mistakes, and 3 if --test-alert could not send its message.
     """
+    if Path(file or config).is_dir() and (file or config):
+        if test_alert:
+            raise errors.USAGE.error("--test-alert needs one file, not a directory", where=file or config)
+        readings = {path: _checked(path, call) for path in chosen_files(file or config)}
+        call.show(
+            [_reading_plain(*both) for both in readings.items()],
+            lambda: "\n".join(_reading_text(*both) for both in readings.items()),
+        )
+        return ExitStatus.USAGE if any(reading.mistakes for reading in readings.values()) else ExitStatus.OK
     path = chosen_file(file or config)
-    reading = check_file(path)
-    if reading.configuration is not None and (mistakes := tuple(_wrong_keys(path, reading.configuration, call))):
-        reading = Reading(configuration=None, mistakes=mistakes)
+    reading = _checked(path, call)
     call.show(_reading_plain(path, reading), lambda: _reading_text(path, reading))
     if reading.configuration is None:
         return ExitStatus.USAGE
     return _test_alert(reading.configuration, call) if test_alert else ExitStatus.OK
+
+
+def _checked(path: Path, call: Call) -> Reading:
+    reading = check_file(path)
+    if reading.configuration is not None and (mistakes := tuple(_wrong_keys(path, reading.configuration, call))):
+        return Reading(configuration=None, mistakes=mistakes)
+    return reading
 
 
 def _wrong_keys(path: Path, configuration: Configuration, call: Call) -> Iterator[Mistake]:

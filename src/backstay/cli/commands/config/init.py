@@ -124,6 +124,12 @@ def _given_counts(
     metavar="WHO",
     help="Who gets a message when backups fail: a mail address, a web hook https://..., or the path of a program. May be repeated.",
 )
+@click.option(
+    "--metrics-dir",
+    type=click.Path(path_type=Path, file_okay=False),
+    metavar="DIR",
+    help="The directory in which node_exporter looks for *.prom files; each run writes its metrics there.",
+)
 @recipient_option
 @single_writer_option
 @click.argument("file", type=click.Path(path_type=Path), default=NAME, metavar="[FILE]")
@@ -140,6 +146,7 @@ def command(
     counts: Mapping[str, int],
     keys: Path | None,
     alert: tuple[str, ...],
+    metrics_dir: Path | None,
     recipient: tuple[str, ...],
     single_writer: bool,
     connection: ConnectionSettings,
@@ -180,6 +187,7 @@ def command(
     settings = _cluster_settings(reached, cluster or _CLUSTER, tier or _TIER, repositories, kept.operator)
     settings, lacking = _with_companions(settings, host_root(environment))
     access = Access.from_arguments((), environment)
+    settings = replace(settings, metrics_dir=os.path.abspath(metrics_dir) if metrics_dir else "")
     text = text_of(replace(settings, receivers=receivers, state_directory=access.personal_state, changes=changes))
     chosen = read(text.encode()).require(str(file)).clusters[settings.cluster].tier
     if file.exists():

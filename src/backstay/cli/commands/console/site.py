@@ -7,16 +7,15 @@ from dataclasses import replace
 from pathlib import Path
 
 from backstay import errors
-from backstay.agent.status import ClusterStatus, CopyStatus, judge
+from backstay.agent.status import ClusterStatus, judge
 from backstay.cli.options.shared import chosen_files
 from backstay.cli.output.reporter import Reporting
-from backstay.console.pages.backups import report
+from backstay.console.pages.backups import status_page
 from backstay.console.responses import Options, Words
 from backstay.console.site import Dataset, Site, Status, datasets_of
 from backstay.console.templates import filled
 from backstay.durable import LocalDisk, write_durable
 from backstay.kube.objects import Settings
-from backstay.policy.three_two_one import CopyStorage
 from backstay.resolve.connection_options import resolve
 from backstay.resolve.repositories import Access
 from backstay.resolve.sources import NO_CACHE, Sources, find_repository
@@ -43,10 +42,18 @@ def made_site(
     return Site(datasets, sources, settings, status=status, keys=keys, show_secrets=show_secrets)
 
 
-def write_report(target: Path, source: str, cluster: str, access: Access, reporting: Reporting, words: Words) -> None:
-    """Write the first pages of all clusters as one file. Raises `TARGET_EXISTS`."""
+def write_status(
+    target: Path,
+    statuses: Sequence[ClusterStatus],
+    source: str,
+    cluster: str,
+    access: Access,
+    reporting: Reporting,
+    words: Words,
+) -> None:
+    """Write `statuses`, and the first pages of their clusters, as one file. Raises `TARGET_EXISTS`."""
     sources = Sources(resolve({}, {}), access, cluster=cluster, cache=NO_CACHE)
-    page = report(made_site(source, sources, Settings(), reporting), words)
+    page = status_page(made_site(source, sources, Settings(), reporting), statuses, words)
     write_durable(LocalDisk(), target, filled(page.template, page.values), mode=0o644)
 
 
@@ -88,6 +95,7 @@ def _status_of(source: str, access: Access, reporting: Reporting) -> Status:
             own = replace(access, config=dataset.config)
             return next(iter(configured_statuses(chosen_files(own.config), dataset.cluster, 1.0, own, reporting)), None)
         from backstay.cli.output.repository_status import repository_statuses
+        from backstay.resolve.repository_status import unconfigured_copy
 
         found = find_repository(source, access)
         if found is None:
@@ -95,8 +103,6 @@ def _status_of(source: str, access: Access, reporting: Reporting) -> Status:
         try:
             return next(iter(repository_statuses(found[0], dataset.cluster, found[2], reporting)), None)
         except errors.BackstayError as problem:  # the page reports it, beside the backups that can still be read
-            storage = CopyStorage("", "", object_store=False, plain=False)
-            copy = CopyStatus(found[0], "repository", found[0], storage, None, problem)
-            return judge(dataset.name, None, [copy], SystemClock().now())
+            return judge(dataset.name, None, [unconfigured_copy(found[0], problem)], SystemClock().now())
 
     return status

@@ -79,7 +79,7 @@ IMAGE = "backstay:latest"
     "--metrics-dir",
     default="",
     metavar="DIR",
-    help="The directory on the node in which node_exporter looks for *.prom files; backstay writes its metrics there.",
+    help="The directory on the node in which node_exporter looks for *.prom files, instead of `metrics_dir` in backstay.toml.",
 )
 @click.option(
     "--secret",

@@ -43,8 +43,8 @@ def checked_service(deployment: Deployment, service: ServiceOptions) -> ServiceO
             raise _refusal(f"the pods would lack {authority}", f"put it into --files-secret, and name it below {FILES}")
     if deployment.companions or deployment.metrics is not None:
         raise _refusal(
-            "`companions` and --metrics-dir need the files of a node",
-            "remove them; for metrics, set BACKSTAY_PUSH_TO in the Secret",
+            "`companions`, `metrics_dir` and --metrics-dir need the files of a node",
+            "remove them; for metrics, set `push_to` in backstay.toml",
         )
     return service
 

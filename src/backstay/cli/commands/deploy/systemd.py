@@ -13,10 +13,15 @@ from backstay.cli.commands.deploy.output import deliver, directory_option
 from backstay.cli.context import Call, own_command
 from backstay.cli.options.hosts import hosts_option
 from backstay.cli.options.shared import Format, chosen_file, config_option
+from backstay.config.parser import load
+from backstay.deploy.installed_options import UnitOptions, installed_options, with_installed
 from backstay.deploy.systemd import systemd_units
+from backstay.deploy.systemd_install import UNITS
 from backstay.errors import ExitStatus
 from backstay.errors.suggest import ROUTINE, advice, arguments, suggest
+from backstay.resolve.clusters import host_root
 from backstay.resolve.deployments import deployment_of, host_path, key_services_of
+from backstay.resolve.repository_names import named_cluster
 from backstay.runtime.child_processes import program_of
 
 
@@ -53,10 +58,9 @@ from backstay.runtime.child_processes import program_of
 )
 @click.option(
     "--metrics-dir",
-    default="",
     metavar="DIR",
-    help="The directory on the target host in which node_exporter looks for *.prom files; backstay writes "
-    "its metrics there.",
+    help="The directory on the target host in which node_exporter looks for *.prom files, instead of `metrics_dir` in "
+    "backstay.toml. An empty DIR ends the metrics of an earlier --metrics-dir.",
 )
 @click.option(
     "--identity",
@@ -92,7 +96,7 @@ def systemd(
     program: str,
     installed_config: str,
     state_dir: str,
-    metrics_dir: str,
+    metrics_dir: str | None,
     identity: str,
     start: bool,
     remove: bool,
@@ -109,6 +113,7 @@ def systemd(
     If /etc/backstay/backstay.toml does not exist, --start creates it as a link to your configuration, so that every command finds
     it. With --start, the exit status is 3 if the first backup has a warning, or did not reach every repository.
 
+    If the units exist, --start keeps their --metrics-dir, --state-dir and --identity, unless you or backstay.toml name others.
     With --hosts, each host also gets backstay.toml and its own signing key. The recovery kits stay on this machine.
     """
     if remove and (start or host_names is not None):
@@ -126,19 +131,24 @@ def systemd(
             "--root-key needs --hosts",
             next_step=advice("to admit only this host, run `backstay admit REPO --root-key KIT`"),
         )
-    deployment = deployment_of(chosen_file(config), cluster, state=state_dir, metrics=metrics_dir)
+    words = (program,) if program else program_of(sys.argv, sys.executable)
+    if program:
+        host_path(program, "--program")
+    config_path = host_path(installed_config, "--installed-config") if installed_config else _here(config)
+    wanted = UnitOptions(tuple(words), str(config_path), state_dir, metrics_dir, identity)
+    if start and not remove:
+        configuration = load(chosen_file(config))
+        name = named_cluster(configuration, cluster, chosen_file(config)).name
+        installed = installed_options(name, directory or host_root(call.environment) / UNITS)
+        wanted = with_installed(wanted, installed, configuration, call.reporting)
+    deployment = deployment_of(chosen_file(config), cluster, state=wanted.state_dir, metrics=wanted.metrics_dir or "")
     if remove:
         from backstay.cli.commands.deploy.systemd_remove import remove_units
 
         remove_units(call, deployment, directory, chosen_file(config).absolute())
         return ExitStatus.OK
-    words = (program,) if program else program_of(sys.argv, sys.executable)
-    if program:
-        host_path(program, "--program")
-    config_path = host_path(installed_config, "--installed-config") if installed_config else _here(config)
-    units = systemd_units(
-        deployment, words, configuration=config_path, identity=host_path(identity, "--identity") if identity else None
-    )
+    key = host_path(wanted.identity, "--identity") if wanted.identity else None
+    units = systemd_units(deployment, words, configuration=config_path, identity=key)
     if start and not call.dry_run:
         from backstay.cli.commands.deploy.systemd_start import start_units
 

@@ -22,7 +22,14 @@ from backstay.text.encoding import decode_text
 
 
 def start_hosts(
-    call: Call, host_names: str, file: Path, cluster: str, *, metrics_dir: str, kit_files: Sequence[Path], start: bool
+    call: Call,
+    host_names: str,
+    file: Path,
+    cluster: str,
+    *,
+    metrics_dir: str | None,
+    kit_files: Sequence[Path],
+    start: bool,
 ) -> ExitStatus:
     """Check all hosts, and then set up one after the other. Raises the errors of `plan_hosts` and `deploy_host`."""
     refuse_other_options(("cluster", "--config", "--metrics-dir", "--root-key", "--start"))

@@ -28,6 +28,7 @@ from backstay.agent.alerts import (
     PROMISES,
     RETENTION,
     STALLED_ARCHIVE,
+    TOPICS,
     Alarm,
     Topic,
     alert_file,
@@ -236,6 +237,11 @@ class Alerts:
             return  # somebody runs `backstay archive` all the same
         for topic in (ARCHIVE, STALLED_ARCHIVE):
             self.tell(topic, Trouble() if self._present_codes(topic) else None)
+
+    def open_topics(self) -> list[Topic]:
+        """The topics with a trouble on this host, or with an alert from another one."""
+        elsewhere = {alert.partition(" ")[0] for alert in self.sent_elsewhere}
+        return [topic for topic in TOPICS if topic.name in elsewhere or self._present_codes(topic)]
 
     def tell(self, topic: Topic, trouble: Trouble | None) -> bool:
         """Send the message that is due about `topic`. Returns whether one was due. `trouble` is None if there is no news."""

@@ -73,13 +73,14 @@ from backstay.runtime.malloc import keep_small_blocks
     "--metrics-file",
     type=click.Path(path_type=Path),
     metavar="FILE",
-    help="Write metrics for node_exporter to FILE after every run.",
+    help="Write metrics for node_exporter to FILE after every run, instead of into `metrics_dir` of backstay.toml.",
 )
 @click.option(
     "--push-to",
     default="",
     metavar="URL",
-    help="The address of a Pushgateway, which gets the metrics; can also be set in BACKSTAY_PUSH_TO.",
+    help="The address of a Pushgateway, which gets the metrics; can also be set in BACKSTAY_PUSH_TO, or as `push_to` in "
+    "backstay.toml.",
 )
 @click.option(
     "--etcd",

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from backstay import errors
-from backstay.agent.alerts import MAINTENANCE, TOPICS, open_problems, sent_alerts
+from backstay.agent.alerts import MAINTENANCE, open_problems, sent_alerts
 from backstay.agent.journal import RunJournal, RunMemory
 from backstay.agent.maintainer import MaintenanceReport, maintain, wants_rebuild
 from backstay.agent.metrics import AGENT, LAST_SUCCESS, MAINTAINER, exposition, samples, trouble_samples
@@ -41,6 +41,7 @@ from backstay.cli.commands.run.reports import (
     rebuilds_text,
 )
 from backstay.cli.commands.run.signing_keys import signing_keys
+from backstay.cli.commands.run.verdict import RunVerdict
 from backstay.cli.context import Call
 from backstay.cli.options.shared import Format, chosen_file
 from backstay.cli.output.line_wrap import wrapped_lines
@@ -48,6 +49,7 @@ from backstay.cli.output.reporter import Reporting
 from backstay.config.model import Cluster
 from backstay.config.objectives import promise_of
 from backstay.config.parser import load
+from backstay.deploy.deployment import metrics_name
 from backstay.durable import LocalDisk, remove_leftovers
 from backstay.errors import ExitStatus
 from backstay.etcd.connection_options import ConnectionOptions
@@ -61,7 +63,7 @@ from backstay.resolve.running_history import has_other_history
 from backstay.restore.drill_backup import drill_point
 from backstay.restore.verify import Drill
 from backstay.runtime.clock import SystemClock
-from backstay.runtime.workers import ThreadedWorkers
+from backstay.runtime.workers import ThreadedWorkers, outcome
 
 if TYPE_CHECKING:
     from backstay.restore.restore import RestoredPoint
@@ -108,12 +110,13 @@ class SingleRun:
         self._alerts = Alerts(self._configuration, cluster.name, access, call.reporting, is_silent=call.dry_run)
         self._journal = RunJournal(access.state_directory, cluster.name, LocalDisk(), cluster.places)
         self._promise = promised_to(cluster, options.scale)
+        self._verdict = RunVerdict(cluster, self._promise, file, access.state_directory, self._alerts)
         self._restored: list[RestoredPoint] = []
         self._status = ExitStatus.OK
 
     def work(self, *, tells_idle: bool = True, archives: Archives | None = None) -> ExitStatus:
         """Do what is due. `archives` are those of a command that keeps running."""
-        with self._alerts.guarding():
+        with self._publishing_errors(), self._alerts.guarding():
             role = self._role()
             wiring = self._wiring()
             try:
@@ -153,10 +156,22 @@ class SingleRun:
         return self._alerts.status
 
     @contextmanager
+    def _publishing_errors(self) -> Iterator[None]:
+        """An error that ends the run is a trouble, which the metrics show too."""
+        try:
+            yield
+        except errors.BackstayError as problem:
+            if problem.kind is not errors.RUN_AT_WORK and not self._call.dry_run:
+                self._publish_metrics(self._journal.load(), MAINTAINER if self._access.is_given else AGENT)
+            raise
+
+    @contextmanager
     def _attempt(self, role: str) -> Iterator[None]:
         """Hold the lock. A killed run is reported first, because this one may be killed at the same step."""
         with self._journal.lock(is_maintainer=role == MAINTAINER, waits=self._options.is_test):
             began = self._journal.unfinished_attempt(role)
+            if began is not None and role == AGENT:
+                self._verdict.note_killed_run(began)
             if self._alerts.tell_killed_run(began) and began is not None:
                 self._publish_metrics(self._journal.load(), role)
             is_terminated = False
@@ -228,15 +243,26 @@ class SingleRun:
         report = self._agent(wiring, turns).run(before, at_once=at_once)
         memory = self._save_memory(report.memory, before)
         self._journal.clear_request()
-        turns.read(outcome.name for outcome in report.outcomes if outcome.failure is None)
+        turns.read(copy.name for copy in report.outcomes if copy.failure is None)
         self._alerts.sent_elsewhere = turns.alerts_of_others(self._call.now())
         self._alerts.tell_backups(report, _missed_since(self._promise, before, report.started))
         self._alerts.tell_silent_hosts(turns.silent_hosts(self._call.now()), has_turn=report.has_saved)
         sent = self._put_heartbeats(turns, report, None)
         report, memory = self._maintain_own(wiring, report, memory)
         self._alerts.tell_results(report, self._promise)
+        self._journal.end_attempt(AGENT)
+        self._renew_verdict(report, wiring, turns)
         self._put_heartbeats(turns, report, sent)
         return report, memory
+
+    def _renew_verdict(self, report: AgentReport, wiring: Wiring, turns: Turns) -> None:
+        def ask_other_hosts() -> None:
+            turns.read(self._cluster.places)
+            self._alerts.sent_elsewhere = turns.alerts_of_others(self._call.now())
+
+        with self._as_warning("the state of the backups could not be checked: "):
+            if problem := outcome(lambda: self._verdict.renew(report, wiring, self._call.now(), ask_other_hosts)):
+                raise problem
 
     def _put_heartbeats(self, turns: Turns, report: AgentReport, sent_before: list[str] | None) -> list[str]:
         """Tell the other hosts about this run, unless they know all its alerts. Returns these alerts."""
@@ -319,17 +345,24 @@ class SingleRun:
         storages = {copy.name: copy.place for copy in promise_of(self._cluster).copies}
         archives = read_reports(state, name) if role == AGENT else {}
         measured = list(samples(self._promise, storages, memory, self._call.now(), role, archives))
-        topics = [topic for topic in TOPICS if (topic is MAINTENANCE) == (role == MAINTAINER)]
-        measured += trouble_samples(name, open_problems(state, name, topics))
-        if (file := self._options.metrics_file) is not None:
+        if role == AGENT:
+            measured += trouble_samples(name, self._verdict.trouble_labels(memory))
+        else:  # a maintainer reaches no verdict; that of the agent has what it finds in the repositories
+            problems = open_problems(state, name, (MAINTENANCE,))
+            measured += trouble_samples(name, ((problem.copy, problem.code) for problem in problems))
+        if (file := self._options.metrics_file or self._configured_metrics_file(role)) is not None:
             # A maintainer leaves out the metrics that the agent writes too: the agent runs more often, so its numbers are newer.
             left_out = series_beside(file) if role == MAINTAINER else frozenset()
             with self._as_warning():
                 write_textfile(LocalDisk(), file, exposition(measured, without=left_out))
-        if self._options.push_to:
+        if gateway := self._options.push_to or self._configuration.push_to:
             is_whole = sum(sample.metric is LAST_SUCCESS for sample in measured) == len(storages)
             with self._as_warning():
-                push(self._options.push_to, (("cluster", name), ("role", role)), exposition(measured), replace=is_whole)
+                push(gateway, (("cluster", name), ("role", role)), exposition(measured), replace=is_whole)
+
+    def _configured_metrics_file(self, role: str) -> Path | None:
+        directory = self._configuration.metrics_dir
+        return directory and directory / metrics_name(self._cluster.name, is_maintainer=role == MAINTAINER)
 
     @contextmanager
     def _as_warning(self, introduction: str = "") -> Iterator[None]:

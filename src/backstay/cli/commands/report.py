@@ -1,0 +1,144 @@
+"""`backstay report`: what was promised against what has happened, from the record in the repositories."""
+
+from __future__ import annotations
+
+from datetime import datetime
+from pathlib import Path
+
+import click
+
+from backstay import errors
+from backstay.agent.report import Event, Report
+from backstay.agent.report_summary import caveats, event_text, objectives
+from backstay.agent.status import worst_status
+from backstay.cli.options.repository import RepositoryCall, repository_command
+from backstay.cli.options.shared import chosen_files, given_time
+from backstay.cli.output.findings import findings_plain
+from backstay.cli.output.json_yaml import Plain
+from backstay.cli.output.report import report_text
+from backstay.cli.output.times import time_plain
+from backstay.durable import LocalDisk, write_durable
+from backstay.policy.retention.periods import Period
+from backstay.repository.record.entries import Entry, Promise
+from backstay.resolve.reports import configured_reports, repository_reports
+
+
+@repository_command(
+    examples="""
+    backstay report --since 90d
+    backstay report --since 2026-01-01 --html backups-2026.html
+    backstay report --config clusters/    # every configuration in a directory
+    backstay report -o json | jq '.[0].events'
+    """
+)
+@click.option(
+    "--since",
+    default="90d",
+    show_default=True,
+    metavar="PERIOD|DATE",
+    help="Where the report begins: a time ago, such as 90d or 1y, or a date in UTC. It ends now.",
+)
+@click.option("--cluster", default="", metavar="NAME", help="Only this cluster.")
+@click.option(
+    "--html",
+    type=click.Path(path_type=Path, dir_okay=False),
+    metavar="FILE",
+    help="Also write the report to FILE as a web page, to be printed or filed.",
+)
+@click.argument("repository", required=False, default="", metavar="[REPO]")
+def command(call: RepositoryCall, *, since: str, cluster: str, html: Path | None) -> int:
+    """Compare what backstay.toml has promised (RPO, RTO, copies, retention) with what has happened, and list every gap, failed
+    drill, loss of data and recovery.
+
+    The report comes from the signed record in the repositories, which outlives the backups. It needs no key. Time without a record
+    is called unknown. -v lists every entry of the record. --config also takes a directory of configurations. With REPO, the command
+    reports on the clusters in that repository.
+
+    The exit status is that of `backstay status`: it tells of the present, and not of the past.
+    """
+    begin = _beginning(since, call.now())
+    if call.location:
+        reports = repository_reports(call.location, cluster, begin, call.access, call.reporting)
+    else:
+        reports = configured_reports(chosen_files(call.access.config), cluster, begin, call.access, call.reporting)
+    reports.sort(key=lambda report: report.sort_key)
+    if html is not None:
+        from backstay.console.report_page import report_page
+
+        write_durable(LocalDisk(), html, report_page(reports, begin, call.now()), mode=0o644)
+    call.show([as_plain(report) for report in reports], lambda: report_text(reports, verbose=call.reporting.verbose))
+    return worst_status(report.status for report in reports)
+
+
+def _beginning(text: str, now: datetime) -> datetime:
+    """Raises `USAGE`."""
+    next_step = "write a period such as 90d, 6mo or 1y, or a date such as 2026-01-01"
+    try:
+        begin = now - Period.parse(text).length
+    except (ValueError, OverflowError):
+        try:
+            begin = given_time(text, "--since")
+        except errors.Usage as problem:
+            raise errors.USAGE.error(
+                f"`{text}` is not a period or a date", where="--since", next_step=next_step
+            ) from problem
+    if begin >= now:
+        raise errors.USAGE.error(f"`{text}` is not in the past", where="--since", next_step=next_step)
+    return begin
+
+
+def as_plain(report: Report) -> dict[str, Plain]:
+    """A report for JSON and YAML; keys are stable."""
+    return {
+        "cluster": report.status.cluster,
+        "since": time_plain(report.since),
+        "until": time_plain(report.now),
+        "promise": _promise_plain(report.promise),
+        "objectives": [
+            {"name": name.lower(), "promised": promised, "outcome": outcome.value, "happened": happened}
+            for name, promised, outcome, happened in objectives(report)
+        ],
+        "events": [_event_plain(event, report) for event in report.events],
+        "unknown_seconds": round(report.unknown.total_seconds()),
+        "caveats": list(caveats(report)),
+        "findings": findings_plain(report.status.findings),
+        "exit_status": int(report.status.exit_status),
+        "entries": [_entry_plain(entry) for entry in report.entries],
+    }
+
+
+def _promise_plain(promise: Promise | None) -> dict[str, Plain] | None:
+    if promise is None:
+        return None
+    return {
+        "rpo_seconds": promise.rpo.total_seconds(),
+        "rto_seconds": promise.rto.total_seconds(),
+        "repositories": [name for name, _ in promise.repositories],
+        "retention": promise.retention,
+    }
+
+
+def _event_plain(event: Event, report: Report) -> dict[str, Plain]:
+    return {
+        "kind": event.kind.value,
+        "begin": time_plain(event.begin),
+        "end": time_plain(event.end),
+        "repositories": list(event.repositories),
+        "hosts": list(event.hosts),
+        "results": list(event.results),
+        "count": event.count,
+        "seconds": event.seconds,
+        "text": event_text(event, report),
+    }
+
+
+def _entry_plain(entry: Entry) -> dict[str, Plain]:
+    return {
+        "kind": entry.kind.value,
+        "time": time_plain(entry.time),
+        "host": entry.host,
+        "result": entry.result,
+        "repository": entry.repository or None,
+        "subject": entry.subject or None,
+        "seconds": None if entry.milliseconds is None else entry.milliseconds / 1000,
+    }

@@ -1,0 +1,113 @@
+"""The last step of a run: it reaches the verdict that `status` shows, and passes it on to the alerts, the metrics and the record.
+
+A run that has worked always asks the repositories. Any other run does so only every few hours, or when something has changed.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+from datetime import datetime
+from pathlib import Path
+
+from backstay import errors
+from backstay.agent import troubles
+from backstay.agent.alerts import BREAKS, TOPICS, VERDICT, open_problems
+from backstay.agent.journal import RunMemory
+from backstay.agent.last_verdict import (
+    LastVerdict,
+    entry_of,
+    is_news,
+    is_outdated,
+    read_last_verdict,
+    store_last_verdict,
+)
+from backstay.agent.metrics import trouble_labels
+from backstay.agent.objectives import Promised
+from backstay.agent.problems import Trouble
+from backstay.agent.record_spool import RecordSpool, entries_of_killed_run, entries_of_run
+from backstay.agent.repository_destination import RepositoryCopy
+from backstay.agent.scheduler import AgentReport
+from backstay.agent.status import ARCHIVE_PAUSE, TROUBLE_OPEN, ClusterStatus
+from backstay.backup.archive.status_files import read_reports
+from backstay.cli.commands.run.alerts import Alerts
+from backstay.config.model import Cluster
+from backstay.durable import LocalDisk
+from backstay.resolve.configured_status import cluster_status, problems_of_host
+from backstay.resolve.destinations import Wiring, recorded_promise
+from backstay.runtime.workers import ThreadedWorkers
+from backstay.telemetry import SilentReporter
+
+_SILENT = (errors.CopyLate, errors.StorageUnreachable)
+"""A storage with such an error is not asked again in the same run, which would wait once more."""
+
+
+class RunVerdict:
+    """The verdict of one run on `cluster`, whose configuration is the file `config`."""
+
+    def __init__(self, cluster: Cluster, promise: Promised, config: Path, state: Path, alerts: Alerts) -> None:
+        self._cluster = cluster
+        self._promise = promise
+        self._config = config
+        self._state = state
+        self._alerts = alerts
+        self._last = read_last_verdict(state, cluster.name)
+
+    def note_killed_run(self, began: datetime) -> None:
+        """Keep the entries about a killed run for the record. Call this with the lock."""
+        self._spool().add(entries_of_killed_run(began, self._cluster.places))
+
+    def renew(self, report: AgentReport, wiring: Wiring, now: datetime, ask_other_hosts: Callable[[], None]) -> None:
+        """Reach a new verdict if one is due, send its alert, and add the run to the record. Call this with the lock."""
+        # While another host makes a backup, one repository may have it before the other.
+        if not report.due and (report.turn_of or not is_outdated(self._last, self._basis(now), self._promise, now)):
+            return
+        spool = self._spool()
+        spool.add(entries_of_run(report, self._cluster.plain_copies))
+        wiring = replace(wiring, reporter=SilentReporter(), reads_only_new=True)
+        silent = {outcome.name: outcome.failure for outcome in report.outcomes if isinstance(outcome.failure, _SILENT)}
+        status = cluster_status(self._cluster, self._promise, wiring, unreachable=silent, is_own_run=True)
+        if status.troubles and not report.due:
+            ask_other_hosts()
+        self._tell(status, has_worked=bool(report.due))
+        entry = entry_of(status, recorded_promise(self._cluster, self._promise))
+        if self._last is None or is_news(entry, self._last.recorded):
+            spool.add([entry])
+        else:
+            entry = self._last.recorded
+        self._last = LastVerdict(
+            time=now, basis=self._basis(now), troubles=tuple(trouble_labels(status)), recorded=entry
+        )
+        store_last_verdict(self._state, self._cluster.name, self._last, LocalDisk())
+        copies = (copy for copy in wiring.copies(self._cluster, self._promise) if isinstance(copy, RepositoryCopy))
+        answering = [copy for copy in copies if copy.name not in silent]
+        spool.send(answering, ThreadedWorkers(), self._promise.reach.total_seconds())
+
+    def trouble_labels(self, memory: RunMemory) -> Sequence[tuple[str, str]]:
+        """The troubles of the last verdict, and the problems of a run that has ended before it could reach a new one."""
+        own = problems_of_host(self._cluster, self._state, memory, is_running=False)
+        labels = ((problem.copy, code) for problem in own for code in (TROUBLE_OPEN.code, problem.code))
+        return [*(self._last.troubles if self._last is not None else ()), *labels]
+
+    def _tell(self, status: ClusterStatus, *, has_worked: bool) -> None:
+        self._alerts.tell(BREAKS, troubles.of_held_breaks(status))
+        told = [problem.key for problem in open_problems(self._state, self._cluster.name, (VERDICT,))]
+        trouble = troubles.of_verdict(status, self._alerts.open_topics(), told)
+        if not has_worked:  # between two backups, a storage may be restarted without an alert
+            seen = self._last.troubles if self._last is not None else ()
+            trouble = Trouble.of(problem for problem in trouble.problems if (problem.copy, problem.code) in seen)
+        self._alerts.tell(VERDICT, trouble)
+
+    def _basis(self, now: datetime) -> str:
+        """A digest of all that can change the verdict, and that this host sees without a request."""
+        name = self._cluster.name
+        problems = open_problems(self._state, name, (topic for topic in TOPICS if topic is not VERDICT))
+        archives = read_reports(self._state, name).items()
+        fresh = [copy for copy, archive in archives if archive.until and now - archive.until <= ARCHIVE_PAUSE]
+        seen = repr((sorted(problem.key for problem in problems), fresh))
+        return hashlib.sha256(self._config.read_bytes() + seen.encode()).hexdigest()
+
+    def _spool(self) -> RecordSpool:
+        repositories = [name for name in self._cluster.places if name not in self._cluster.plain_copies]
+        return RecordSpool(self._state, self._cluster.name, repositories, LocalDisk())

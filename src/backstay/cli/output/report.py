@@ -1,0 +1,57 @@
+"""The text of `backstay report`: one sentence, the promises, and what went wrong."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from backstay.agent.report import Event, Report
+from backstay.agent.report_summary import (
+    caveats,
+    event_text,
+    incidents_text,
+    objectives,
+    overall_text,
+    period_text,
+    present_text,
+)
+from backstay.cli.output.line_wrap import paragraph
+from backstay.cli.output.tables import Cell, columns, pairs, printable
+from backstay.cli.output.times import time_cell
+
+
+def report_text(reports: Sequence[Report], *, verbose: bool) -> str:
+    """One cluster in full, or one line for each of several. With `verbose`, all in full, and with every entry."""
+    if len(reports) > 1 and not verbose:
+        rows = [(report.status.cluster, present_text(report), incidents_text(report)) for report in reports]
+        table = columns(("CLUSTER", "NOW", f"THE LAST {period_text(reports[0]).upper()}"), rows)
+        hint = "To see everything about one cluster, add --cluster NAME."
+        return f"{paragraph(f'{overall_text(reports)}.')}\n\n{table}\n\n{hint}"
+    return "\n\n".join(_cluster_text(report, verbose=verbose) for report in reports) or "No backups yet."
+
+
+def _cluster_text(report: Report, *, verbose: bool) -> str:
+    codes = "".join(f" [{code}]" for code in dict.fromkeys(trouble.code for trouble in report.status.troubles))
+    sentences = (
+        f"{report.status.cluster} in the last {period_text(report)}: {incidents_text(report)}.",
+        f"Now: {present_text(report)}{codes}.",
+        *caveats(report),
+    )
+    promises = [
+        (name, f"{outcome.value}; {happened} (promised: {promised})" if report.promise is not None else happened)
+        for name, promised, outcome, happened in objectives(report)
+    ]
+    parts = ["\n".join(paragraph(printable(sentence)) for sentence in sentences), pairs(promises)]
+    if report.events:
+        header = (Cell("FROM", "FROM (UTC)"), "TO", "WHAT")
+        parts.append(columns(header, [_event_row(event, report) for event in report.events]))
+    if verbose and report.entries:
+        rows = [
+            (time_cell(entry.time), entry.kind.value, entry.host, entry.repository, entry.subject, entry.result)
+            for entry in report.entries
+        ]
+        parts.append(columns((Cell("TIME", "TIME (UTC)"), "ENTRY", "HOST", "REPOSITORY", "ID", "RESULT"), rows))
+    return "\n\n".join(parts)
+
+
+def _event_row(event: Event, report: Report) -> Sequence[object]:
+    return time_cell(event.begin), time_cell(event.end) if event.end > event.begin else "", event_text(event, report)

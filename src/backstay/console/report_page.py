@@ -1,0 +1,119 @@
+"""`backstay report --html`: one file without scripts or links, for the screen and for paper."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from datetime import datetime
+from typing import Any, NamedTuple
+
+from backstay import __version__
+from backstay.agent import report_summary as words
+from backstay.agent.report import EventKind, Report
+from backstay.console.charts import Scale, marks, percent
+from backstay.console.templates import filled
+from backstay.repository.record.entries import OK, Kind
+
+_SPANS = (EventKind.GAP, EventKind.REPOSITORY_GAP, EventKind.UNKNOWN)
+_LANE = 22
+"""The height of a row of the picture."""
+
+
+class Band(NamedTuple):
+    """A gap or an unknown time in a row of the picture."""
+
+    x: str
+    width: str
+    is_unknown: bool
+
+
+class Lane(NamedTuple):
+    """A row of the picture: `good` and `bad` are paths with a mark for each entry."""
+
+    label: str
+    top: int
+    good: str
+    bad: str
+    bands: tuple[Band, ...]
+
+
+class Month(NamedTuple):
+    """The entries of one month, counted over all repositories."""
+
+    name: str
+    backups: int
+    failed_backups: int
+    drills: int
+    failed_drills: int
+    deletions: int
+
+
+def report_page(reports: Sequence[Report], since: datetime, now: datetime) -> bytes:
+    """The page about `reports`, which are sorted with the worst first."""
+    values = {
+        "title": f"Backup report · {reports[0].status.cluster if len(reports) == 1 else f'{len(reports)} clusters'}",
+        "overall": words.overall_text(reports) if len(reports) > 1 else "",
+        "clusters": [_cluster_values(report) for report in reports],
+        "since": since,
+        "now": now,
+        "version": __version__,
+    }
+    return filled("report.html", values)
+
+
+def _cluster_values(report: Report) -> dict[str, Any]:
+    scale = Scale(report.since, report.now)
+    lanes = list(_lanes(report, scale))
+    return {
+        "report": report,
+        "name": report.status.cluster,
+        "incidents": words.incidents_text(report),
+        "present": words.present_text(report),
+        "caveats": list(words.caveats(report)),
+        "objectives": words.objectives(report),
+        "events": [(event, words.event_text(event, report)) for event in report.events],
+        "lanes": lanes,
+        "height": len(lanes) * _LANE,
+        "labels": tuple(scale.labels()),
+        "months": _months(report),
+        "hosts": sorted({entry.host for entry in report.entries}),
+    }
+
+
+def _lanes(report: Report, scale: Scale) -> Iterator[Lane]:
+    """One row for the backups of each repository, and one for the drills."""
+    rows = [(Kind.BACKUP, copy.name) for copy in report.status.copies]
+    for number, (kind, name) in enumerate((*rows, (Kind.DRILL, ""))):
+        entries = [entry for entry in report.entries if entry.kind is kind and name in ("", entry.repository)]
+        bands = tuple(
+            Band(
+                x=scale.x(event.begin),
+                width=percent(scale.share(event.end) - scale.share(event.begin)),
+                is_unknown=event.kind is EventKind.UNKNOWN,
+            )
+            for event in report.of_kind(*_SPANS)
+            if (name and name in (event.repositories or (name,))) or event.kind is EventKind.UNKNOWN
+        )
+        top = number * _LANE + 4
+        yield Lane(
+            label=name or "drills",
+            top=top,
+            good=marks((scale.share(entry.time) for entry in entries if entry.result == OK), top, 14),
+            bad=marks((scale.share(entry.time) for entry in entries if entry.result != OK), top, 14),
+            bands=bands,
+        )
+
+
+def _months(report: Report) -> list[Month]:
+    counts = Counter((entry.time.year, entry.time.month, entry.kind, entry.result == OK) for entry in report.entries)
+    return [
+        Month(
+            name=f"{report.now.replace(year=year, month=month, day=1):%B %Y}",
+            backups=counts[year, month, Kind.BACKUP, True],
+            failed_backups=counts[year, month, Kind.BACKUP, False],
+            drills=counts[year, month, Kind.DRILL, True],
+            failed_drills=counts[year, month, Kind.DRILL, False],
+            deletions=counts[year, month, Kind.DELETION, True],
+        )
+        for year, month in sorted({key[:2] for key in counts})
+    ]

@@ -1,0 +1,115 @@
+# Alerts on the metrics of `backstay run` (docs/reference/metrics.md). Load it with `rule_files`.
+# They fire on the troubles that `backstay status` shows, never on its notes. Only the two rules about silence watch the metrics
+# themselves.
+# A series that ends, because its host is gone, counts for seven more days as it last was: silence is an alarm.
+# A cluster that is given up needs a silence for these days.
+groups:
+  - name: backstay
+    rules:
+      - alert: BackstayRPOBreached
+        expr: time() - max by (cluster) (last_over_time(backstay_last_success_timestamp_seconds[7d])) > on (cluster) max by (cluster) (last_over_time(backstay_promised_rpo_seconds[7d]))
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.cluster }}: more would be lost now than was promised"
+          description: "No copy has a recent backup. `backstay status --cluster '{{ $labels.cluster }}'` says why."
+      - alert: BackstayNotRunning
+        expr: time() - max by (cluster) (last_over_time(backstay_next_run_timestamp_seconds[7d])) > 300 and on (cluster) (time() - max by (cluster) (last_over_time(backstay_last_success_timestamp_seconds[7d])) > on (cluster) max by (cluster) (last_over_time(backstay_promised_rpo_seconds[7d])))
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.cluster }}: a backup is overdue and no run has started"
+          description: "The timer, its host or its pod is gone. Start `backstay run --once --cluster '{{ $labels.cluster }}'` there."
+      - alert: BackstayNothingSaved
+        expr: max by (cluster) (last_over_time(backstay_promised_rpo_seconds[7d])) unless on (cluster) last_over_time(backstay_last_success_timestamp_seconds[7d])
+        for: 30m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.cluster }}: nothing was ever saved"
+      - alert: BackstayTrouble
+        expr: max by (cluster, copy, code) (backstay_trouble) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.cluster }}: a promise does not hold: {{ $labels.code }} {{ $labels.copy }}"
+          description: "`backstay status --cluster '{{ $labels.cluster }}'` has the details and the next step."
+      - alert: BackstaySilent
+        expr: absent(backstay_last_run_timestamp_seconds)
+        for: 15m
+        labels: {severity: critical}
+        annotations:
+          summary: "no cluster says anything of its backups"
+          description: "No agent runs, or nobody collects what it writes: see `metrics_dir` and `push_to` in backstay.toml."
+      - alert: BackstayHostSilent
+        expr: max by (cluster, role) (last_over_time(backstay_last_run_timestamp_seconds[7d])) unless on (cluster, role) backstay_last_run_timestamp_seconds
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.cluster }}: the {{ $labels.role }} says nothing any more"
+          description: "Its host, its exporter or its timer is gone."
+      - alert: BackstayClusterUnreadable
+        expr: backstay_source_up == 0 and on (cluster) backstay_trouble{code="attempt-failed"}
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.cluster }}: the cluster could not be read"
+          description: "Runs try again by themselves. `backstay doctor` on a control plane names the cause."
+      - alert: BackstayCopyDown
+        expr: backstay_copy_up == 0 and on (cluster, copy) backstay_trouble{code="attempt-failed"}
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.cluster }}: the copy {{ $labels.copy }} accepts no backups"
+          description: "The others go on. `backstay run --now --cluster '{{ $labels.cluster }}'` names the error."
+      - alert: BackstayTooFewCopies
+        expr: max by (cluster) (backstay_trouble{code="copies-missing"})
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.cluster }}: fewer than two repositories are up to date"
+          description: "`backstay status --cluster '{{ $labels.cluster }}'` names what is missing."
+      - alert: BackstayVerificationOld
+        expr: max by (cluster, copy) (backstay_trouble{code="verification-old"})
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.cluster }}: no backup of {{ $labels.copy }} was verified for 30 days"
+      - alert: BackstayNotMaintained
+        expr: max by (cluster) (backstay_trouble{code=~"drill-overdue|deletion-overdue"})
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.cluster }}: no host has made drills or deleted expired backups for days"
+          description: "Nothing is rebuilt, merged or swept. Start `backstay run --once` with an identity."
+      - alert: BackstayRTOBreached
+        expr: max by (cluster) (backstay_trouble{code="rto-breached"})
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.cluster }}: the last proven restore took longer than was promised"
+      - alert: BackstayPointsDisputed
+        expr: max by (cluster, copy) (backstay_trouble{code="points-disputed"})
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.cluster }}: somebody has marked backups of {{ $labels.copy }} that the tier keeps"
+          description: "They still exist. `backstay list REPO` names the host that did it, `backstay retention undelete` brings them back."
+      - alert: BackstayPointsVanished
+        expr: max by (cluster, copy) (backstay_trouble{code="points-vanished"})
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.cluster }}: many backups of {{ $labels.copy }} have disappeared"
+          description: "Retention deletes at most a fifth at a time. Run `backstay check REPO` and `backstay list REPO --expired`."
+      - alert: BackstayArchiveBehind
+        expr: max by (cluster, copy) (backstay_trouble{code=~"archive-behind|archive-failing"})
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.cluster }}: the archive in {{ $labels.copy }} has stored nothing for minutes"
+          description: "The newest moments are only on the host of the archive, or lost. Its process names the problem."
+      - alert: BackstayArchiveHole
+        expr: max by (cluster, copy) (backstay_trouble{code="archive-gap"})
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.cluster }}: the archive in {{ $labels.copy }} has a hole"
+          description: "`backstay list REPO --archive` shows its ends. The archive goes on from the next backup."
+      - alert: BackstayArchiveWaiting
+        expr: backstay_archive_waiting_bytes > 1073741824 and on (cluster, copy) backstay_trouble{code=~"archive-behind|archive-failing"}
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.cluster }}: more than 1 GiB of the archive cannot be sent to {{ $labels.copy }}"
+          description: "At 2 GiB all of it is dropped. Find out why the storage takes nothing."
