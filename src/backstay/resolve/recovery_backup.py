@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 
 from backstay import errors
+from backstay.agent.record_spool import send_entries
+from backstay.agent.repository_destination import RepositoryCopy
 from backstay.backup.live_snapshot import CompanionOptions, ReadCluster, read_cluster
 from backstay.config.model import Cluster
 from backstay.durable import LocalDisk
 from backstay.host import Host
 from backstay.host.discovery import discover
+from backstay.repository.record.entries import Entry
 from backstay.resolve.clusters import reach
 from backstay.resolve.configured_backups import (
     clusters_at,
@@ -25,10 +29,11 @@ from backstay.resolve.repositories import Access
 from backstay.resolve.repository_names import connection_to
 from backstay.resolve.sources import Sources
 from backstay.runtime.workers import ThreadedWorkers, outcome
-from backstay.telemetry import Reporter
+from backstay.telemetry import Reporter, SilentReporter
 
 _LEAST_SECONDS = 60.0
 _SLOW_BYTES_PER_SECOND = 2e6
+_RECORDING_SECONDS = 5.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,23 +50,46 @@ def back_up_recovered(sources: Sources, host: Host, reporter: Reporter, data_dir
     return RecoveryBackup(problems=(str(result),)) if isinstance(result, errors.BackstayError) else result
 
 
+def record_recovery(sources: Sources, host: Host, entry: Entry, data_dir: Path | None = None) -> None:
+    """Add `entry` to the record in each repository that backstay.toml has for this host's etcd. Raises nothing."""
+
+    def send() -> None:
+        access, clusters = _configured(sources, host, data_dir)
+        wiring = Wiring(access, SilentReporter(), usual_tools(access, SilentReporter()))
+        for cluster in clusters:
+            silent = silent_repositories(cluster, host)
+            jobs = {
+                copy.name: partial(send_entries, copy, [entry])
+                for copy in wiring.copies(cluster, promised_to(cluster))
+                if isinstance(copy, RepositoryCopy) and copy.name not in silent
+            }
+            ThreadedWorkers().work(jobs, _RECORDING_SECONDS)
+
+    outcome(send)
+
+
 def _back_up(sources: Sources, host: Host, reporter: Reporter, data_dir: Path | None) -> RecoveryBackup:
+    access, clusters = _configured(sources, host, data_dir)
+    results = [_back_up_cluster(cluster, sources, access, host, reporter) for cluster in clusters]
+    return RecoveryBackup(
+        saved=tuple(name for result in results for name in result.saved),
+        problems=tuple(line for result in results for line in result.problems),
+    )
+
+
+def _configured(sources: Sources, host: Host, data_dir: Path | None) -> tuple[Access, Sequence[Cluster]]:
+    """The clusters that backstay.toml has for this host's etcd, and the access for writing to their repositories."""
     access = replace(sources.access, environment=with_saved_variables(sources.access.environment, host))
     located = host_configuration(access.config, access.environment, host)
     if located is None:
-        return RecoveryBackup()
+        return access, ()
     _, configuration = located
     etcd = discover(host.root, data_dir=data_dir).chosen
     urls = (*etcd.client_urls, etcd.lasting_url) if etcd is not None else ()
     is_only = len(configuration.clusters) == 1
     clusters = possible_clusters(configuration, urls, host) if is_only else clusters_at(configuration, urls)
     # A backup needs no identity, and the user's may have come through a pipe.
-    writing = replace(access.of(configuration), identity_files=(), passphrase="")
-    results = [_back_up_cluster(cluster, sources, writing, host, reporter) for cluster in clusters]
-    return RecoveryBackup(
-        saved=tuple(name for result in results for name in result.saved),
-        problems=tuple(line for result in results for line in result.problems),
-    )
+    return replace(access.of(configuration), identity_files=(), passphrase=""), clusters
 
 
 def _back_up_cluster(

@@ -5,6 +5,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
+from datetime import datetime
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -48,8 +49,9 @@ from backstay.recover.standby import later_than, refuse_unknown_founder
 from backstay.recover.states import Task
 from backstay.recover.votes import NO_ANSWERS, Answers
 from backstay.recover.watch import watch_recovery
+from backstay.repository.record.entries import JOINED, OK, ROLLED_BACK, Entry, Kind
 from backstay.resolve.own_backups import own_backups, remembered_members
-from backstay.resolve.recovery_backup import back_up_recovered
+from backstay.resolve.recovery_backup import back_up_recovered, record_recovery
 from backstay.resolve.recovery_choice import SourceRequest
 from backstay.resolve.recovery_host import RecoveryHost
 from backstay.telemetry import Progress
@@ -184,16 +186,29 @@ class Conversation:
 
     def carry_out(self, work: Callable[[], Any]) -> int:
         """Do the confirmed `work`, show its report, and return the exit status. New data is backed up first."""
-        problem = ""
+        problem, began = "", self.call.now()
         with outliving_the_terminal():
-            report = work()
+            try:
+                report = work()
+            except errors.BackstayError as failure:
+                if failure.kind.exit_status not in (errors.ExitStatus.REFUSED, errors.ExitStatus.USAGE):
+                    self._record(began, failure.kind.code)
+                raise
             self.progress.finish()
             if isinstance(report, RecoverReport | JoinReport):
                 report, verdict = self._back_up(report), self.here.next_verdict()
                 problem = "" if isinstance(verdict, Healthy) else describe(verdict)
                 report = replace(report, problem=problem)
+                self._record(began, JOINED if isinstance(report, JoinReport) else OK, report.seconds_to_ready)
+            elif isinstance(report, RollbackReport):
+                self._record(began, ROLLED_BACK)
         text = partial(_text_of, report, in_full=self._wants_details)
         return show_report(self.call, report, text, problem, suggest(OWN, "sudo backstay doctor"))
+
+    def _record(self, began: datetime, result: str, seconds: float | None = None) -> None:
+        milliseconds = None if seconds is None else round(seconds * 1000)
+        entry = Entry(kind=Kind.RECOVERY, time=began, result=result, milliseconds=milliseconds)
+        record_recovery(self.here.sources, self.here.tools.host, entry, self.recovery.data_directory())
 
     def _back_up(self, report: RecoverReport | JoinReport) -> RecoverReport | JoinReport:
         if report.next_hosts:
