@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from pathlib import Path
 
 import pytest
@@ -25,4 +26,7 @@ def test_a_failed_backup_is_reported_until_one_succeeds(
 
         unmounted.rename(host.near)
         assert host.run("run", "--now") == 0, host.err
-        assert host.run("doctor", "--only", "backups") == 0, host.out
+        host.run("doctor", "--only", "backups", "-o", "json")
+        assert [found["code"] for found in json.loads(host.out)["findings"]] == ["rto-unmeasured"], (
+            "nobody makes drills here"
+        )

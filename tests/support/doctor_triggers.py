@@ -10,6 +10,7 @@ from types import SimpleNamespace
 from typing import Any, cast
 
 from backstay import errors
+from backstay.agent.status import ATTEMPT_FAILED
 from backstay.cluster.peer_handshake import FailedHandshake, Fault
 from backstay.doctor import checks
 from backstay.doctor.diagnosis import run_checks
@@ -260,7 +261,7 @@ TRIGGERS: dict[str, Callable[[], Facts]] = {
     "backup-ahead": lambda: facts(
         backups=(BackupFacts(Path("/backup"), (replace(healthy.BACKUP, revision=10**9),), DISK),)
     ),
-    "backup-failing": lambda: facts(failed_backups=(("far", "target-full"),)),
+    "backup-failing": lambda: facts(backup_troubles=(ATTEMPT_FAILED.at("far", "target-full"),)),
     "backup-old": lambda: backups((2 * DAY, 200 << 20, "")),
     "backup-invalid": lambda: backups((HOUR, 10, "it has no SHA-256 at its end")),
     "key-large": lambda: facts(large_keys=(LargeKey("/registry/configmaps/default/big", 900 << 10, Path("/backup/x.db")),)),

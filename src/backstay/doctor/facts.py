@@ -321,8 +321,8 @@ class Facts:
     backups: Maybe[tuple[BackupFacts, ...]] = ()
     named_backups: tuple[Path, ...] = ()
     """The directories of --backups, which `recover` does not search."""
-    failed_backups: tuple[tuple[str, str], ...] = ()
-    """The name and the error code of each repository to which the last scheduled backup has failed."""
+    backup_troubles: Maybe[tuple[Finding, ...]] = ()
+    """The troubles that `backstay status` shows for the cluster of this etcd."""
     repositories: tuple[str, ...] = ()
     earlier: Maybe[EarlierHistory | None] = None
     is_empty: Maybe[bool] | None = None

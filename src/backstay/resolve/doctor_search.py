@@ -9,11 +9,10 @@ from pathlib import Path
 from typing import TypeVar
 
 from backstay import errors
-from backstay.agent.journal import RunJournal
 from backstay.backup.host_state import furthest_point
 from backstay.config.model import Cluster
 from backstay.doctor.probes.gather import Search
-from backstay.durable import LocalDisk
+from backstay.errors.findings import Finding
 from backstay.errors.suggest import advice
 from backstay.etcd.connection_options import ConnectionOptions, Endpoint
 from backstay.history.fingerprint import Fingerprint
@@ -83,6 +82,8 @@ def search_for(
     places = ConfiguredBackups()
     if discovery.chosen is not None:
         places = find_configured_backups(discovery.chosen.client_urls, environment, Path(), host.silent_mounts())
+    elif connection.endpoints:  # an etcd on another host, whose backups this one may make
+        places = find_configured_backups(connection.endpoints, environment, Path(), host.silent_mounts())
     if places.repositories:
         notes = (
             *notes,
@@ -106,13 +107,13 @@ def search_for(
         backup_directories=tuple(places.folders),
         named_backups=backups,
         repositories=places.repositories,
-        failed_backups=_failed_backups(cluster, access) if cluster else (),
         last_backups=last_backups,
         remembered_members=remembered_members(remembered),
         former_members=former_members(remembered),
         max_key_loss=cluster.max_key_loss if cluster else MAX_KEY_LOSS,
         read_breaks=partial(_ask_copies, cluster, access, host, methodcaller("breaks")) if cluster else tuple,
         read_released=partial(_ask_copies, cluster, access, host, methodcaller("released")) if cluster else tuple,
+        read_troubles=partial(_read_troubles, cluster, access, host) if cluster else tuple,
     )
 
 
@@ -126,14 +127,14 @@ def _reaches(options: ConnectionOptions | None, etcd: Installation | None) -> bo
     return options is not None and etcd is not None and options.endpoints[0] in map(Endpoint.parse, etcd.client_urls)
 
 
-def _failed_backups(cluster: Cluster, access: Access) -> tuple[tuple[str, str], ...]:
-    """A failure to read etcd is left out, because doctor examines etcd as it is now."""
-    try:
-        memory = RunJournal(access.state_directory, cluster.name, LocalDisk()).load()
-    except PermissionError:  # doctor says that it has left the repositories to `status`
-        return ()
-    problems = ((entry.name, memory.of(entry.name).problem) for entry in cluster.repositories)
-    return tuple((name, code) for name, code in problems if code not in ("", memory.source_problem))
+def _read_troubles(cluster: Cluster, access: Access, host: Host) -> tuple[Finding, ...]:
+    from backstay.resolve.configured_status import cluster_status
+    from backstay.resolve.destinations import Wiring, promised_to, usual_tools
+
+    wiring = Wiring(access, SilentReporter(), usual_tools(access, SilentReporter()), reads_only_new=True)
+    silence = errors.STORAGE_UNREACHABLE.error("the server of its file system does not answer")
+    silent = dict.fromkeys(silent_repositories(cluster, host), silence)
+    return cluster_status(cluster, promised_to(cluster), wiring, unreachable=silent).troubles
 
 
 def _before_upgrade(cluster: Cluster | None, access: Access) -> tuple[LastBackup, ...]:

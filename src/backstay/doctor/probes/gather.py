@@ -43,7 +43,7 @@ class Search:
     """What to examine. If `data_dir` or `snapshot` is set, only these files are examined, and not this host's etcd.
 
     `options` connect to the members. `backup_directories` and `repositories` come from backstay.toml, `named_backups` from
-    --backups. `read_breaks` asks the repositories. `probe` allows writing a small file.
+    --backups. `read_breaks` and `read_troubles` ask the repositories. `probe` allows writing a small file.
     """
 
     discovery: EtcdHost | None = None
@@ -55,13 +55,13 @@ class Search:
     backup_directories: tuple[Path, ...] = ()
     named_backups: tuple[Path, ...] = ()
     repositories: tuple[str, ...] = ()
-    failed_backups: tuple[tuple[str, str], ...] = ()
     last_backups: tuple[LastBackup, ...] = ()
     remembered_members: tuple[Member, ...] = ()
     former_members: frozenset[str] = frozenset()
     max_key_loss: float = MAX_KEY_LOSS
     read_breaks: Callable[[], tuple[Finding, ...]] = tuple
     read_released: Callable[[], tuple[str, ...]] = tuple
+    read_troubles: Callable[[], tuple[Finding, ...]] = tuple
     probe: bool = False
     upgrade_to: str = ""
     seen: tuple[Survivor, ...] = ()
@@ -81,7 +81,6 @@ def gather(find: Callable[[], Search], host: Host, clock: Clock, progress: Progr
         upgrade_to=search.upgrade_to,
         named_backups=search.named_backups,
         repositories=search.repositories,
-        failed_backups=search.failed_backups,
         last_backups=search.last_backups,
         remembered_members=search.remembered_members,
         former_members=search.former_members,
@@ -132,6 +131,7 @@ def _of_host(
             "the backups", lambda: backup_files.look(host, directories, installed.data_dir, silent)
         ),
         "breaks": probes.start("the holds in the repositories", search.read_breaks, _STATUS, calls_program=True),
+        "backup_troubles": probes.start("the state of the backups", search.read_troubles, _STATUS, calls_program=True),
         "other_stores": probes.start("other data directories", lambda: store.other_stores(installed, host)),
     }
     facts = replace(installed, live=_live(installed, probes, clock))

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import replace
 from datetime import timedelta
 
+from backstay.agent.status import ATTEMPT_FAILED
 from backstay.doctor.facts import Facts
 from backstay.doctor.rule import check
 from backstay.errors.findings import Finding, Severity, declare
-from backstay.errors.unknown import Unknown
+from backstay.errors.unknown import Unknown, known
 
 OLD = timedelta(hours=26)
 """The newest backup is old after this time: a daily backup is then two hours late."""
@@ -30,7 +32,7 @@ BACKUP_OLD = declare(
 BACKUP_FAILING = declare(
     "backup-failing",
     Severity.WARNING,
-    "The last scheduled backup of this host could not be saved to one repository.",
+    "The last scheduled backup could not be saved to one repository. `backstay status` calls this attempt-failed.",
     "run `sudo backstay run --now`, which tries again, and prints the reason if it fails",
 )
 BACKUP_INVALID = declare(
@@ -68,9 +70,10 @@ PLAIN = declare(
 
 @check("backups", "age and state of the newest backup")
 def backups(facts: Facts) -> Iterator[Finding]:
-    """`backstay status` opens the repositories, so this check does not judge their age."""
-    for repository, code in facts.failed_backups:
-        yield BACKUP_FAILING.at(repository, f"the last backup failed with the error {code}")
+    """Repositories are judged by the verdict of `backstay status`. Its errors are warnings here, because etcd is not broken."""
+    for trouble in known(facts.backup_troubles):
+        code = BACKUP_FAILING.code if trouble.code == ATTEMPT_FAILED.code else trouble.code
+        yield replace(trouble, code=code, severity=Severity.WARNING)
     if facts.installation is None or isinstance(facts.backups, Unknown):
         return
     for found in (found for found in facts.backups if found.files):
