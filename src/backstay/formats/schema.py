@@ -32,7 +32,7 @@ from enum import IntEnum
 from backstay.errors import FormatError
 from backstay.formats import protowire
 from backstay.runtime.quick_dataclass import dataclass
-from backstay.text.values import LeaseId, MemberId
+from backstay.text.values import LeaseId, MemberId, Revision
 
 ALARM = b"alarm"
 AUTH = b"auth"
@@ -129,6 +129,11 @@ class User:
     password: bytes = b""
     roles: tuple[str, ...] = ()
     no_password: bool = False
+
+
+def decode_salvaged(value: bytes) -> Revision | None:
+    """The revision in the value of `SALVAGED`; None if the value is not a number."""
+    return Revision(int(value)) if value.isdigit() and len(value) < 20 else None
 
 
 def encode_u64(value: int) -> bytes:

@@ -133,7 +133,7 @@ def _take_meta(contents: Contents, key: bytes, value: bytes) -> None:
     elif key == schema.SEALING:
         contents.sealed_with = decode_sealing_note(value).names
     elif key == schema.SALVAGED:
-        contents.salvaged_at = Revision(int(value)) if value.isdigit() and len(value) < 20 else None
+        contents.salvaged_at = schema.decode_salvaged(value)
 
 
 def _take_cluster(contents: Contents, key: bytes, value: bytes) -> None:

@@ -35,6 +35,10 @@ class DecryptedSource(Closing):
         return self._source.compact_revision
 
     @property
+    def salvaged_at(self) -> Revision | None:
+        return self._source.salvaged_at
+
+    @property
     def file_size(self) -> int:
         return self._source.file_size
 

@@ -71,6 +71,10 @@ class LiveSource(Closing):
         return Revision(lowest) if lowest > 1 else NO_COMPACTION
 
     @property
+    def salvaged_at(self) -> Revision | None:
+        return None  # a running etcd does not show the mark
+
+    @property
     def file_size(self) -> int:
         return self._client.maintenance.status().database_size_bytes
 

@@ -70,6 +70,11 @@ class Source(Protocol):
         ...
 
     @property
+    def salvaged_at(self) -> Revision | None:
+        """The revision at which `snapshot salvage` wrote the store; keys may be missing up to it. None for other stores."""
+        ...
+
+    @property
     def file_size(self) -> int:
         """The size of etcd's database file in bytes, with its free pages."""
         ...

@@ -48,6 +48,10 @@ class StoredSource(Closing):
         return self._store.compact_revision
 
     @property
+    def salvaged_at(self) -> Revision | None:
+        return schema.decode_salvaged(self._store.item(schema.META, schema.SALVAGED) or b"")
+
+    @property
     def file_size(self) -> int:
         return self._store.file_size
 

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 
 from backstay.errors.findings import Finding
-from backstay.formats import hashkv, mvcc
+from backstay.formats import hashkv, mvcc, schema
 from backstay.formats.mvcc import KeyValue, Record, RevisionKey
 from backstay.repository.external_sort import RecordSorter, by_revision
 from backstay.repository.points.key_reader import PointView
@@ -61,6 +61,13 @@ class RepositorySource(Closing):
     @property
     def compact_revision(self) -> Revision:
         return Revision(self._view.compact_revision)
+
+    @property
+    def salvaged_at(self) -> Revision | None:
+        marks = (
+            value for bucket, key, value in self.point.entries() if (bucket, key) == (schema.META, schema.SALVAGED)
+        )
+        return schema.decode_salvaged(next(marks, b""))
 
     @property
     def file_size(self) -> int:
