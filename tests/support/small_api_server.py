@@ -34,7 +34,7 @@ class SmallApiServer:
     @property
     def writes(self) -> list[tuple[str, str]]:
         """The requests that changed something."""
-        return [each for each in self.requests if each[0] != "GET"]
+        return [each for each in self.requests if each[0] != "GET" and "dryRun=" not in each[1]]
 
     def find(self, kind: str, name: str, namespace: str = "") -> dict[str, Any] | None:
         """An object as the server has it."""

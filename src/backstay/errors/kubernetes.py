@@ -167,6 +167,20 @@ class NamespaceEnding(BackstayError):
 NAMESPACE_ENDING = NamespaceEnding.kind
 
 
+class PatchInvalid(BackstayError):
+    kind = ErrorKind(
+        code="patch-invalid",
+        exit_status=ExitStatus.USAGE,
+        side=Side.YOU,
+        meaning="The file of --patch cannot be read, or one of its patches fits no object or cannot be applied. Nothing was "
+        "written.",
+        next_step="correct the file. It is written like `patches` in kustomize: a list of entries with `target` and `patch`",
+    )
+
+
+PATCH_INVALID = PatchInvalid.kind
+
+
 class RestoreIncomplete(BackstayError):
     kind = ErrorKind(
         code="restore-incomplete",
@@ -188,10 +202,8 @@ class RestoreRefused(BackstayError):
         side=Side.CLUSTER,
         meaning="Some objects cannot be restored as they are: the API server refuses them, or they cannot be read. The "
         "restore continued with the other objects.",
-        next_step="if an object is encrypted, add --encryption-config. Otherwise print the object with `backstay kube export "
-        "SOURCE TYPE/NAME -n NAMESPACE -o -`, correct it, and apply it with kubectl. To export a Secret, add "
-        "--show-secrets. To export from a repository, add --at with the backup that the restore used. If you did not "
-        "choose that backup yourself, copy the --at option that the restore printed",
+        next_step="if an object is encrypted, add --encryption-config. Otherwise change the refused fields with --patch FILE, "
+        "or leave the object out with --exclude TYPE/NAME",
     )
 
 

@@ -9,12 +9,13 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Mapping
 from typing import Any, NamedTuple
 from urllib.parse import parse_qs, unquote, urlsplit
 
 from backstay.kube.crds import resources_of
 from backstay.kube.objects import Choice
+from backstay.kube.patches.json_patch import apply_operations
+from backstay.kube.patches.merge_patch import merge
 from backstay.kube.resources import Resource
 from backstay.kube.safe_access import mapping, mappings, text
 from backstay.kube.schema import message_name, shipped_table
@@ -57,7 +58,10 @@ class KubernetesApi:
             resource = self._resource(target)
             if method == "GET":
                 return 200, self._read(target, resource)
-            manager = parse_qs(parts.query).get("fieldManager", ["unknown"])[0]
+            query = parse_qs(parts.query)
+            if "dryRun" in query:
+                return 200, mapping(body)  # this server validates nothing
+            manager = query.get("fieldManager", ["unknown"])[0]
             return self._write(method, target, resource, body, content_type, manager)
         except Refused as refused:
             words = _REASON.match(str(refused))
@@ -158,9 +162,7 @@ class KubernetesApi:
         if method == "DELETE":
             self._store.delete(resource, target.name, target.namespace)
             return 200, there
-        changed = _patched(there, body) if content_type.startswith("application/json-patch") else _merged(there, body)
-        if method == "PUT":
-            changed = body
+        changed = body if method == "PUT" else _patched(there, body, content_type)
         if text(changed, "metadata", "resourceVersion") != text(there, "metadata", "resourceVersion"):
             raise Refused("Error from server (Conflict): the object has been modified")
         if target.is_status:
@@ -182,30 +184,12 @@ def _target(path: str) -> _Target:
     return _Target(api_version, resource, namespace, name, part == "status")
 
 
-def _merged(found: Any, patch: Any) -> Any:
-    """Apply a merge patch (RFC 7386): null removes a field, an object is merged into it, and any other value replaces it."""
-    if not isinstance(patch, dict):
-        return patch
-    made = dict(found) if isinstance(found, dict) else {}
-    for name, value in patch.items():
-        if value is None:
-            made.pop(name, None)
-        else:
-            made[name] = _merged(made.get(name), value)
-    return made
-
-
-def _patched(found: JsonObject, patch: list[Mapping[str, Any]]) -> JsonObject:
-    """Apply a JSON patch (RFC 6902). Only the operations `test` and `remove` are supported."""
-    made: JsonObject = json.loads(json.dumps(found))
-    for operation in patch:
-        *path, last = (part.replace("~1", "/").replace("~0", "~") for part in operation["path"].strip("/").split("/"))
-        holder = mapping(made, *path)
-        if last not in holder or (operation["op"] == "test" and holder[last] != operation["value"]):
-            raise Refused(f"the server rejected our request: {operation['path']}")
-        if operation["op"] == "remove":
-            del holder[last]
-    return made
+def _patched(found: JsonObject, patch: Any, content_type: str) -> JsonObject:
+    is_json_patch = content_type.startswith("application/json-patch")
+    try:
+        return apply_operations(found, patch) if is_json_patch else dict(merge(found, patch))
+    except ValueError as problem:
+        raise Refused(f"the server rejected our request: {problem}") from problem
 
 
 def _not_found(message: str) -> Refused:

@@ -1,0 +1,92 @@
+"""JSON Patch (RFC 6902). No message has a value of the document, which may be a Secret."""
+
+from __future__ import annotations
+
+import copy
+import re
+from collections.abc import Sequence
+from typing import Any
+
+from backstay.kube.compare import compare_objects
+from backstay.kube.values import JsonObject
+
+_OPERANDS = {"add": "value", "remove": "path", "replace": "value", "move": "from", "copy": "from", "test": "value"}
+_POINTER = re.compile(r"(/([^/~]|~[01])*)+")
+_INDEX = re.compile(r"0|[1-9][0-9]{0,8}")
+
+
+def check_operations(operations: Sequence[Any]) -> None:
+    """Raise `ValueError` unless every element is an operation on a part of a document."""
+    for number, operation in enumerate(operations, 1):
+        name = operation.get("op") if isinstance(operation, dict) else None
+        if not isinstance(name, str) or name not in _OPERANDS:
+            raise ValueError(f"operation {number} needs `op` with one of {', '.join(_OPERANDS)}")
+        for member in ("path", _OPERANDS[name]):
+            if member not in operation:
+                raise ValueError(f"operation {number} has no `{member}`")
+            pointer = operation[member]
+            if member != "value" and not (isinstance(pointer, str) and _POINTER.fullmatch(pointer)):
+                raise ValueError(
+                    f"`{member}` of operation {number} must look like /spec/replicas; in a name, write ~1 for / and ~0 for ~"
+                )
+
+
+def apply_operations(document: JsonObject, operations: Sequence[JsonObject]) -> JsonObject:
+    """A patched copy of `document`. Raises `ValueError` if an operation does not apply."""
+    patched = copy.deepcopy(document)
+    for operation in operations:
+        name, path = operation["op"], operation["path"]
+        if name == "test":
+            if compare_objects({"value": _get(patched, path)}, {"value": operation["value"]}):
+                raise ValueError(f"the test of {path} failed")
+        elif name == "remove":
+            _remove(patched, path)
+        elif name == "replace":
+            holder, place = _existing(patched, path)
+            holder[place] = copy.deepcopy(operation["value"])
+        elif name == "move":
+            _add(patched, path, _remove(patched, operation["from"]))
+        else:
+            _add(
+                patched, path, copy.deepcopy(operation["value"] if name == "add" else _get(patched, operation["from"]))
+            )
+    return patched
+
+
+def _get(document: JsonObject, pointer: str) -> Any:
+    if not pointer:
+        return document
+    holder, place = _existing(document, pointer)
+    return holder[place]
+
+
+def _remove(document: JsonObject, pointer: str) -> Any:
+    holder, place = _existing(document, pointer)
+    return holder.pop(place)
+
+
+def _add(document: JsonObject, pointer: str, value: Any) -> None:
+    holder, name = _parent(document, pointer)
+    if isinstance(holder, dict):
+        holder[name] = value
+    elif isinstance(holder, list) and name == "-":
+        holder.append(value)
+    elif isinstance(holder, list) and _INDEX.fullmatch(name) and int(name) <= len(holder):
+        holder.insert(int(name), value)
+    else:
+        raise ValueError(f"{pointer} cannot be added")
+
+
+def _existing(document: JsonObject, pointer: str) -> tuple[Any, str | int]:
+    """The map or list that has the value at `pointer`, and the key or index of that value."""
+    holder, name = _parent(document, pointer)
+    if isinstance(holder, dict) and name in holder:
+        return holder, name
+    if isinstance(holder, list) and _INDEX.fullmatch(name) and int(name) < len(holder):
+        return holder, int(name)
+    raise ValueError(f"it has no {pointer}")
+
+
+def _parent(document: JsonObject, pointer: str) -> tuple[Any, str]:
+    above, _, name = pointer.rpartition("/")
+    return _get(document, above), name.replace("~1", "/").replace("~0", "~")

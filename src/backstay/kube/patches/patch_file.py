@@ -1,0 +1,186 @@
+"""Reads the file of --patch: the list `patches` of a kustomization, with or without the word `patches`.
+
+patches:
+- target: {kind: Deployment, name: web-.*}
+  patch: |-
+    - {op: replace, path: /spec/replicas, value: 0}
+- path: storage-class.yaml                    a merge patch without a target names its object itself
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Collection, Iterator, Mapping
+from contextlib import suppress
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+import yaml
+
+from backstay import errors
+from backstay.kube.encryption.yaml_document import Document, Mistake, plain, read_document
+from backstay.kube.patches.json_patch import check_operations
+from backstay.kube.patches.merge_patch import check_directives, is_deletion
+from backstay.kube.printers.label_selectors import LabelSelector, read_label_selector
+from backstay.kube.safe_access import group_of, mapping, text
+from backstay.kube.values import Identity, JsonObject
+from backstay.runtime.small_files import read_small
+from backstay.text.encoding import decode_text, line_at
+
+_PATTERNS = ("group", "version", "kind", "name", "namespace")
+_SELECTORS = {"labelSelector": "labels", "annotationSelector": "annotations"}
+_OF_KUSTOMIZATION = ("patches", "apiVersion", "kind", "metadata", "resources")
+"""Other fields, such as `images`, would change objects too, so they must not be ignored."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Target:
+    """The objects to patch. `patterns` must match whole names; `selectors` are by their part of the metadata."""
+
+    patterns: Mapping[str, re.Pattern[str]]
+    selectors: Mapping[str, LabelSelector]
+
+    def fits(self, identity: Identity, obj: JsonObject) -> bool:
+        names = identity._asdict() | {"version": text(obj, "apiVersion").rpartition("/")[2]}
+        return all(pattern.fullmatch(names[part]) for part, pattern in self.patterns.items()) and all(
+            selector.fits(mapping(obj, "metadata", part)) for part, selector in self.selectors.items()
+        )
+
+
+@dataclass(frozen=True, slots=True, kw_only=True, eq=False)
+class Patch:
+    """One entry. `content` is a list for a JSON patch, and a map for a merge patch. `place` is the file and the line."""
+
+    target: Target
+    content: list[JsonObject] | JsonObject
+    place: str
+
+
+def read_patches(file: Path) -> Iterator[Patch]:
+    """The patches in a file. Raises `PATCH_INVALID`."""
+    document = _read(file)
+    entries, path = document.value, ""
+    if isinstance(entries, dict) and "patches" in entries:
+        if unknown := [name for name in entries if name not in _OF_KUSTOMIZATION]:
+            raise _invalid(f"{file}:{document.line(unknown[0])}", f"`{unknown[0]}` is not supported, only `patches`")
+        entries, path = entries["patches"], "patches"
+    if not isinstance(entries, list) or not entries:
+        raise _invalid(str(file), "it must have a list of patches, each with `target` and `patch`")
+    for index, entry in enumerate(entries):
+        place = f"{file}:{document.line(f'{path}[{index}]')}" if document.lines else f"{file}, patch {index + 1}"
+        try:
+            yield _patch(entry, file.parent, place)
+        except ValueError as problem:
+            raise _invalid(place, str(problem)) from problem
+
+
+def _patch(entry: Any, directory: Path, place: str) -> Patch:
+    if isinstance(entry, dict) and "op" in entry:
+        raise ValueError("an operation of a JSON patch belongs below `patch`, beside a `target`")
+    _require_fields(entry, "a patch", ("target", "patch", "path"))
+    content = _content(entry, directory)
+    if isinstance(content, list):
+        check_operations(content)
+        if "target" not in entry:
+            raise ValueError("a JSON patch needs a `target`")
+        return Patch(target=_target(entry["target"]), content=content, place=place)
+    check_directives(content)
+    if is_deletion(content):
+        raise ValueError("a patch cannot delete an object; leave it out with --exclude")
+    target = _target(entry["target"]) if "target" in entry else _named_by(content)
+    changes = _without(content, ("apiVersion", "kind"))
+    if isinstance(content.get("metadata"), dict):
+        changes["metadata"] = _without(content["metadata"], ("name", "namespace"))
+    return Patch(target=target, content=changes, place=place)
+
+
+def _content(entry: JsonObject, directory: Path) -> list[Any] | JsonObject:
+    if ("patch" in entry) == ("path" in entry):
+        raise ValueError("a patch needs either `patch` or `path`")
+    if "path" in entry and not text(entry, "path"):
+        raise ValueError("`path` must be the name of a file")
+    content = _read(directory / entry["path"]).value if "path" in entry else entry["patch"]
+    if isinstance(content, str) and "patch" in entry:
+        try:
+            content = _parse(content).value
+        except Mistake as mistake:
+            raise ValueError(f"line {mistake.line} of `patch`: {mistake.why}") from mistake
+    if not isinstance(content, list | dict) or not content:
+        raise ValueError("the patch must be a list of operations, or the fields to merge")
+    content = plain(content)
+    json.dumps(content, allow_nan=False)  # JSON has no `.inf` and no `.nan`
+    return content  # type: ignore[no-any-return]
+
+
+def _target(given: Any) -> Target:
+    _require_fields(given, "`target`", (*_PATTERNS, *_SELECTORS))
+    patterns, selectors = {}, {}
+    for name, value in given.items():
+        if not isinstance(value, str):
+            raise ValueError(f"`{name}` of the target must be a string")
+        try:
+            if name in _SELECTORS:
+                selectors[_SELECTORS[name]] = read_label_selector(value)
+            elif value:
+                patterns[name] = re.compile(value)
+        except errors.FormatError as problem:
+            raise ValueError(f"`{name}` of the target: {problem.why or problem.what}") from problem
+        except re.error as problem:
+            raise ValueError(f"`{name}` of the target is not a regular expression (.* matches any text)") from problem
+    return Target(patterns=patterns, selectors=selectors)
+
+
+def _named_by(content: JsonObject) -> Target:
+    names = {part: text(content, "metadata", part) for part in ("name", "namespace")}
+    names |= {"kind": text(content, "kind"), "group": group_of(text(content, "apiVersion"))}
+    if not (names["kind"] and names["name"]):
+        raise ValueError("a merge patch needs a `target`, or its own `kind` and `metadata.name`")
+    return _target({part: re.escape(name) for part, name in names.items()})
+
+
+def _require_fields(given: Any, subject: str, known: Collection[str]) -> None:
+    if not isinstance(given, dict):
+        raise ValueError(f"{subject} must be a map; its fields are {', '.join(known)}")
+    if unknown := [name for name in given if name not in known]:
+        raise ValueError(f"{subject} has no field `{unknown[0]}`; its fields are {', '.join(known)}")
+
+
+def _without(fields: JsonObject, names: Collection[str]) -> JsonObject:
+    return {name: value for name, value in fields.items() if name not in names}
+
+
+def _read(file: Path) -> Document:
+    try:
+        return _parse(decode_text(read_small(file)))
+    except OSError as problem:
+        raise errors.PatchInvalid(
+            "the patch file cannot be read", where=str(file), why=problem.strerror or "", next_step="check the path"
+        ) from problem
+    except UnicodeDecodeError as problem:
+        place = f"{file}:{line_at(problem.object, problem.start)}"
+        raise _invalid(place, "it is not text in UTF-8", "save the file as UTF-8") from problem
+    except Mistake as mistake:
+        raise _invalid(f"{file}:{mistake.line}", mistake.why, mistake.next_step) from mistake
+
+
+def _parse(content: str) -> Document:
+    """The only document of `content`. Raises `Mistake`."""
+    if "\t" in content:
+        with suppress(ValueError, RecursionError):
+            return Document(json.loads(content))  # JSON may be indented with tabs, and YAML may not
+    document = read_document(content)
+    try:
+        later = [node for node in yaml.compose_all(content, yaml.SafeLoader) if node.value][1:]
+    except yaml.MarkedYAMLError as problem:
+        raise Mistake(
+            "it has a second document", problem.problem_mark.line + 1 if problem.problem_mark else 1
+        ) from None
+    if later:
+        raise Mistake("it has a second document", later[0].start_mark.line + 1, "put all patches into one list")
+    return document
+
+
+def _invalid(place: str, why: str, next_step: str = "") -> errors.BackstayError:
+    return errors.PatchInvalid("the patch file is invalid", where=place, why=why, next_step=next_step)

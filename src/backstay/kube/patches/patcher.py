@@ -1,0 +1,105 @@
+"""Applies patches to the objects that they target, and notices a patch that has no object."""
+
+from __future__ import annotations
+
+import base64
+import copy
+from collections.abc import Callable, Sequence
+
+from backstay import errors
+from backstay.kube.patches.json_patch import apply_operations
+from backstay.kube.patches.merge_patch import merge
+from backstay.kube.patches.patch_file import Patch
+from backstay.kube.resources import is_of_kubernetes
+from backstay.kube.safe_access import mapping, text
+from backstay.kube.values import Identity, JsonObject
+
+_IDENTITY = (("apiVersion",), ("kind",), ("metadata", "name"), ("metadata", "namespace"), ("metadata", "uid"))
+
+
+class Patcher:
+    """The patches of one command. `find_volume` gives the PersistentVolume of a name, as the target cluster will have it.
+
+    For a copy of a namespace, a target may also name the original, `copied_from`.
+    """
+
+    def __init__(
+        self, patches: Sequence[Patch], find_volume: Callable[[str], JsonObject | None], copied_from: str = ""
+    ) -> None:
+        self._patches = patches
+        self._find_volume = find_volume
+        self._copied_from = copied_from
+        self._used: set[Patch] = set()
+
+    def apply(self, identity: Identity, obj: JsonObject, *, is_revision: bool = False) -> JsonObject:
+        """Like `preview`, for an object that the user has selected. A revision needs a target that names its kind."""
+        patches = [
+            patch for patch in self._targeting(identity, obj) if not is_revision or "kind" in patch.target.patterns
+        ]
+        self._used.update(patches)
+        return self._patched(identity, obj, patches)
+
+    def preview(self, identity: Identity, obj: JsonObject) -> JsonObject:
+        """A patched copy of the object; `obj` itself if no patch targets it. Raises `PATCH_INVALID`."""
+        return self._patched(identity, obj, self._targeting(identity, obj))
+
+    def require_all_used(self) -> None:
+        """Raise `PATCH_INVALID` if `apply` has found no object for a patch."""
+        for patch in self._patches:
+            if patch not in self._used:
+                raise errors.PatchInvalid(
+                    "a patch fits none of the selected objects",
+                    where=patch.place,
+                    next_step="correct its target, or remove it. A kind is written as in the object, such as Deployment. "
+                    "Objects that are left out, or that controllers create, are not patched",
+                )
+
+    def _targeting(self, identity: Identity, obj: JsonObject) -> list[Patch]:
+        names = [identity]
+        if self._copied_from and identity.namespace:
+            names.append(identity._replace(namespace=self._copied_from))
+        return [patch for patch in self._patches if any(patch.target.fits(name, obj) for name in names)]
+
+    def _patched(self, identity: Identity, obj: JsonObject, patches: Sequence[Patch]) -> JsonObject:
+        if not patches:
+            return obj
+        patched = copy.deepcopy(obj)
+        for patch in patches:
+            try:
+                patched = _apply(patch, identity, patched)
+            except ValueError as problem:
+                raise errors.PatchInvalid(
+                    f"a patch cannot be applied to {identity}",
+                    where=patch.place,
+                    why=str(problem),
+                    next_step="correct the patch, or narrow its target",
+                ) from problem
+        if identity.group_resource == "persistentvolumeclaims" and self._has_left_its_class(obj, patched):
+            del patched["spec"]["volumeName"]  # Kubernetes would never bind it
+        return patched
+
+    def _has_left_its_class(self, claim: JsonObject, patched: JsonObject) -> bool:
+        """Whether the patched claim names a volume of another storage class."""
+        name, wanted = text(patched, "spec", "volumeName"), _storage_class(patched)
+        volume = self._find_volume(name) if name and wanted != _storage_class(claim) else None
+        return volume is not None and _storage_class(volume) != wanted
+
+
+def _apply(patch: Patch, identity: Identity, obj: JsonObject) -> JsonObject:
+    if isinstance(patch.content, list):
+        patched = apply_operations(obj, patch.content)
+    else:
+        patched = merge(obj, patch.content, is_strategic=is_of_kubernetes(identity.group))
+    for path in _IDENTITY:
+        if text(patched, *path) != text(obj, *path):
+            raise ValueError(f"a patch must not change {'.'.join(path)}")
+    if identity.group_resource == "secrets" and (values := mapping(patched, "stringData")):
+        if not all(isinstance(value, str) for value in values.values()):
+            raise ValueError("the values of stringData must be strings")
+        encoded = {name: base64.b64encode(value.encode()).decode() for name, value in values.items()}
+        patched = merge(patched, {"stringData": None, "data": encoded})  # as the API server stores them
+    return patched
+
+
+def _storage_class(obj: JsonObject) -> str:
+    return text(obj, "spec", "storageClassName")
