@@ -33,7 +33,7 @@ PLACES = {
     "PersistentVolume": "persistentvolumes", "PersistentVolumeClaim": "persistentvolumeclaims",
     "StatefulSet": "statefulsets", "Pod": "pods", "Node": "minions", "ClusterRoleBinding": "clusterrolebindings",
     "Deployment": "deployments", "ReplicaSet": "replicasets", "PriorityClass": "priorityclasses", "Order": f"{GROUP}/orders",
-    "RoleBinding": "rolebindings", "Ingress": "ingress",
+    "RoleBinding": "rolebindings", "Ingress": "ingress", "CronJob": "cronjobs",
     "CustomResourceDefinition": "apiextensions.k8s.io/customresourcedefinitions",
 }  # fmt: skip
 
@@ -90,6 +90,9 @@ def etcd(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EtcdProcess]:
 def server(etcd: EtcdProcess, tmp_path: Path) -> Iterator[SmallApiServer]:
     """A cluster that has only its first namespace."""
     etcd.etcdctl("del", "--prefix", "/registry")
+    with connect(etcd.endpoint) as client:  # a cluster is newer than the backups that the tests write
+        while client.put("/revisions", "") < 50:
+            pass
     with small_api_server(etcd.endpoint, tmp_path / "kubeconfig") as running:
         etcd.etcdctl("put", key_of(ROOT), json.dumps(ROOT))
         yield running
@@ -179,6 +182,7 @@ def test_a_field_that_no_update_can_change_needs_a_deletion(
     other = {"apiVersion": "v1", "kind": "Service", "metadata": {"name": "db"}, "spec": {"clusterIP": "10.0.0.9"}}
     server.store.create(other, "shop")
     assert restore(server, source, "-n", "shop", "-y", "--overwrite", "svc/db") == 3
+    assert restore(server, source, "-n", "shop", "--dry-run", "--overwrite", "svc/db") == 3
     said = " ".join(capsys.readouterr().err.split())
     assert "keep services/db in the namespace shop" in said and "you lose its present addresses" in said
 
@@ -687,3 +691,151 @@ def test_a_copy_takes_nothing_of_the_original_and_names_what_points_there(
     ]
     assert [each["kind"] for each in copies if each] == ["Service", "PersistentVolumeClaim", "Secret", "RoleBinding"]
     assert not any(word in json.dumps(copies) for word in ('"10.0.0.1"', "192.0.2.1", ": 30080", "disk", "shop"))
+
+
+def test_a_copy_suspends_cron_jobs_loses_the_label_of_argo_cd_and_names_what_points_to_the_original(
+    server: SmallApiServer, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    tracked = {"labels": {"app.kubernetes.io/instance": "shop"}}
+    web = made("Deployment", "web", "apps/v1", metadata=tracked)
+    source = backup(
+        tmp_path, ROOT, SHOP, web, made("ReplicaSet", "web-1", "apps/v1", metadata=tracked | owned_by(web)),
+        made("CronJob", "bill", "batch/v1", spec={"schedule": "@daily"}),
+        made("ClusterRoleBinding", "nodes", RBAC, subjects=[{"kind": "ServiceAccount", "name": "a", "namespace": "shop"}]),
+        made("RoleBinding", "all", RBAC, namespace="other", subjects=[{"kind": "Group", "name": "system:serviceaccounts:shop"}]),
+        made("RoleBinding", "unrelated", RBAC, namespace="other", subjects=[{"kind": "User", "name": "shop"}]),
+    )  # fmt: skip
+    assert restore(server, source, "-n", "shop", "--to-namespace", "copy", "-y") == 0
+    said = capsys.readouterr().err
+    assert "ClusterRoleBinding nodes points to" in said and "RoleBinding other/all points to" in said
+    assert "unrelated" not in said and "cronjobs.batch/bill -n copy is suspended" in said
+    assert (server.find("cronjob", "bill", "copy") or {})["spec"]["suspend"] is True
+    assert "instance" not in json.dumps(server.find("deployment", "web", "copy"))
+    assert "instance" in json.dumps(server.find("replicaset", "web-1", "copy")), "its Deployment selects it by labels"
+
+
+def test_nothing_waits_for_an_object_that_is_refused(
+    server: SmallApiServer, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    source = backup(tmp_path, *ALL, made("ConfigMap", "kube-root-ca.crt"))
+    denial = 500, {"message": 'admission webhook "names" denied the request: no'}
+    server.refuse = lambda method, path, body: denial if path.startswith("/api/v1/namespaces?field") else None
+    assert restore(server, source, "-n", "shop", "-y", "--wait", "1h") == 3
+    said = capsys.readouterr().err
+    assert "why: namespaces/shop: admission webhook" in said and "--patch" in said
+    assert not any("/namespaces/shop/" in path for _, path in server.writes)
+
+
+def test_a_type_that_cannot_be_read_is_restored_after_the_others_and_before_its_owner(
+    server: SmallApiServer, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    source = backup(tmp_path, *ALL)
+
+    def is_broken(path: str) -> bool:
+        return "/secrets" in path and not any("/deployments?" in written for _, written in server.writes)
+
+    server.refuse = lambda method, path, body: (500, {"message": "it is broken"}) if is_broken(path) else None
+    assert restore(server, source, "-n", "shop", "--dry-run", "-o", "json") == 3
+    assert actions(capsys)["secrets/order-password"] == "defer"
+    assert restore(server, source, "-n", "shop", "-y") == 0
+    created = [path.partition("?")[0].rpartition("/")[2] for method, path in server.writes if method == "POST"]
+    assert created[-3:] == ["deployments", "secrets", "orders"]
+
+
+def test_a_child_that_has_outlived_its_owner_is_saved_from_the_garbage_collector_first(
+    server: SmallApiServer, etcd: EtcdProcess, tmp_path: Path
+) -> None:
+    put_all(etcd, SHOP, PASSWORD)
+    server.refuse = lambda method, path, body: (422, {"message": "no"}) if "/orders?field" in path else None
+    assert restore(server, backup(tmp_path, ROOT, SHOP, DEFINITION, ORDER, PASSWORD), "-n", "shop", "-y") == 3
+    assert "ownerReferences" not in (server.find("secret", "order-password", "shop") or {})["metadata"]
+
+
+def test_an_excluded_object_is_neither_restored_nor_pruned_and_what_needs_it_is_named(
+    server: SmallApiServer, etcd: EtcdProcess, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    source = backup(tmp_path, *ALL, made("Namespace", "test"), made("ConfigMap", "other", namespace="test"))
+    for wrong in ("cm/typo", "typos", "cm/", "", "ns/shop", "cm/app"):
+        assert restore(server, source, "-n", "shop", "--overwrite", "cm/app", "-y", "--exclude", wrong) in (1, 2)
+    assert server.writes == []
+    put_all(etcd, made("Secret", "added"))
+    capsys.readouterr()
+    words = ("--exclude", "namespace/test,secret/added", "--exclude", "crd,pc", "--exclude", "configmap/app", "--prune")
+    assert restore(server, source, *words, "-y", "--wait", "1h") == 3
+    said = capsys.readouterr().err
+    assert f"it needs CustomResourceDefinition orders.{GROUP}, which is missing and excluded" in said
+    assert "PriorityClass high is missing and excluded, but Deployment shop/web refers to it" in said
+    written = {path.partition("?")[0].rpartition("/")[2] for method, path in server.writes if method != "PATCH"}
+    assert written == {"selfsubjectaccessreviews", "namespaces", "secrets", "replicasets", "deployments"}
+    assert server.find("namespace", "test") is None
+
+
+PATCHES = """
+- target: {kind: Deployment}
+  patch: "[{op: replace, path: /spec/replicas, value: 0}]"
+- target: {kind: Secret}
+  patch: "stringData: {p: changed}"
+- target: {kind: PersistentVolumeClaim}
+  patch: "spec: {storageClassName: fast}"
+"""
+DISK = made("PersistentVolume", "disk", spec={"storageClassName": "slow"})
+ON_DISK = made("PersistentVolumeClaim", "data", spec={"storageClassName": "slow", "volumeName": "disk"})
+
+
+def test_the_plan_shows_a_patch_and_the_check_expects_it(
+    server: SmallApiServer, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    pod = made("Pod", "web-2-a", metadata=owned_by(PRESENT))
+    source, file = backup(tmp_path, *ALL, DISK, ON_DISK, pod), tmp_path / "patches.yaml"
+    file.write_text(PATCHES)
+    assert restore(server, source, "deployments", "-y", "--patch", str(file)) == 2
+    assert "fits none" in capsys.readouterr().err and server.writes == []
+    assert [restore(server, source, "-n", "shop", "-y", "--patch", str(file)) for _ in range(2)] == [0, 0]
+    said = capsys.readouterr().err
+    assert "spec.replicas: 2 -> 0" in said and "shop/data: EMPTY: the patch separates it from its volume" in said
+    assert "data.p: <redacted" in said and "Y2hhbmdlZA" not in said and "1 pod" not in said
+    assert (server.find("secret", "order-password", "shop") or {})["data"] == {"p": "Y2hhbmdlZA=="}
+    assert restore(server, source, "-n", "shop", "--dry-run") == 3
+
+
+def test_an_export_has_the_patches_and_lacks_the_exclusions(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    source, file = backup(tmp_path, *ALL, DISK, ON_DISK), tmp_path / "patches.yaml"
+    file.write_text(PATCHES)
+    words = ["kube", "export", str(source), "--exclude", "cm", "--exclude", "pc/high", "--patch", str(file), "-o", "-"]
+    assert run(words, {}) == 2
+    assert not capsys.readouterr().out, "Secrets are not exported, so their patch fits nothing"
+    assert run([*words, "--show-secrets"], {}) == 0
+    out, said = capsys.readouterr()
+    assert "replicas: 0" in out and "storageClassName: fast" in out
+    assert "ConfigMap" not in out and "volumeName" not in out and "PriorityClass high (for" in said
+    assert run([*words, "--show-secrets", "--dry-run"], {}) == 0
+    assert "spec.replicas: 2 -> 0" in capsys.readouterr().out
+
+
+def test_nothing_is_pruned_for_a_salvaged_file_or_its_backup_in_a_repository(
+    server: SmallApiServer, etcd: EtcdProcess, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    put_all(etcd, SHOP, CONFIG)
+    salvaged, near, state = tmp_path / "salvaged.db", tmp_path / "near", {"BACKSTAY_STATE_DIR": str(tmp_path / "state")}
+    run(["snapshot", "salvage", str(backup(tmp_path, ROOT, SHOP)), "--to", str(salvaged)], state)
+    assert run(["init", str(near), f"--new-identity={tmp_path}/key", f"--recovery-kit={tmp_path}/kit"], state) == 0
+    assert run(["import", str(salvaged), str(near)], state) in (0, 3)
+    for source in (salvaged, near):
+        capsys.readouterr()
+        assert restore(server, source, "-n", "shop", "--prune", "-y", f"--identity={tmp_path}/key") == 2
+        assert "salvaged" in capsys.readouterr().err
+    assert restore(server, salvaged, "-n", "shop", "-y") == 0
+    assert "the backup is incomplete" in capsys.readouterr().err and server.writes == []
+
+
+def test_a_backup_that_lacks_an_older_object_prunes_only_what_is_named(
+    server: SmallApiServer, etcd: EtcdProcess, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    put_all(etcd, SHOP, CONFIG)
+    with connect(etcd.endpoint) as client:
+        revision = client.put("/revisions", "")
+    entries = [(key_of(each).encode(), json.dumps(each).encode()) for each in (ROOT, SHOP)]
+    source = write_store(tmp_path / "backup.db", [*entries, *((b"/other/%d" % n, b"") for n in range(revision))])
+    assert restore(server, source, "-n", "shop", "--prune", "-y") == 3
+    assert "older than the backup" in capsys.readouterr().err and server.writes == []
+    assert restore(server, source, "-n", "shop", "--prune", "-y", "cm/app") == 0

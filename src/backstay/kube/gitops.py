@@ -14,6 +14,8 @@ TRACKING = {
     "helm.toolkit.fluxcd.io/namespace": "Flux",
 }
 """The labels and annotations by which each tool finds its objects."""
+INSTANCE_LABEL = "app.kubernetes.io/instance"
+"""By default, Argo CD before 3.0 finds its objects by this label. Helm charts set it too, so it does not identify the tool."""
 MANAGERS = {
     "argocd-controller": "Argo CD",
     "argocd-application-controller": "Argo CD",

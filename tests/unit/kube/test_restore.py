@@ -8,12 +8,13 @@ from typing import Any
 import pytest
 
 from backstay.kube.export import ExportContext
-from backstay.kube.export.references import needs, uses
+from backstay.kube.export.references import Reference, needs, uses
 from backstay.kube.restore.conflicts import judge
 from backstay.kube.restore.executor import carry_out
 from backstay.kube.restore.object_writer import NotYet, Refused
 from backstay.kube.restore.order import rank
 from backstay.kube.restore.request_bodies import managers, missing_parts, replacement
+from backstay.kube.restore.schedule import Schedule
 from backstay.kube.restore.steps import Action, Plan, Step
 from backstay.kube.restore.volumes import Fate, Volumes, freeing
 from backstay.kube.values import Identity
@@ -34,6 +35,76 @@ def test_objects_are_ordered_after_their_dependencies() -> None:
         "validatingwebhookconfigurations.admissionregistration.k8s.io",
     ]  # fmt: skip
     assert sorted(order, key=lambda each: rank(named(each))) == order
+
+
+def family(*members: tuple[str, str, Json]) -> list[Step]:
+    """Steps that create objects. Each member is `RESOURCE/Kind`, the kind of its owner, and its content."""
+    steps = {}
+    for name, _, content in members:
+        resource, _, kind = name.partition("/")
+        identity = named(resource, kind, "shop" if kind == "Namespace" else "web")
+        is_global = kind in ("Namespace", "Tenant", "ClusterRole", "ValidatingWebhookConfiguration")
+        steps[kind] = Step(identity._replace(namespace="") if is_global else identity, Action.CREATE, stored=content)
+    for step, (_, owner, _) in zip(steps.values(), members, strict=True):
+        step.owners = (({"uid": owner}, steps[owner].reference),) if owner else ()
+    return list(steps.values())
+
+
+HOOK = "validatingwebhookconfigurations.admissionregistration.k8s.io/ValidatingWebhookConfiguration"
+DATABASE = "databases.example.com/Database"
+
+
+@pytest.mark.parametrize(
+    ("members", "order"),
+    [
+        (
+            [("tenants.example.com/Tenant", "", {}), (DATABASE, "Tenant", {}), ("secrets/Secret", "Database", {}),
+             ("statefulsets.apps/StatefulSet", "Database", {}), ("deployments.apps/Deployment", "", {})],
+            "Secret StatefulSet Database +Secret +StatefulSet Tenant +Database Deployment",
+        ),
+        (
+            [("namespaces/Namespace", "", {}), ("secrets/Secret", "Namespace", {}), (HOOK, "Namespace", {})],
+            "Namespace Secret +Secret ValidatingWebhookConfiguration +ValidatingWebhookConfiguration",
+        ),
+        (
+            [("tenants.example.com/Tenant", "", {}), ("namespaces/Namespace", "Tenant", {}), (HOOK, "Tenant", {})],
+            "Namespace ValidatingWebhookConfiguration Tenant +Namespace +ValidatingWebhookConfiguration",
+        ),
+        (
+            [("secrets/Secret", "ConfigMap", {}), ("configmaps/ConfigMap", "Secret", {})],
+            "Secret ConfigMap +ConfigMap +Secret",
+        ),
+        (
+            [("serviceaccounts/ServiceAccount", "", {}),
+             ("secrets/Secret", "ServiceAccount", {"type": "kubernetes.io/service-account-token",
+              "metadata": {"annotations": {"kubernetes.io/service-account.name": "web"}}})],
+            "ServiceAccount Secret +Secret",
+        ),
+    ],
+    ids=["chain", "container", "webhook", "circle", "token"],
+)  # fmt: skip
+def test_a_child_comes_before_its_owner_unless_it_needs_it_and_is_linked_at_once(
+    members: list[tuple[str, str, Json]], order: str
+) -> None:
+    batches = Schedule(family(*members)).batches
+    names = (sorted("+" * task.is_link + task.step.identity.kind for task in batch) for batch in batches)
+    assert " ".join(name for batch in names for name in batch) == order
+
+
+@pytest.mark.parametrize(
+    ("resource", "content"),
+    [
+        ("apiservices.apiregistration.k8s.io", '{"spec": CLIENT}'),
+        ("mutatingwebhookconfigurations.admissionregistration.k8s.io", '{"webhooks": [{"clientConfig": CLIENT}]}'),
+        (
+            "customresourcedefinitions.apiextensions.k8s.io",
+            '{"spec": {"conversion": {"webhook": {"clientConfig": CLIENT}}}}',
+        ),
+    ],
+)
+def test_what_the_api_server_calls_needs_its_service(resource: str, content: str) -> None:
+    stored = json.loads(content.replace("CLIENT", '{"service": {"namespace": "system", "name": "hook"}}'))
+    assert Reference("", "Service", "system", "hook") in needs(named(resource), stored)
 
 
 def test_a_workload_lists_its_dependencies() -> None:

@@ -38,6 +38,13 @@ _PAGE_OBJECTS = 500
 _ESCAPED_BY_GO = re.compile("[<>&\u2028\u2029\ud800-\udfff]")
 
 
+class TypeUnavailable(errors.ApiUnreachable):
+    """The API server runs, but has answered a read with a failure. `why` is its message.
+
+    That concerns only the type that was read: its conversion webhook or its aggregated API server may be missing.
+    """
+
+
 class Answer(NamedTuple):
     """An answer. `body` is an object, a list of objects, or a `Status` that describes a failure."""
 
@@ -142,12 +149,13 @@ class ApiServer(Closing):
                 return found
 
     def require(self, answer: Answer, method: str, path: str) -> JsonObject:
-        """The body of a successful answer. For a failure, raises `API_FORBIDDEN` or `API_UNREACHABLE` with the server's message."""
+        """The body of a successful answer. For a failure, raises `API_FORBIDDEN` or `TypeUnavailable` with the server's message."""
         if answer.is_success:
             return answer.body
-        kind = errors.API_FORBIDDEN if answer.status == 403 else errors.API_UNREACHABLE
-        what = "the API server refuses a request" if answer.status == 403 else "the API server cannot answer a request"
-        raise kind.error(what, where=f"{method} {path}", why=answer.message)
+        where = f"{method} {path}"
+        if answer.status == 403:
+            raise errors.API_FORBIDDEN.error("the API server refuses a request", where=where, why=answer.message)
+        raise TypeUnavailable("the API server cannot answer a request", where=where, why=answer.message)
 
     def close(self) -> None:
         """Close the connections of all threads."""

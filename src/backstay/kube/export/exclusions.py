@@ -58,6 +58,7 @@ class Left(Enum):
     DATA = "its volume is provisioned again together with its claim"
     REMOVED = "the target release of Kubernetes no longer has its type, and no other version has all its fields"
     SECRET = "it is a Secret (--show-secrets exports it)"
+    EXCLUDED = "--exclude names it"
 
     def __str__(self) -> str:
         return self.value

@@ -7,6 +7,7 @@
     export.names                         # for each reason, the names of the first objects that were left out
     export.partial                       # objects of a newer release, with fields whose names are unknown
     export.lacking                       # objects that exported objects need, but that neither the target nor the export has
+    export.excluded_needs                # objects that exported objects refer to, but that the user has excluded
     export.remarks                       # what Kubernetes would do with some objects, and their names
 
 Objects that are named one by one (`keys`) are always exported if they can be decoded.
@@ -22,12 +23,15 @@ from collections import Counter
 from collections.abc import Iterator, Sequence, Set
 from typing import NamedTuple
 
+from backstay.kube.excluded import NOTHING, Excluded
 from backstay.kube.export import ExportContext, Left, Stage, applicable, left_out, sort_key, stage_of
 from backstay.kube.export.facts import selects_pods, status_is_data
 from backstay.kube.export.references import Reference, needs, uses
 from backstay.kube.export.warnings import Remark, remark
 from backstay.kube.objects.cluster import Choice, Objects
 from backstay.kube.objects.existence import Names
+from backstay.kube.patches.patch_file import Patch
+from backstay.kube.patches.patcher import Patcher
 from backstay.kube.redaction import is_secret
 from backstay.kube.resources import Resource
 from backstay.kube.safe_access import mapping, text
@@ -43,10 +47,15 @@ class Ready(NamedTuple):
     identity: Identity
     json: JsonObject
     stage: Stage
+    unpatched: JsonObject | None = None
+    """The object without the user's patches, if any of them targets it."""
 
 
 class Export:
-    """The objects that a user has to apply to restore the chosen objects. Iterate once; `left` is complete afterwards."""
+    """The objects that a user has to apply to restore the chosen objects. Iterate once; `left` is complete afterwards.
+
+    Iterating raises `PATCH_INVALID`, at the latest after the last object.
+    """
 
     def __init__(
         self,
@@ -59,7 +68,12 @@ class Export:
         keeps_addresses: bool = False,
         takes_children: bool = False,
         keys: Set[bytes] = frozenset(),
+        excluded: Excluded = NOTHING,
+        patches: Sequence[Patch] = (),
     ) -> None:
+        self.excluded_needs: dict[Reference, str] = {}
+        self._excluded = excluded
+        self._patcher = Patcher(patches, self._future_volume)
         self.left: Counter[Left] = Counter()
         self.names: dict[Left, list[str]] = {}
         self.partial: dict[str, str] = {}
@@ -95,12 +109,29 @@ class Export:
                     continue
                 if obj.notes:
                     self.partial[str(obj.identity)] = obj.notes[0]
-                json = applicable(obj.identity, obj.json or {}, context)
+                unpatched = applicable(obj.identity, obj.json or {}, context)
+                json = self._patcher.apply(obj.identity, unpatched)
                 volume = self._former_volume(text(json, "spec", "volumeName"))
                 if (said := remark(obj.identity, obj.json or {}, json, volume)) is not None:
                     self.remarks.setdefault(said[0], []).append(said[1])
                 self._note_needs(obj.identity, json)
-                yield Ready(obj.identity, json, stage_of(obj.identity))
+                self._note_excluded_needs(obj.identity, json)
+                yield Ready(obj.identity, json, stage_of(obj.identity), None if json is unpatched else unpatched)
+        self._patcher.require_all_used()
+
+    def _note_excluded_needs(self, identity: Identity, json: JsonObject) -> None:
+        if self._there is not None or not self._excluded.names:  # with a target, `lacking` has them
+            return
+        for need in (*needs(identity, json), *uses(identity, json)):
+            if self._is_excluded(need):
+                self.excluded_needs.setdefault(need, str(identity))
+
+    def _is_excluded(self, reference: Reference) -> bool:
+        resource = self._objects.resources.of_kind(reference.group, reference.kind)
+        if resource is None:
+            return False
+        identity = Identity(resource.group, "", resource.resource, resource.kind, reference.namespace, reference.name)
+        return self._excluded.has(identity) and self._source.has(*reference)
 
     def _note_needs(self, identity: Identity, json: JsonObject) -> None:
         """Record the objects that this exported object refers to, if the target does not have them.
@@ -109,8 +140,10 @@ class Export:
         """
         if self._there is None:
             return
-        is_part = bool(self._keys or self._wanted)
-        if not identity.namespace or identity.kind == "Role" or is_part:  # only these objects can be in `_needed`
+        is_part = bool(self._keys or self._wanted or self._excluded.names)
+        if (
+            not identity.namespace or identity.kind in ("Role", "Service") or is_part
+        ):  # only these objects can be in `_needed`
             self._exported.add(Reference.to(identity))
         used = (reference for reference in uses(identity, json) if self._source.has(*reference)) if is_part else ()
         for need in (*needs(identity, json), *used):
@@ -125,6 +158,8 @@ class Export:
         }
 
     def _left_out(self, obj: KubernetesObject, context: ExportContext) -> Left | None:
+        if self._excluded.has(obj.identity):
+            return Left.EXCLUDED
         if obj.problem is not None and obj.problem.code == "unknown-type":
             return Left.UNKNOWN
         why = left_out(obj.identity, obj.json, context)
@@ -205,6 +240,13 @@ class Export:
         found = self._objects.get(self._objects.find("persistentvolumes"), name)
         return found.json if found is not None else None
 
+    def _future_volume(self, name: str) -> JsonObject | None:
+        """The volume as the target will have it after the apply."""
+        if (there := self._volume_in_target(name)) is not None:
+            return there
+        found = self._objects.get(self._objects.find("persistentvolumes"), name)
+        return self._patcher.preview(found.identity, found.json) if found is not None and found.json else None
+
     def _has_volume(self, takes_volumes: bool, name: str, namespace: str, claim: str) -> bool:
         resource = self._objects.find("persistentvolumes")
         if not name:
@@ -213,4 +255,6 @@ class Export:
             held = mapping(there, "spec", "claimRef")
             return not held or (text(held, "namespace"), text(held, "name")) == (namespace, claim)
         found = self._objects.get(resource, name) if takes_volumes else None
-        return found is not None and left_out(found.identity, found.json, ExportContext()) is None
+        if found is None or self._excluded.has(found.identity):
+            return False
+        return left_out(found.identity, found.json, ExportContext()) is None

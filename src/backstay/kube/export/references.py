@@ -1,4 +1,4 @@
-"""The other objects that an object names and needs: its definition, classes, roles, owners, and what its Pods use.
+"""The other objects that an object names and needs: its definition, Services, classes, roles, owners, and what its Pods use.
 
 If one of them is missing, a server refuses the object ("no PriorityClass with name team-high was found"), or its Pods never start.
 """
@@ -14,6 +14,7 @@ from backstay.kube.values import Identity, JsonObject
 
 _MOST_CLAIMS = 10_000
 _RBAC = "rbac.authorization.k8s.io"
+_AGGREGATION = "apiregistration.k8s.io"
 _DEFINITIONS = "apiextensions.k8s.io", "CustomResourceDefinition"
 
 
@@ -41,12 +42,13 @@ FIRST_NAMESPACE = Reference("", "Namespace", "", "kube-system")
 
 
 def needs(identity: Identity, json: JsonObject) -> Iterator[Reference]:
-    """The Namespace, the CustomResourceDefinition, the classes and the role that an object needs."""
+    """The Namespace, the CustomResourceDefinition, the Services, the classes and the role that an object needs."""
     spec = mapping(json, "spec")
     if identity.namespace:
         yield Reference("", "Namespace", "", identity.namespace)
     if not is_of_kubernetes(identity.group):
-        yield Reference(*_DEFINITIONS, "", identity.group_resource)
+        yield definition_of(identity)
+    yield from called_services(identity.group, json)
     if identity.resource in ("persistentvolumeclaims", "persistentvolumes"):
         yield from _class("storage.k8s.io", "StorageClass", text(spec, "storageClassName"))
         yield from _class("storage.k8s.io", "VolumeAttributesClass", text(spec, "volumeAttributesClassName"))
@@ -60,6 +62,29 @@ def needs(identity: Identity, json: JsonObject) -> Iterator[Reference]:
     if identity.group == _RBAC and (role := text(json, "roleRef", "name")):
         kind = text(json, "roleRef", "kind")
         yield Reference(_RBAC, kind, identity.namespace if kind == "Role" else "", role)
+
+
+def definition_of(identity: Identity) -> Reference:
+    """The CustomResourceDefinition that would define the type of an object."""
+    return Reference(*_DEFINITIONS, "", identity.group_resource)
+
+
+def api_service_of(api_version: str) -> Reference:
+    """The APIService that registers an API version."""
+    group, _, version = api_version.rpartition("/")
+    return Reference(_AGGREGATION, "APIService", "", f"{version}.{group}")
+
+
+def called_services(group: str, json: JsonObject) -> Iterator[Reference]:
+    """The Services that the API server calls because of a definition, an APIService or a webhook configuration."""
+    clients = {
+        _DEFINITIONS[0]: [mapping(json, "spec", "conversion", "webhook", "clientConfig")],
+        _AGGREGATION: [mapping(json, "spec")],
+        "admissionregistration.k8s.io": [mapping(webhook, "clientConfig") for webhook in mappings(json, "webhooks")],
+    }
+    for client in clients.get(group, ()):
+        if name := text(client, "service", "name"):
+            yield Reference("", "Service", text(client, "service", "namespace"), name)
 
 
 def uses(identity: Identity, json: JsonObject) -> Iterator[Reference]:

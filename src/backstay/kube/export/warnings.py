@@ -18,7 +18,7 @@ class Remark(Enum):
     """A remark, shown once for all objects that it applies to."""
 
     PORTS = "Services that keep their node ports, so that `kubectl apply` fails if a port is taken"
-    NEW_VOLUME = "claims that get a new, empty volume, because their old volume is not exported"
+    NEW_VOLUME = "claims that get a new, empty volume, because their old volume is not exported, or has another class"
     WAITS = "PersistentVolumes that still name a deleted claim, so that the new claim waits"
     EFFECTS = (
         "webhooks that get `sideEffects: NoneOnDryRun`, because API servers refuse the old value "

@@ -17,6 +17,7 @@ from backstay.formats import deletion_timestamp
 from backstay.formats.mvcc import KeyValue
 from backstay.kube.compare import Change
 from backstay.kube.compare.changes import differing
+from backstay.kube.excluded import Excluded
 from backstay.kube.export import ExportContext, left_out
 from backstay.kube.export.creators import Creator, controller_of, creator_of
 from backstay.kube.export.drift import drift, is_authored
@@ -56,6 +57,8 @@ class Scope:
     """Like `requests`: the objects whose edits count."""
     prunes: bool = False
     """Whether the creation of an object can be a part of an accident."""
+    excluded: tuple[tuple[str, str], ...] = ()
+    """Like `requests`: the objects whose losses do not count."""
 
 
 class Loss(NamedTuple):
@@ -98,6 +101,11 @@ class Losses:
         if self._requests[1:] and not all(resources or name for resources, name in self._requests[1:]):
             self._requests = [(self._requests[0][0], word) for word, _ in scope.requests[1:]]  # `configmap app web`
         self._overwritten = [(self._resources(word), name) for word, name in scope.overwritten]
+        self._excluded = Excluded(
+            frozenset(
+                (resource.group_resource, name) for word, name in scope.excluded for resource in self._resources(word)
+            )
+        )
         self._single_overwritten = [request for request in self._overwritten if request[1]]
         if any(name for _, name in self._requests):
             self._requests += self._single_overwritten
@@ -290,7 +298,7 @@ class Losses:
         return not is_record(identity.group, identity.resource)
 
     def _fits(self, identity: Identity) -> bool:
-        if not identity.resource or is_record(identity.group, identity.resource):
+        if not identity.resource or is_record(identity.group, identity.resource) or self._excluded.has(identity):
             return False
         wanted = self._scope.namespace
         if _is_requested(identity, self._single_overwritten):

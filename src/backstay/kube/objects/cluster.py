@@ -233,6 +233,10 @@ class Objects(Closing):
             return found
         return replace(found, json=json, problem=Problem("not-converted", why) if why else None)
 
+    def with_defaults(self, identity: Identity, json: JsonObject) -> JsonObject:
+        """An object that was changed after reading, with the default values that a server adds. It may change `json`."""
+        return self._converter.served(identity, json)[0]
+
     def look_up(self, text: str) -> KubernetesObject:
         """The object with the key that a person typed, in one of the forms that people remember (`Layout.candidates`).
 

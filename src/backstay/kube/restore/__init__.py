@@ -3,12 +3,15 @@
     planner        which objects of the source are missing, unchanged or different now    -> Plan
         selection, conflicts, volumes, service_addresses: the modules that `planner` uses
     additions      which objects only the cluster has; `helm_releases` then takes partial rollbacks out of the plan
+    update_review  what an overwrite would change, and what no update can change
     undo_file      saves what is overwritten or deleted
-    executor       creates the missing objects in order, in rounds, eight at a time; `object_writer` writes one object
+    executor       creates the missing objects in rounds, eight at a time; `object_writer` writes one object
+        schedule, blocked_steps: which object comes before which, and which ones fail with another
     verification   looks whether every object is there and works, also those that were left to controllers
         successors, links, health: the modules that `verification` uses
     restore        runs all these, and decides the exit status; `namespace_copy` makes its source for a copy
+        backends: advice about a webhook or an aggregated API that does not answer
 
-No journal is kept. The server records the field manager of an object: `backstay-unfinished` until the object has its status and its
-former field managers back. So a second run continues where the first one ended, however that happened.
+No journal is kept. The server records the field manager of an object: `backstay-unfinished` until the object has its status, its
+owners and its former field managers back. So a second run continues where the first one ended, however that happened.
 """

@@ -6,14 +6,18 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 
 from backstay import errors
+from backstay.errors.findings import Severity
 from backstay.kube.api_server import ApiServer, Endpoint, Served
+from backstay.kube.api_server.client import TypeUnavailable
 from backstay.kube.export import ExportContext
 from backstay.kube.export.creators import Creator, controller_of, creator_of
 from backstay.kube.export.drift import is_authored
 from backstay.kube.export.exclusions import is_record, left_out
-from backstay.kube.export.references import CONTAINERS, Reference
+from backstay.kube.export.facts import look_up
+from backstay.kube.export.references import CONTAINERS, FIRST_NAMESPACE, Reference
 from backstay.kube.finalizers import pending_deletion
 from backstay.kube.objects.cluster import Objects
+from backstay.kube.objects.excerpt import is_excerpt
 from backstay.kube.restore.cascade import Cascade
 from backstay.kube.restore.conflicts import CHANGED_SINCE_PLAN, has_changed
 from backstay.kube.restore.live_objects import Living
@@ -33,6 +37,18 @@ _API_SERVERS = ("kube-apiserver", "k3s", "kubelite")
 """The field managers that create the built-in roles."""
 
 
+def why_incomplete(objects: Objects) -> str:
+    """Why an object that the source lacks may have existed all the same; empty if nothing suggests that."""
+    source = objects.source
+    if is_excerpt(objects) or look_up(objects, FIRST_NAMESPACE) is None:
+        return "it has only some objects"
+    if source.salvaged_at is not None and objects.revision <= source.salvaged_at:
+        return "it was salvaged from a damaged file, so objects may be missing"
+    if damage := [finding for finding in source.findings if finding.severity is Severity.ERROR]:
+        return f"it is damaged ({damage[0].code}), so objects may be missing"
+    return ""
+
+
 class Additions:
     """Compares the names in the cluster with those in `objects`."""
 
@@ -42,12 +58,19 @@ class Additions:
         self._named = {_name(identity) for identity in map(objects.layout.identify, wanted.keys) if identity}
         self._context = ExportContext(exists=lambda *_: True, has_selector=self._has_selector, release=served.release)
         self._cascade = Cascade(())
+        self._older: Addition | None = None
 
     def find(self, plan: Plan, *, prunes: bool) -> None:
         """Fill `plan.added` and `plan.unlisted`."""
         plan.added += filter(
             self._is_added, self._list(self._living, self._groups(), self._has_chosen_type, plan.unlisted)
         )
+        self._older = next(filter(self._is_older, plan.added), None)
+        if self._older is not None:
+            plan.warnings.append(
+                f"the backup lacks {self._older.reference}, which is older than the backup: "
+                "the backup is incomplete, or etcd was restored since"
+            )
         if prunes and plan.added:
             is_local = all(addition.identity.namespace for addition in plan.added)
             living = self._living if is_local else self._living.in_all_namespaces()
@@ -105,6 +128,11 @@ class Additions:
             return True
         return not controller_of(obj.living) and self._creator(obj) is Creator.NOBODY
 
+    def _is_older(self, obj: Addition) -> bool:
+        """Whether the object was last written before the revision of the source, which a complete source would then have."""
+        version = text(obj.living, "metadata", "resourceVersion")
+        return version.isdecimal() and int(version) <= self._objects.revision
+
     def _creator(self, obj: Addition) -> Creator:
         """Who has created the object. An object that is being deleted is still in force, so it counts like any other."""
         identity, metadata = obj.identity, mapping(obj.living, "metadata")
@@ -117,6 +145,8 @@ class Additions:
 
     def _has_chosen_type(self, kind: str, endpoint: Endpoint) -> bool:
         wanted, resource = self._wanted, _identity(kind, endpoint, {}).group_resource
+        if (resource, "") in wanted.excluded.names:
+            return False
         if wanted.keys and not self._names_containers:
             return any(name[0] == resource for name in self._named - self._stored)
         if wanted.resources and not wanted.keys:
@@ -135,6 +165,8 @@ class Additions:
 
     def _is_chosen(self, identity: Identity, living: JsonObject) -> bool:
         wanted = self._wanted
+        if wanted.excluded.has(identity):
+            return False
         if wanted.labels is not None and not wanted.labels.fits(mapping(living, "metadata", "labels")):
             return False
         containers = {
@@ -151,8 +183,13 @@ class Additions:
         for obj in at_risk if namespace is not None else ():
             if obj.identity.namespace not in ("", namespace):
                 return f"{obj.reference} would be deleted with it, and is not in the namespace {namespace}"
+        for obj in at_risk:
+            if self._wanted.excluded.has(obj.identity):
+                return f"{obj.reference} would be deleted with it, and is excluded"
         if _name(addition.identity) in self._named:
             return ""
+        if self._older is not None:
+            return f"the backup may be incomplete, {_ONLY_IF_NAMED}"
         if addition.identity.kind in HOLD_DATA:
             return f"it may hold data, {_ONLY_IF_NAMED}"
         for obj in at_risk:
@@ -168,11 +205,18 @@ def prune(api: ApiServer, additions: Sequence[Addition], wait_seconds: float) ->
     """Delete the objects, and wait until they are gone. An object that stays gets the reason as `why`."""
     waiting = []
     for addition in additions:
-        addition.why = "" if addition.is_dependent else _delete(api, addition)
+        try:
+            addition.why = "" if addition.is_dependent else _delete(api, addition)
+        except TypeUnavailable as failure:
+            addition.why = failure.why
         waiting += [] if addition.why else [addition]
     for _ in poll(SystemClock(), timeout=wait_seconds, interval=0.5):
         for addition in waiting:
-            found = api.get(addition.path)
+            try:
+                found = api.get(addition.path)
+            except TypeUnavailable as failure:
+                addition.why = failure.why
+                continue
             addition.is_gone = found is None
             if (deletion := pending_deletion(found)) is not None:
                 addition.why = f"it is still being deleted; {deletion}"

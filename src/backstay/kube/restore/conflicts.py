@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import re
 from typing import NamedTuple
 
 from backstay.kube.compare import MISSING, FieldChange, compare_objects
 from backstay.kube.compare.noise import STANDARD
 from backstay.kube.export import ExportContext
 from backstay.kube.export.drift import drift, written_fields
+from backstay.kube.resources import is_of_kubernetes
 from backstay.kube.restore.steps import Action
 from backstay.kube.safe_access import mapping, mappings, text
 from backstay.kube.values import Identity, JsonObject
@@ -18,6 +20,7 @@ UNFINISHED = "backstay-unfinished"
 CHANGED_SINCE_PLAN = "somebody changed the object after the restore was planned"
 STILL_THERE = "the old one is still being deleted"
 
+_ASSIGNED = re.compile(r"^spec\..*(clusterIPs?|[nN]odePort|ipFamilies|ipFamilyPolicy)$")
 _AGGREGATION_CONTROLLER = "clusterrole-aggregation-controller"
 
 
@@ -29,7 +32,14 @@ class Verdict(NamedTuple):
     fields: tuple[FieldChange, ...] = ()
 
 
-def judge(identity: Identity, stored: JsonObject, living: JsonObject | None, context: ExportContext) -> Verdict:
+def judge(
+    identity: Identity,
+    stored: JsonObject,
+    living: JsonObject | None,
+    context: ExportContext,
+    *,
+    is_patched: bool = False,
+) -> Verdict:
     """What to do about `stored`. `living` is the cluster's object of this name."""
     if living is None:
         return Verdict(Action.CREATE)
@@ -39,10 +49,10 @@ def judge(identity: Identity, stored: JsonObject, living: JsonObject | None, con
     if is_unfinished(living):
         return Verdict(Action.FINISH, "an earlier run was interrupted")
     is_same = text(metadata, "uid") == text(stored, "metadata", "uid")
-    if is_same and text(metadata, "resourceVersion") == text(stored, "metadata", "resourceVersion"):
+    is_unchanged = is_same and text(metadata, "resourceVersion") == text(stored, "metadata", "resourceVersion")
+    if is_unchanged and not is_patched:
         return Verdict(Action.KEEP)
-    compare = drift if context.keeps_addresses else written_fields  # another cluster has other addresses and volumes
-    fields = compare(identity, stored, living, context)
+    fields = differences(identity, stored, living, context, is_patched=is_patched)
     if not fields:
         return Verdict(Action.KEEP)
     if not is_same and (_is_made_by_others(identity) or has_lost_aggregation(stored, living)):
@@ -52,7 +62,28 @@ def judge(identity: Identity, stored: JsonObject, living: JsonObject | None, con
         if all(change.after is MISSING for change in lacks):
             return Verdict(Action.FINISH, "it was created again without these parts", lacks)
     why = "the object has changed since the backup" if is_same else "somebody created another object with this name"
-    return Verdict(Action.CONFLICT, why, fields)
+    return Verdict(Action.CONFLICT, "the object exists without the patch" if is_unchanged else why, fields)
+
+
+def differences(
+    identity: Identity, stored: JsonObject, living: JsonObject, context: ExportContext, *, is_patched: bool = False
+) -> tuple[FieldChange, ...]:
+    """The fields that a restore would have to change in `living`."""
+    compare = drift if context.keeps_addresses else written_fields  # another cluster has other addresses and volumes
+    fields = compare(identity, stored, living, context)
+    return without_completions(identity, fields) if is_patched else fields
+
+
+def without_completions(identity: Identity, fields: tuple[FieldChange, ...]) -> tuple[FieldChange, ...]:
+    """The differences of a patched object, without those that the server makes: it assigns addresses, and tidies empty maps."""
+    if not is_of_kubernetes(identity.group):
+        return fields
+    return tuple(
+        field
+        for field in fields
+        if (field.before, field.after) not in (({}, MISSING), (MISSING, {}))
+        and not (identity.resource == "services" and field.before is MISSING and _ASSIGNED.search(field.path))
+    )
 
 
 def has_changed(planned: JsonObject, found: JsonObject) -> bool:

@@ -1,19 +1,19 @@
-"""Carries out a plan: eight objects at a time, in order, and in rounds until everything is written or no round succeeds any more.
+"""Carries out a plan: eight objects at a time, as `schedule` says, and in rounds until everything is written or no round succeeds.
 
-An object waits for the next round if it needs something that comes later: its owner, a webhook whose Service does not run yet, a
-quota that is not counted yet. A refused object is tried again only after other objects were written: it may need one of them.
+An object waits for the next round if the server cannot take it yet: a webhook does not run, or a quota is not counted. A refused
+object is tried again only after other objects were written: it may need one of them. Nobody waits for a refused object.
 """
 
 from __future__ import annotations
 
-import itertools
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 
-from backstay.kube.restore.object_writer import NotYet, WriteFailure, Writer
-from backstay.kube.restore.order import rank
-from backstay.kube.restore.steps import Plan, Step
+from backstay.kube.restore.blocked_steps import waiting_text
+from backstay.kube.restore.object_writer import NotYet, Refused, WriteFailure, Writer
+from backstay.kube.restore.schedule import Schedule, Task
+from backstay.kube.restore.steps import Cause, Plan
 
 THREADS = 8
 _PAUSE_SECONDS = 1.0
@@ -24,7 +24,6 @@ def carry_out(
     writer: Writer,
     *,
     wait_seconds: float,
-    report: Callable[[int], None] = lambda done: None,
     pause: Callable[[float], None] = time.sleep,
     now: Callable[[], float] = time.monotonic,
 ) -> bool:
@@ -33,47 +32,64 @@ def carry_out(
     Gives up when no object could be written for `wait_seconds`. Steps that could not be done have a `problem`. Returns whether a
     later run may do them.
     """
-    waiting, refused = plan.writing, list[Step]()
-    done, moved = 0, now()
     pool = ThreadPoolExecutor(THREADS)
+    rounds, moved = _Rounds(Schedule(plan.attempted), writer, pool), now()
     try:
-        while waiting:
-            later, refusals = _round(pool, writer, waiting)
-            written = len(waiting) - len(later) - len(refusals)
-            refused += refusals
-            waiting = later
-            if written:
-                done, moved = done + written, now()
-                report(done)
-                waiting, refused = later + refused, []
-                continue
-            if waiting and now() - moved >= wait_seconds:
-                return True
-            if waiting:
+        while True:
+            if rounds.run():
+                moved = now()
+            elif not rounds.is_waiting or now() - moved >= wait_seconds:
+                return rounds.is_waiting
+            else:
                 pause(_PAUSE_SECONDS)
-        return False
     finally:
         pool.shutdown(cancel_futures=True)
 
 
-def _round(pool: ThreadPoolExecutor, writer: Writer, steps: Iterable[Step]) -> tuple[list[Step], list[Step]]:
-    """Try each step once. Returns the steps that must wait, and the steps that the server refuses."""
-    later, refused = [], []
+class _Rounds:
+    def __init__(self, schedule: Schedule, writer: Writer, pool: ThreadPoolExecutor) -> None:
+        self._schedule, self._writer, self._pool = schedule, writer, pool
+        self._done: set[Task] = set()
+        self._failures: dict[Task, WriteFailure] = {}
+        self._has_written = False
 
-    def attempt(step: Step) -> WriteFailure | None:
+    @property
+    def is_waiting(self) -> bool:
+        """Whether a task may succeed later."""
+        return any(isinstance(failure, NotYet) for failure in self._failures.values())
+
+    def run(self) -> bool:
+        """Try each open task once. Returns whether one has succeeded."""
+        before = len(self._done)
+        for batch in self._schedule.batches:
+            tasks = [task for task in batch if self._is_due(task)]
+            for task, failure in zip(tasks, list(self._pool.map(self._attempt, tasks)), strict=True):
+                self._record(task, failure)
+        self._has_written = len(self._done) > before
+        return self._has_written
+
+    def _is_due(self, task: Task) -> bool:
+        if task in self._done or (task.is_link and Task(task.step) not in self._done):
+            return False
+        return self._has_written or not isinstance(self._failures.get(task), Refused)
+
+    def _attempt(self, task: Task) -> WriteFailure | None:
+        absent = [step for step in self._schedule.blockers(task) if Task(step) not in self._done]
+        if refused := [step for step in absent if isinstance(self._failures[Task(step)], Refused)]:
+            return Refused(waiting_text(refused[0]), Cause.OTHER_STEP)
+        if absent:
+            return NotYet(waiting_text(absent[0]), Cause.OTHER_STEP)
         try:
-            writer.write(step)
-        except WriteFailure as problem:
-            return problem
+            (self._writer.link if task.is_link else self._writer.write)(task.step)
+        except WriteFailure as failure:
+            return failure
         return None
 
-    ordered = sorted(steps, key=lambda planned: rank(planned.identity))
-    for _, group in itertools.groupby(ordered, key=lambda planned: rank(planned.identity)):
-        batch = list(group)
-        for step, problem in zip(batch, pool.map(attempt, batch), strict=True):
-            step.problem, step.cause = (str(problem), problem.cause) if problem is not None else ("", None)
-            if isinstance(problem, NotYet):
-                later.append(step)
-            elif problem is not None:
-                refused.append(step)
-    return later, refused
+    def _record(self, task: Task, failure: WriteFailure | None) -> None:
+        if failure is None:
+            self._done.add(task)
+            self._failures.pop(task, None)
+            task.step.problem, task.step.cause = "", None
+        else:
+            self._failures[task] = failure
+            task.step.problem, task.step.cause = str(failure), failure.cause

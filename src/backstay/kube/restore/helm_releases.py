@@ -9,6 +9,7 @@ from collections.abc import Iterable
 
 from backstay import errors
 from backstay.errors.suggest import ROUTINE, Command, suggest
+from backstay.kube.api_server.client import TypeUnavailable
 from backstay.kube.helm import RECORD_KINDS, HelmRelease, manifests_of, release_of, revision_of
 from backstay.kube.objects.cluster import Choice, Objects
 from backstay.kube.objects.excerpt import is_excerpt
@@ -33,7 +34,7 @@ def keep_releases_whole(plan: Plan, objects: Objects, living: Living, helm_optio
             present = _records(
                 release, (obj for kind in RECORD_KINDS for obj in living.of_kind(kind, release.namespace))
             )
-        except errors.ApiForbidden:
+        except (errors.ApiForbidden, TypeUnavailable):
             if any(step.action is Action.OVERWRITE for step in steps) or any(addition.is_pruned for addition in added):
                 raise
             continue
@@ -71,7 +72,7 @@ def _goes_back_whole(
     old, new = manifests_of(stored[-1]) if stored else [], manifests_of(present[-1])
     if old is None or new is None:
         return False
-    covered = [step.identity for step in steps if step.action is not Action.CONFLICT]
+    covered = [step.identity for step in steps if step.action is not Action.CONFLICT and not step.fixed_fields]
     covered += [addition.identity for addition in added if addition.is_pruned]
     differing = [manifest for manifest in (*old, *new) if manifest not in old or manifest not in new]
     return all(any(_names(obj, identity, release) for identity in covered) for obj in (*differing, *stored, *present))

@@ -5,7 +5,7 @@ A restored object has a new uid. So an object that outlived it, or that was writ
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Container
 
 from backstay.kube.export.creators import controller_of
 from backstay.kube.export.references import Reference
@@ -23,7 +23,7 @@ def link_patch(step: Step, found: JsonObject, look_up: LookUp) -> JsonObject:
     The patch fails if somebody changes the object first.
     """
     patch: JsonObject = {}
-    if (owners := _owners(step, found, look_up)) is not None:
+    if (owners := linked_owners(step, found, look_up)) is not None:
         patch["metadata"] = {"ownerReferences": owners}
     claim = claim_of(found, look_up) if step.identity.group_resource == "persistentvolumes" else None
     # Kubernetes binds a new claim to a volume that is reserved for its name, but not a claim that has lost this volume.
@@ -37,6 +37,18 @@ def link_patch(step: Step, found: JsonObject, look_up: LookUp) -> JsonObject:
     return patch
 
 
+def unlink_patch(step: Step, found: JsonObject, deleted: Container[Reference]) -> JsonObject:
+    """The merge patch that removes the references to `deleted` owners, for which the garbage collector would take the object."""
+    uids = {text(owner, "uid") for owner, reference in step.owners if reference in deleted}
+    present = mappings(found, "metadata", "ownerReferences")
+    kept = [owner for owner in present if text(owner, "uid") not in uids]
+    if kept == present:
+        return {}
+    return {
+        "metadata": {"resourceVersion": text(found, "metadata", "resourceVersion"), "ownerReferences": kept or None}
+    }
+
+
 def claim_of(volume: JsonObject, look_up: LookUp) -> JsonObject | None:
     """The claim in the cluster that the volume names, if this claim also names the volume."""
     namespace, name = (text(volume, "spec", "claimRef", part) for part in ("namespace", "name"))
@@ -44,7 +56,7 @@ def claim_of(volume: JsonObject, look_up: LookUp) -> JsonObject | None:
     return claim if text(claim, "spec", "volumeName") == text(volume, "metadata", "name") else None
 
 
-def _owners(step: Step, found: JsonObject, look_up: LookUp) -> list[JsonObject] | None:
+def linked_owners(step: Step, found: JsonObject, look_up: LookUp) -> list[JsonObject] | None:
     """The owner references of `found` with those that it lacks; None if it lacks none."""
     present = references = mappings(found, "metadata", "ownerReferences")
     for owner, reference in step.owners:

@@ -1,22 +1,29 @@
 """The objects of the running cluster, read with one LIST for each kind.
 
 If only one namespace is restored, only the objects in it are listed. All other objects are read one by one, so the user needs no
-right to list objects in other namespaces.
+right to list objects in other namespaces. So are the objects of a type whose list fails: without its conversion webhook, the
+server can still tell which objects are missing. What cannot be read at all raises `TypeUnavailable`.
 """
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable
+from contextlib import suppress
 
 from backstay import errors
 from backstay.kube.api_server import ApiServer, Endpoint, Served
-from backstay.kube.export.references import Reference
+from backstay.kube.api_server.client import TypeUnavailable
+from backstay.kube.export.references import Reference, definition_of
 from backstay.kube.resources import Resource
 from backstay.kube.restore.steps import Action, Step
-from backstay.kube.safe_access import text
+from backstay.kube.safe_access import mappings, text
 from backstay.kube.values import Identity, JsonObject, KubernetesObject
 
 _Name = tuple[str, str]
+_Type = tuple[str, str]
+_MOST_FAILED_READS = 5
+"""After so many failures for one type, its other objects are not requested: each failure may take the timeout of a webhook."""
 
 
 class Living:
@@ -26,16 +33,25 @@ class Living:
         self._api = api
         self._served = served
         self._namespace = namespace
-        self._lists: dict[tuple[str, str], dict[_Name, JsonObject]] = {}
+        self._lists: dict[_Type, dict[_Name, JsonObject]] = {}
         self._single: dict[str, JsonObject | None] = {}
+        self._failures: dict[_Type, TypeUnavailable] = {}
+        self._failed_reads: Counter[_Type] = Counter()
 
     def find(self, endpoint: Endpoint, kind: str, namespace: str, name: str) -> JsonObject | None:
         """One object; None if it does not exist."""
         if self._namespace is None or (endpoint.namespaced and namespace == self._namespace):
-            return self._listed(endpoint, kind).get((namespace if endpoint.namespaced else "", name))
-        path = endpoint.path(namespace, name)
+            with suppress(TypeUnavailable):
+                return self._listed(endpoint, kind).get((namespace if endpoint.namespaced else "", name))
+        key, path = (endpoint.api_version, kind), endpoint.path(namespace, name)
         if path not in self._single:
-            self._single[path] = self._api.get(path)
+            if key in self._failures and self._failed_reads[key] >= _MOST_FAILED_READS:
+                raise self._failures[key].with_traceback(None)
+            try:
+                self._single[path] = self._api.get(path)
+            except TypeUnavailable:
+                self._failed_reads[key] += 1
+                raise
         return self._single[path]
 
     def all(self, endpoint: Endpoint, kind: str) -> Iterable[JsonObject]:
@@ -64,10 +80,10 @@ class Living:
         found = self._served.find(version, identity.kind) if version else None
         return found or self._served.in_any_version(identity.group, identity.kind)
 
-    def referred(self, reference: Reference) -> JsonObject | None:
+    def read(self, reference: Reference) -> JsonObject | None:
         """An object that another one refers to; None if it does not exist.
 
-        An object that the user may not read counts as existing. It is usually a class or a definition, which administrators manage.
+        An object that the user may not read is empty. It is usually a class or a definition, which administrators manage.
         """
         endpoint = self._served.in_any_version(reference.group, reference.kind)
         if endpoint is None or endpoint.namespaced != bool(reference.namespace):
@@ -77,16 +93,41 @@ class Living:
         except errors.ApiForbidden:
             return {}
 
+    def referred(self, reference: Reference) -> JsonObject | None:
+        """Like `read`, but an object whose type is unavailable is empty too."""
+        try:
+            return self.read(reference)
+        except TypeUnavailable:
+            return {}
+
+    def require_conversion(self, step: Step) -> None:
+        """Raise `TypeUnavailable` if a conversion webhook does not give the object of a step in every served version."""
+        definition, identity = self.referred(definition_of(step.identity)), step.identity
+        if text(definition, "spec", "conversion", "strategy") != "Webhook":
+            return
+        for version in mappings(definition, "spec", "versions"):
+            if endpoint := self._served.find(f"{identity.group}/{text(version, 'name')}", identity.kind):
+                self.find(endpoint, identity.kind, identity.namespace, identity.name)
+
     def present(self, obj: KubernetesObject) -> JsonObject | None:
-        """The cluster's object with the name of `obj`, in the same API version; empty if the user may not read it."""
+        """The cluster's object with the name of `obj`, in the same API version; empty if it cannot be read."""
         try:
             return self.of(Step(obj.identity, Action.LEAVE, stored=obj.json or {}))
-        except errors.ApiForbidden:
+        except (errors.ApiForbidden, TypeUnavailable):
             return {}
 
     def has(self, resource: Resource, namespace: str, name: str) -> bool:
         """Whether the cluster has an object of this name that the user may read."""
         return bool(self.referred(Reference(resource.group, resource.kind, namespace, name)))
+
+    def has_anywhere(self, resource: Resource, name: str) -> bool:
+        """Like `has`, in any namespace that is restored."""
+        if self._namespace is not None or not resource.namespaced:
+            return self.has(resource, (self._namespace or "") if resource.namespaced else "", name)
+        with suppress(errors.ApiForbidden, TypeUnavailable):
+            endpoint = self._served.in_any_version(resource.group, resource.kind)
+            return endpoint is not None and any(found == name for _, found in self._listed(endpoint, resource.kind))
+        return False
 
     def in_namespace(self, endpoint: Endpoint, kind: str) -> list[JsonObject]:
         """All objects of a type. If one namespace is restored, those of other namespaces are left out."""
@@ -107,16 +148,24 @@ class Living:
         """Clear the cache, so that every object is read again."""
         self._lists.clear()
         self._single.clear()
+        self._failures.clear()
+        self._failed_reads.clear()
 
     def _listed(self, endpoint: Endpoint, kind: str) -> dict[_Name, JsonObject]:
         key = endpoint.api_version, kind
+        if key in self._failures:
+            raise self._failures[key].with_traceback(None)
         if key not in self._lists:
-            path = endpoint.path(self._namespace or "")
+            try:
+                items = self._api.collection(endpoint.path(self._namespace or ""))
+            except TypeUnavailable as failure:
+                self._failures[key] = failure
+                raise
             self._lists[key] = {
                 # A list names the type of its items only once.
                 (obj["metadata"].get("namespace", ""), obj["metadata"]["name"]): {
                     "apiVersion": endpoint.api_version, "kind": kind, **obj,
                 }
-                for obj in self._api.collection(path)
+                for obj in items
             }  # fmt: skip
         return self._lists[key]

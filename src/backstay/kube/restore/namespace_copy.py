@@ -1,7 +1,7 @@
 """Maps the objects of one namespace to another, for a copy beside the original.
 
 The copy must not compete with the original. So it gets no volume, address, port or host name of the original, and no mark by
-which a delivery tool would take it for the original.
+which a delivery tool would take it for the original. Its CronJobs are suspended.
 """
 
 from __future__ import annotations
@@ -24,12 +24,13 @@ from backstay.kube.finalizers import is_terminating
 from backstay.kube.objects.cluster import Choice, Objects
 from backstay.kube.objects.excerpt import open_excerpt
 from backstay.kube.resources import is_of_kubernetes
-from backstay.kube.safe_access import mapping, mappings, text
+from backstay.kube.safe_access import is_true, mapping, mappings, text
 from backstay.kube.values import Identity, JsonObject
 
 _ADDRESS_FIELDS = ("loadBalancerIP", "externalIPs", "healthCheckNodePort")
 _ADDRESS_MARK = re.compile(r"^external-dns\.|load-?balancer-?(ip|id|name|eip)|lb-?ipam.*ips|pip-name", re.IGNORECASE)
 _ROUTES = re.compile(r"Ingress|\w*Route(TCP|UDP)?|Gateway|VirtualService|HTTPProxy|DNSEndpoint")
+_NOT_SEARCHED = ("persistentvolumes", "pods", "replicasets.apps", "controllerrevisions.apps")
 _OWN_VOLUMES = {
     "name",
     "configMap",
@@ -50,6 +51,8 @@ class NamespaceCopy:
     objects: Objects
     notes: dict[Reference, list[str]]
     left_out: dict[Reference, str]
+    outside: dict[Reference, list[str]]
+    """The objects outside the original that point into it, with these fields. They do not apply to the copy."""
 
 
 def copy_namespace(objects: Objects, old: str, new: str) -> NamespaceCopy:
@@ -81,12 +84,37 @@ def copy_namespace(objects: Objects, old: str, new: str) -> NamespaceCopy:
             continue
         made = mapped[objects.layout.key(resource, identity.name, identity.namespace)] = copy.deepcopy(obj.json)
         _rename(identity, made, old, new)
-        notes[Reference.to(identity)] = [*_release(identity, made), *_mentions(identity, made, old)]
+        notes[Reference.to(identity)] = _release(identity, made) + _suspend(identity, made) + _untrack(identity, made)
+        if paths := _mentions(identity, made, old):
+            notes[Reference.to(identity)].append(f"still points to {old} in {', '.join(paths)}")
         shared.update(reference for reference in needs(identity, made) if not reference.namespace)
     shared.discard(Reference("", "Namespace", "", new))
     found = filter(None, (look_up(objects, reference) for reference in shared))
     mapped |= {obj.key: obj.json for obj in found if obj.json is not None}
-    return NamespaceCopy(objects=open_excerpt(mapped, objects), notes=notes, left_out=left_out)
+    outside = dict(_pointing_into(objects, old, new))
+    return NamespaceCopy(objects=open_excerpt(mapped, objects), notes=notes, left_out=left_out, outside=outside)
+
+
+def _pointing_into(objects: Objects, old: str, new: str) -> Iterator[tuple[Reference, list[str]]]:
+    """The objects of the cluster and of other namespaces that name `old`. Pods and revisions only repeat their workloads."""
+    keys = {
+        head.key
+        for head in objects.heads()
+        if (identity := head.identity).resource
+        and (identity.name if identity.group_resource == "namespaces" else identity.namespace) not in (old, new)
+        and not is_record(identity.group, identity.resource)
+        and identity.group_resource not in _NOT_SEARCHED
+    }
+    for obj in objects.objects(only=keys):
+        fields = {name: part for name, part in (obj.json or {}).items() if name != "metadata"}
+        if obj.identity.kind == "CustomResourceDefinition":
+            fields = {"spec": {"conversion": mapping(fields, "spec", "conversion")}}  # the schema has only descriptions
+        annotations = mapping(obj.json, "metadata", "annotations")
+        fields["metadata"] = {
+            "annotations": {name: value for name, value in annotations.items() if name != LAST_APPLIED}
+        }
+        if paths := _mentions(obj.identity, fields, old):
+            yield Reference.to(obj.identity), paths
 
 
 def _why_left_out(identity: Identity, obj: JsonObject) -> str:
@@ -141,8 +169,32 @@ def _release(identity: Identity, obj: JsonObject) -> list[str]:
     return [f"does not get the original's {', '.join(removed)}"] if removed else []
 
 
+def _suspend(identity: Identity, obj: JsonObject) -> list[str]:
+    """Suspend a CronJob, which would do the original's work a second time, with the same Secrets."""
+    if identity.group_resource != "cronjobs.batch" or is_true(obj, "spec", "suspend"):
+        return []
+    obj["spec"] = {**mapping(obj, "spec"), "suspend": True}
+    return ["is suspended, so that it does not repeat the original's work"]
+
+
+def _untrack(identity: Identity, obj: JsonObject) -> list[str]:
+    """Remove the label by which Argo CD may take the copy for a surplus object of the original's application.
+
+    Argo CD does not prune an object that has an owner, and workloads select their Pods and revisions by this label.
+    """
+    labels = mapping(obj, "metadata", "labels")
+    if gitops.INSTANCE_LABEL not in labels or mappings(obj, "metadata", "ownerReferences"):
+        return []
+    if identity.group_resource == "pods":
+        return [f"keeps the label {gitops.INSTANCE_LABEL} for its Services, so Argo CD may prune it"]
+    del labels[gitops.INSTANCE_LABEL]
+    if not labels:
+        del obj["metadata"]["labels"]
+    return []
+
+
 def _mentions(identity: Identity, obj: JsonObject, old: str) -> list[str]:
-    """A note with the fields that still point to `old`: by a DNS name, the name of an account, or as a namespace."""
+    """The fields that point to `old`: by a DNS name, the name of an account, or as a namespace."""
     name = re.escape(old)
     inside = re.compile(
         rf"\w\.{name}(\.svc\b|(?![\w.-]))|serviceaccounts?:{name}(?![\w-])|^{name}/|namespace\W+{name}(?![\w-])"
@@ -155,7 +207,7 @@ def _mentions(identity: Identity, obj: JsonObject, old: str) -> list[str]:
         is_reference = any("namespace" in piece.lower() for piece in path) or path[-1] == "value"
         if inside.search(value) or (value == old and is_reference):
             paths.append(path_text(path))
-    return [f"still points to {old} in {', '.join(paths)}"] if paths else []
+    return paths
 
 
 def _strings(value: object, path: tuple[str, ...]) -> Iterator[tuple[tuple[str, ...], str]]:

@@ -2,20 +2,21 @@
 
 1. Create it, as the field manager `backstay-unfinished`.
 2. If it is a custom object, write its status at once, before its operator writes a new status.
-3. Restore its `managedFields`, which name the manager of each field. A create request cannot set them.
+3. If the restore creates its owner later, add the reference to the owner then.
+4. Restore its `managedFields`, which name the manager of each field. A create request cannot set them.
 
 Each step may be repeated. `NotYet` is raised if a later try may succeed, and `Refused` if the server rejects the object.
 """
 
 from __future__ import annotations
 
-import threading
+import re
 import time
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping
+from contextlib import contextmanager, suppress
 
 from backstay.kube.api_server import Answer, ApiServer, Endpoint, Served
-from backstay.kube.api_server.client import JSON_PATCH, MERGE_PATCH
-from backstay.kube.export.creators import Creator
+from backstay.kube.api_server.client import JSON_PATCH, MERGE_PATCH, TypeUnavailable
 from backstay.kube.export.drift import status_for
 from backstay.kube.export.references import Reference
 from backstay.kube.finalizers import is_terminating, pending_deletion
@@ -28,6 +29,7 @@ from backstay.kube.restore.conflicts import (
     has_changed,
     is_unfinished,
 )
+from backstay.kube.restore.links import linked_owners, unlink_patch
 from backstay.kube.restore.live_objects import Living
 from backstay.kube.restore.request_bodies import MANAGER, managers, missing_parts, replacement
 from backstay.kube.restore.service_addresses import without
@@ -42,6 +44,8 @@ _TEMPORARY_WORDS = (
     "error looking up service account", "no API token found",
 )  # fmt: skip
 """An answer with status 403 or 409 and one of these texts means that a later try may succeed."""
+_DENIED = re.compile(r"admission webhook .* denied the request|ValidatingAdmissionPolicy .* denied request")
+"""A webhook may give its denial any status and any words."""
 _DEFINITIONS = "customresourcedefinitions.apiextensions.k8s.io"
 _SERVED_SECONDS = 15.0
 _TRIES = 6
@@ -80,14 +84,14 @@ class Writer:
         self._living = living
         self._judge = judge
         self._pause = pause
-        self._open: set[Reference] = set()
+        self._coming: set[Reference] = set()
         self._uids: dict[Reference, str] = {}
-        self._lock = threading.Lock()
 
     def expect(self, steps: Iterable[Step]) -> None:
-        """Announce the next steps, so that objects wait for their owners and volumes among them."""
-        self._open = {step.reference for step in steps}
+        """Announce the next steps. Owners are looked up anew: the garbage collector would take the child of a deleted one."""
+        self._coming = {step.reference for step in steps if step.may_be_created}
         self._uids.clear()
+        self._living.forget()
 
     def patch(self, step: Step, patch: JsonObject) -> None:
         """Apply a merge patch to the object of a step. Raises `NotYet` and `Refused`."""
@@ -97,81 +101,117 @@ class Writer:
         path = endpoint.path(step.identity.namespace, step.identity.name)
         answer = self._api.call("PATCH", f"{path}?fieldManager={MANAGER}", patch, content_type=MERGE_PATCH)
         if not answer.is_success:
-            raise _failure(answer)
+            raise failure_of(answer)
         step.living = answer.body
 
+    def unlink(self, step: Step, deleted: Container[Reference]) -> None:
+        """Save an object that has outlived its owners from the garbage collector. If that fails, the verification notices."""
+        found = step.living
+        for _ in range(_TRIES):
+            if found is None or is_terminating(found) or not (patch := unlink_patch(step, found, deleted)):
+                return
+            with suppress(WriteFailure):
+                self.patch(step, patch)
+                return
+            with suppress(WriteFailure), self._type_of(step) as endpoint:
+                found = self._read(step, endpoint)
+
     def write(self, step: Step) -> None:
-        """Do one step, and record in it what has happened. Raises `NotYet` and `Refused`."""
-        endpoint = self._served.find(step.body["apiVersion"], step.identity.kind)
-        if endpoint is None:
-            self._served.forget()
-            raise NotYet("the server does not have its type yet")
-        uids = self._owners(step)
-        if step.action is Action.CREATE:
-            self._create(step, endpoint, uids)
-        elif step.action is Action.OVERWRITE:
-            self._replace(step, endpoint, uids)
-        else:
-            self._complete(step, endpoint, step.living or {}, uids)
-        step.is_done = step.action.writes
-        with self._lock:
-            self._open.discard(step.reference)
+        """Do one step, and record in it what has happened. If an owner is still to come, `link` ends the step.
+
+        Raises `NotYet` and `Refused`.
+        """
+        with self._type_of(step) as endpoint:
+            if step.action is Action.DEFER and self._read(step, endpoint) is None:
+                step.action, step.why, step.was_missing = Action.CREATE, "", True
+            uids = self._owners(step)
+            if step.action is Action.CREATE:
+                self._create(step, endpoint, uids)
+            elif step.action is Action.DEFER:
+                self._continue_with_existing(step, endpoint, uids)
+            elif step.action is Action.OVERWRITE:
+                self._replace(step, endpoint, uids)
+            else:
+                self._complete(step, endpoint, step.living or {}, uids)
+        self._coming.discard(step.reference)
+
+    def link(self, step: Step) -> None:
+        """Add the owners that were created after the object, and end the step. Raises `NotYet` and `Refused`."""
+        if step.is_done or not step.action.writes:
+            return
+        with self._type_of(step) as endpoint:
+            if (found := self._read(step, endpoint)) is not None:  # otherwise the verification creates it again
+                self._add_owners_and_managers(step, endpoint, found, self._owners(step))
+
+    @contextmanager
+    def _type_of(self, step: Step) -> Iterator[Endpoint]:
+        """The endpoint for the object. In this block, a failed read raises `NotYet`."""
+        try:
+            version = text(step.body, "apiVersion")
+            endpoint = self._served.find(version, step.identity.kind) if version else self._living.endpoint(step)
+            if endpoint is None:
+                self._served.forget()
+                raise NotYet("the server does not have its type yet")
+            yield endpoint
+        except TypeUnavailable as problem:
+            raise NotYet(problem.why, Cause.OUTAGE) from problem
+
+    def _read(self, step: Step, endpoint: Endpoint) -> JsonObject | None:
+        return self._api.get(endpoint.path(step.identity.namespace, step.identity.name))
 
     def _owners(self, step: Step) -> Mapping[str, str]:
-        """The present uids of the object's owners, by their former uids."""
+        """The present uids of those owners that exist, by their former uids."""
         uids = {}
         for owner, reference in step.owners:
-            if reference not in self._uids:
-                if reference in self._open:
-                    if _precedes(step, reference):
-                        continue
-                    raise NotYet(f"it waits for its owner, {reference}")
+            if reference not in self._uids and reference not in self._coming:
                 found = self._living.referred(reference)
                 self._uids[reference] = "" if is_terminating(found) else text(found, "metadata", "uid")
-            if self._uids[reference]:
-                uids[text(owner, "uid")] = self._uids[reference]
+            if uid := self._uids.get(reference):
+                uids[text(owner, "uid")] = uid
         return uids
 
     def _create(self, step: Step, endpoint: Endpoint, uids: Mapping[str, str]) -> None:
         if step.held:
-            _require_gone(self._api.get(endpoint.path(step.identity.namespace, step.identity.name)))
+            _require_gone(self._read(step, endpoint))
         if step.identity.group_resource == "persistentvolumeclaims":
             self._free_volume(text(step.body, "spec", "volumeName"))
         answer = self._post(step, endpoint, _owned(step, uids))
         if answer.status == 422 and "already allocated" in answer.message:
             # The server also answers like this if the Service exists.
-            if self._api.get(endpoint.path(step.identity.namespace, step.identity.name)) is not None:
+            if self._read(step, endpoint) is not None:
                 answer = Answer(409, {"reason": "AlreadyExists"})
             else:
                 step.body = without(step.body, ("clusterIP", "nodePort", "healthCheckNodePort"))
                 step.why = answer.message
                 answer = self._post(step, endpoint, _owned(step, uids))
         if answer.is_success:
+            step.is_created = True
             self._finish(step, endpoint, answer.body, uids)
         elif answer.reason == "AlreadyExists":
             self._continue_with_existing(step, endpoint, uids)
         else:
-            raise _failure(answer)
+            raise failure_of(answer)
 
     def _post(self, step: Step, endpoint: Endpoint, body: JsonObject) -> Answer:
         return self._api.call("POST", f"{endpoint.path(step.identity.namespace)}?fieldManager={UNFINISHED}", body)
 
     def _continue_with_existing(self, step: Step, endpoint: Endpoint, uids: Mapping[str, str]) -> None:
         """Continue with an object that exists: this run created it but lost the server's answer, or somebody else created it."""
-        found = self._api.get(endpoint.path(step.identity.namespace, step.identity.name))
+        found = self._read(step, endpoint)
         if found is None:
             raise NotYet("it was just deleted")
         _require_gone(found)
-        if is_unfinished(found):
+        is_deferred = step.action is Action.DEFER
+        if is_unfinished(found) and not is_deferred:
             self._finish(step, endpoint, found, uids)
             return
         verdict = self._judge(step, found)
         step.action, step.why, step.fields, step.living = *verdict, found
         if step.action is Action.FINISH:
             self._complete(step, endpoint, found, uids)
-        elif step.action is Action.KEEP:
+        elif step.action is Action.KEEP and not is_deferred:
             step.why = "somebody created the object during the restore"
-            self._remember(step, found)
+        self._remember(step, found)
 
     def _complete(self, step: Step, endpoint: Endpoint, living: JsonObject, uids: Mapping[str, str]) -> None:
         """Finish an object of an interrupted run, or add the missing parts to one that somebody created again."""
@@ -193,49 +233,73 @@ class Writer:
             if has_changed(planned, living):
                 raise Refused(CHANGED_SINCE_PLAN)
         if not answer.is_success:
-            raise _failure(answer)
+            raise failure_of(answer)
         self._give_fields_back(step, endpoint, answer.body, uids)
 
     def _finish(self, step: Step, endpoint: Endpoint, living: JsonObject, uids: Mapping[str, str]) -> None:
-        """Do steps 2 and 3 of this module's list. After a CustomResourceDefinition, wait until the server accepts its objects."""
+        """Do steps 2 to 4 of this module's list. After a CustomResourceDefinition, wait until the server accepts its objects."""
         status = status_for(step.stored, living)
-        is_custom = endpoint.has_status and not is_of_kubernetes(step.identity.group)
-        if is_custom and status and status != living.get("status"):
+        if _restores_status(step, endpoint) and status and status != living.get("status"):
             path = endpoint.path(step.identity.namespace, step.identity.name)
             answer = self._api.call(
                 "PATCH", f"{path}/status?fieldManager={MANAGER}", {"status": status}, content_type=MERGE_PATCH
             )
             if not answer.is_success:
-                raise _failure(answer)
+                raise failure_of(answer)
             living = answer.body
-        self._give_fields_back(step, endpoint, living, uids, with_status=is_custom)
+        if self._coming.isdisjoint(owner for _, owner in step.owners):
+            self._add_owners_and_managers(step, endpoint, living, uids)
+        self._remember(step, living)
         if step.identity.group_resource == _DEFINITIONS:
             self._wait_until_served(step, endpoint)
 
-    def _give_fields_back(
-        self, step: Step, endpoint: Endpoint, living: JsonObject, uids: Mapping[str, str], *, with_status: bool = False
+    def _add_owners_and_managers(
+        self, step: Step, endpoint: Endpoint, living: JsonObject, uids: Mapping[str, str]
     ) -> None:
-        path = endpoint.path(step.identity.namespace, step.identity.name)
+        """In this order, so that an object stays unfinished until it has its owners."""
         for _ in range(_TRIES):
-            version = text(living, "metadata", "resourceVersion")
+            owners = linked_owners(step, living, lambda owner: {"metadata": {"uid": self._uids.get(owner, "")}})
+            answer = Answer(200, living)
+            if owners is not None:
+                answer = self._patch_metadata(step, endpoint, living, UNFINISHED, {"ownerReferences": owners})
+            if answer.is_success:
+                self._give_fields_back(step, endpoint, answer.body, uids)
+                return
+            living = self._read_after_conflict(step, endpoint, answer)
+        raise NotYet("other clients keep changing it")
+
+    def _read_after_conflict(self, step: Step, endpoint: Endpoint, answer: Answer) -> JsonObject:
+        """The object, if a patch has failed only because a controller wrote to it first."""
+        if answer.status != 409:
+            raise failure_of(answer)
+        found = self._read(step, endpoint)
+        if found is None:
+            raise NotYet("somebody or a controller deleted the object again")
+        return found
+
+    def _give_fields_back(self, step: Step, endpoint: Endpoint, living: JsonObject, uids: Mapping[str, str]) -> None:
+        """The last request of a step."""
+        with_status = step.action is not Action.OVERWRITE and _restores_status(step, endpoint)
+        for _ in range(_TRIES):
             entries = managers(step.stored, living, uids, with_status=with_status)
-            patch = {"metadata": {"resourceVersion": version, "managedFields": entries}}
-            answer = self._api.call("PATCH", f"{path}?fieldManager={MANAGER}", patch, content_type=MERGE_PATCH)
+            answer = self._patch_metadata(step, endpoint, living, MANAGER, {"managedFields": entries})
             if answer.is_success:
                 self._remember(step, answer.body)
+                step.is_done = True
                 return
-            if answer.status != 409:
-                raise _failure(answer)
-            found = self._api.get(path)  # a controller has written to it
-            if found is None:
-                raise NotYet("somebody or a controller deleted the object again")
-            living = found
+            living = self._read_after_conflict(step, endpoint, answer)
         raise NotYet("other clients keep changing it")
+
+    def _patch_metadata(
+        self, step: Step, endpoint: Endpoint, living: JsonObject, manager: str, fields: JsonObject
+    ) -> Answer:
+        """The answer has the status 409 if the object is not `living` any more."""
+        path = endpoint.path(step.identity.namespace, step.identity.name)
+        patch = {"metadata": {"resourceVersion": text(living, "metadata", "resourceVersion"), **fields}}
+        return self._api.call("PATCH", f"{path}?fieldManager={manager}", patch, content_type=MERGE_PATCH)
 
     def _free_volume(self, name: str) -> None:
         """Free the volume of a deleted claim before the new claim exists, so that the new claim is bound at once."""
-        if Reference("", "PersistentVolume", "", name) in self._open:
-            raise NotYet(f"it waits for its volume {name}")
         endpoint = self._served.find("v1", "PersistentVolume") if name else None
         volume = self._api.get(endpoint.path("", name)) if endpoint is not None else None
         patch = freeing(volume) if volume is not None else []
@@ -247,7 +311,7 @@ class Writer:
             "PATCH", f"{endpoint.path('', name)}?fieldManager={MANAGER}", patch, content_type=JSON_PATCH
         )
         if not answer.is_success:
-            raise _failure(answer)
+            raise failure_of(answer)
 
     def _wait_until_served(self, step: Step, endpoint: Endpoint) -> None:
         deadline = time.monotonic() + _SERVED_SECONDS
@@ -261,13 +325,8 @@ class Writer:
         self._uids[step.reference] = text(living, "metadata", "uid")
 
 
-def _precedes(step: Step, owner: Reference) -> bool:
-    """Whether the object is written before its owner, and connected with it later.
-
-    Otherwise a StatefulSet would create new, empty claims, and a workload would count its revisions from 1.
-    """
-    is_claim = step.identity.group_resource == "persistentvolumeclaims" and owner.kind == "StatefulSet"
-    return is_claim or step.creator is Creator.HISTORY
+def _restores_status(step: Step, endpoint: Endpoint) -> bool:
+    return endpoint.has_status and not is_of_kubernetes(step.identity.group)
 
 
 def _require_gone(old: JsonObject | None) -> None:
@@ -281,8 +340,16 @@ def _owned(step: Step, uids: Mapping[str, str]) -> JsonObject:
     return {**step.body, "metadata": {**step.body["metadata"], "ownerReferences": named}} if named else step.body
 
 
-def _failure(answer: Answer) -> WriteFailure:
+def is_denial(answer: Answer) -> bool:
+    """Whether an admission webhook or policy has rejected the request."""
+    return _DENIED.search(answer.message) is not None
+
+
+def failure_of(answer: Answer) -> WriteFailure:
+    """The exception for an answer that is not a success."""
     is_temporary = answer.status in _TEMPORARY or (
         answer.status in (403, 409) and any(words in answer.message for words in _TEMPORARY_WORDS)
     )
-    return NotYet(answer.message, Cause.OUTAGE) if is_temporary else Refused(answer.message, Cause.REFUSAL)
+    if is_temporary and not is_denial(answer):
+        return NotYet(answer.message, Cause.OUTAGE)
+    return Refused(answer.message, Cause.REFUSAL)

@@ -3,7 +3,7 @@
 services          before configuration: a webhook may have to accept each ConfigMap, and works only with its Service
 custom objects    before workloads: their operator is a workload, and would write a new status before the old status is restored
 
-ReplicaSets and ControllerRevisions come before their workloads, which adopt them and go on counting their revisions.
+`schedule` refines this order of types for single objects.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from __future__ import annotations
 from backstay.kube.export import sort_key
 from backstay.kube.values import Identity
 
-_NETWORK, _CUSTOM = 55, 75
+_NETWORK, CUSTOM, ADMISSION = 55, 75, 99
 _OTHERS = 90
 """The stage that custom objects have in an export."""
 
@@ -21,4 +21,4 @@ def rank(identity: Identity) -> tuple[int, int]:
     stage, position, *_ = sort_key(identity)
     if identity.group_resource in ("services", "endpoints", "endpointslices.discovery.k8s.io"):
         return _NETWORK, position
-    return (_CUSTOM if stage == _OTHERS else stage), position
+    return (CUSTOM if stage == _OTHERS else stage), position

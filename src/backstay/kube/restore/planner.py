@@ -7,31 +7,47 @@ from __future__ import annotations
 
 import json
 import re
+from collections import Counter
 from collections.abc import Iterable, Iterator, Set
+from contextlib import suppress
 
 from backstay import errors
+from backstay.errors.suggest import advice
 from backstay.kube.api_server import Endpoint, Served
-from backstay.kube.compare import FieldChange, compare_objects
+from backstay.kube.api_server.client import TypeUnavailable
+from backstay.kube.compare import MISSING, FieldChange, compare_objects
 from backstay.kube.export import ExportContext, Left, left_out
 from backstay.kube.export.creators import Creator, controller_of, creator_of
 from backstay.kube.export.drift import is_authored, status_for, written_fields
 from backstay.kube.export.facts import look_up, selects_pods, status_is_data
-from backstay.kube.export.references import Reference, deleted_with, needs, owners, uses
+from backstay.kube.export.references import (
+    Reference,
+    api_service_of,
+    called_services,
+    definition_of,
+    deleted_with,
+    needs,
+    owners,
+    uses,
+)
 from backstay.kube.export.strip_by_kind import LAST_APPLIED
 from backstay.kube.finalizers import is_terminating, pending_deletion
 from backstay.kube.objects.cluster import Choice, Objects
 from backstay.kube.objects.excerpt import is_excerpt
 from backstay.kube.objects.existence import Names
+from backstay.kube.patches.patcher import Patcher
 from backstay.kube.resources import is_of_kubernetes
-from backstay.kube.restore.conflicts import Verdict, has_lost_aggregation, is_unfinished, judge
+from backstay.kube.restore.blocked_steps import hold_back_blocked
+from backstay.kube.restore.conflicts import Verdict, has_lost_aggregation, is_unfinished, judge, without_completions
 from backstay.kube.restore.links import claim_of, link_patch
 from backstay.kube.restore.live_objects import Living
 from backstay.kube.restore.order import rank
 from backstay.kube.restore.request_bodies import body
+from backstay.kube.restore.schedule import requirements
 from backstay.kube.restore.selection import Wanted, choose, dependents
 from backstay.kube.restore.service_addresses import Addresses, without
-from backstay.kube.restore.steps import Action, Plan, Step
-from backstay.kube.restore.volumes import Volumes
+from backstay.kube.restore.steps import Action, Cause, Plan, Step
+from backstay.kube.restore.volumes import Fate, Volumes
 from backstay.kube.safe_access import mapping, text
 from backstay.kube.values import Identity, JsonObject, KubernetesObject
 
@@ -69,10 +85,13 @@ class Planner:
             release=served.release,
         )
         self._wanted = Wanted()
+        self._patcher = Patcher((), self._future_volume)
         self._single_overwritten: set[Reference] = set()
         self._steps: dict[Reference, Step] = {}
         self._referred: dict[Reference, None] = {}
         """The objects that other objects need, in the order in which they were found."""
+        self._called: set[Reference] = set()
+        """The Services of webhooks and of aggregated APIs among them."""
         self._stored: dict[Reference, KubernetesObject | None] = {}
         self._dropped: dict[Reference, bool] = {}
         self._addresses: Addresses | None = None
@@ -82,27 +101,35 @@ class Planner:
         """The namespaces that were being deleted when the source was saved."""
 
     def plan(self, wanted: Wanted) -> Plan:
-        """The steps for the chosen objects, for the objects that were deleted with them, and for what they all need."""
+        """The steps for the chosen objects, for the objects that were deleted with them, and for what they all need.
+
+        Raises `PATCH_INVALID`.
+        """
         self._wanted = wanted
+        self._patcher = Patcher(wanted.patches, self._future_volume, wanted.copied_from)
         single = self._overwrite if self._is_undo else wanted.overwritten
         self._single_overwritten = {Reference.to(obj.identity) for obj in map(self._objects.read, single) if obj}
         for obj in choose(self._objects, wanted):
             self._consider(obj)
-        deleted = [reference for reference, step in self._steps.items() if _was_deleted(step)]
-        for obj in dependents(self._objects, wanted, deleted):
-            self._consider(obj)
+        self._add_dependents(self._steps.values())
+        selected = set(self._steps)
+        self._add_unfinished_relatives()
         while self._referred:
-            reference, _ = self._referred.popitem()
-            if reference not in self._steps and _is_gone(self._living.referred(reference)):
-                self._from_source(reference)
+            needed = self._add_needed()
+            # A needed owner must not invent its other children either. Classes, volumes and definitions have none.
+            self._add_dependents(
+                step for step in needed if step.identity.namespace or not is_of_kubernetes(step.identity.group)
+            )
+        self._patcher.require_all_used()
         plan = Plan(sorted(self._steps.values(), key=lambda planned: (rank(planned.identity), planned.identity)))
+        self._settle_exclusions(plan)
+        self._drop_surplus_pods(plan)
+        plan.warnings += _services_without_pods(plan, selected, self._called)
         for step in plan.steps:
             self._settle_links(step)
-            volume = text(step.stored, "spec", "volumeName")
+            volume = text(step.stored, "spec", "volumeName") or text(step.unpatched, "spec", "volumeName")
             if step.action is Action.CREATE and step.identity.group_resource == _CLAIMS and volume:
-                plan.volumes[f"{step.identity.namespace}/{step.identity.name}"] = self._volumes.fate(
-                    volume, step.identity.namespace, step.identity.name
-                )
+                plan.volumes[f"{step.identity.namespace}/{step.identity.name}"] = self._fate(step)
             elif (
                 step.left is Left.DATA
                 and step.action is Action.LEAVE
@@ -117,12 +144,13 @@ class Planner:
         """What to do about an object that somebody created since the plan was made."""
         if not self._is_authored(step, living):
             return Verdict(Action.KEEP)
-        return judge(step.identity, step.stored, living, self.context)
+        return judge(step.identity, step.stored, living, self.context, is_patched=step.is_patched)
 
     def take_over(self, step: Step) -> None:
         """Turn a step into a creation: its object has vanished since the plan, or its controller does not create it."""
         step.why = "its controller did not create it" if step.is_awaited else "it was deleted during the restore"
-        step.problem, step.was_missing, step.lacks_only_links, step.is_done = "", True, False, False
+        step.problem, step.was_missing, step.lacks_only_links = "", True, False
+        step.is_created = step.is_done = False
         step.owners = tuple(self._owners(step.identity, step.stored))
         step.action = Action.CREATE
         if not step.body and not self._make_body(step):
@@ -134,6 +162,8 @@ class Planner:
         if (step.creator is not Creator.NOBODY and step.action is not Action.OVERWRITE) or step.lacks_only_links:
             return ()
         fields = written_fields(step.identity, step.stored, living, self.context)
+        if step.is_patched:
+            fields = without_completions(step.identity, fields)
         if step.action is Action.FINISH and not self.judge(step, living).fields:
             fields = ()  # somebody else created it, with additions of their own
         if is_of_kubernetes(step.identity.group) or "status" not in step.stored:
@@ -155,15 +185,64 @@ class Planner:
             self._stored[reference] = look_up(self._objects, reference)
         return self._stored[reference]
 
+    def _add_dependents(self, steps: Iterable[Step]) -> None:
+        deleted = [step.reference for step in steps if _was_deleted(step)]
+        for obj in dependents(self._objects, self._wanted, deleted):
+            self._consider(obj)
+
+    def _add_unfinished_relatives(self) -> None:
+        """Add the owners of selected objects, and their other children, if an interrupted run has left them unfinished."""
+        ancestors: dict[Reference, KubernetesObject] = {}
+        waiting = [owner for step in self._steps.values() if _was_deleted(step) for _, owner in step.owners]
+        while waiting:
+            reference = waiting.pop()
+            if reference not in ancestors and reference not in self._steps and (obj := self.stored(reference)):
+                ancestors[reference] = obj
+                waiting += [owner for _, owner in self._owners(obj.identity, obj.json or {})]
+        for obj in (*ancestors.values(), *dependents(self._objects, self._wanted, ancestors)):
+            if is_unfinished(self._living.present(obj) or {}):
+                self._consider(obj)
+
+    def _add_needed(self) -> list[Step]:
+        """Add the objects that others need and the cluster lacks. Returns their steps."""
+        known = len(self._steps)
+        while self._referred:
+            reference, _ = self._referred.popitem()
+            if reference in self._steps:
+                continue
+            try:
+                living = self._living.read(reference)
+            except TypeUnavailable:
+                living = None  # its own step finds out later
+            if _is_gone(living):
+                self._from_source(reference)
+            else:
+                self._refer_to_services(reference.group, living or {})
+        return list(self._steps.values())[known:]
+
+    def _refer_to_services(self, group: str, obj: JsonObject) -> None:
+        services = list(called_services(group, obj))
+        self._called.update(services)
+        self._referred.update(dict.fromkeys(services))
+
     def _consider(self, obj: KubernetesObject) -> None:
         """Add the step for one object."""
         identity = obj.identity
-        if Reference.to(identity) in self._steps:
+        if Reference.to(identity) in self._steps or self._wanted.excluded.has(identity):
             return
         why, creator = self._origin(obj)
         step = self._steps[Reference.to(identity)] = Step(
             identity, Action.LEAVE, stored=obj.json or {}, creator=creator
         )
+        try:
+            self._decide(step, obj, why)
+        except TypeUnavailable as failure:
+            self._defer(step, failure.why)
+
+    def _decide(self, step: Step, obj: KubernetesObject, why: Left | None) -> None:
+        identity, creator = step.identity, step.creator
+        if why not in _IMPOSSIBLE and creator in (Creator.NOBODY, Creator.HISTORY):
+            self._patch(step)
         if self.is_other_cluster and identity.group_resource == _VOLUMES:
             step.why, step.is_expected, step.was_missing = "its disk belongs to another cluster", False, True
         elif why in _IMPOSSIBLE:
@@ -184,6 +263,55 @@ class Planner:
                     step.problem = (
                         f"you may not list {identity.group_resource}, so backstay cannot tell whether it exists"
                     )
+
+    def _patch(self, step: Step) -> None:
+        """From here on, the step is about the patched object. Raises `PATCH_INVALID`."""
+        identity, original = step.identity, step.stored
+        patched = self._patcher.apply(identity, original, is_revision=step.creator is Creator.HISTORY)
+        if patched is original:
+            return
+        patched = self._objects.with_defaults(identity, patched)
+        changes = compare_objects(original, patched)
+        if not changes:
+            return
+        step.stored, step.unpatched = patched, original
+        apart = ("metadata.ownerReferences", *(() if is_of_kubernetes(identity.group) else ("status",)))
+        sent = compare_objects(body(identity, original, self.context), body(identity, patched, self.context))
+        step.patched_fields = (
+            *sent,
+            *(change for change in changes if change.path.startswith(apart) and change not in sent),
+        )
+        if not step.patched_fields and (unsent := [change.path for change in changes if change.after is not MISSING]):
+            raise errors.PatchInvalid(
+                f"a patch of {identity} sets only fields that are not restored",
+                why=", ".join(unsent),
+                next_step="remove the patch, or narrow its target",
+            )
+
+    def _defer(self, step: Step, why: str) -> None:
+        """Plan an object that cannot be compared, because the server cannot read its type now."""
+        step.action, step.is_expected = Action.LEAVE, False
+        if step.creator is Creator.NOT_NEEDED:
+            return
+        if step.creator in (Creator.NOBODY, Creator.HISTORY) and step.left is not Left.DATA:
+            with suppress(TypeUnavailable):  # the body of a claim depends on its volume
+                step.body = self._body(step)
+        if not step.body:
+            step.problem, step.cause = why, Cause.OUTAGE
+            return
+        step.action, step.why, step.is_expected = Action.DEFER, why, True
+        self._refer_to_needs(step)
+        self._referred[api_service_of(text(step.body, "apiVersion"))] = None
+
+    def _refer_to_needs(self, step: Step) -> None:
+        identity, stored = step.identity, step.stored
+        step.owners = tuple(self._owners(identity, stored))
+        self._referred.update(dict.fromkeys(needs(identity, stored)))
+        self._refer_to_services(identity.group, stored)
+        if self._wanted.resources:
+            self._referred.update(dict.fromkeys(uses(identity, stored)))
+        if step.action is not Action.KEEP:
+            self._referred.update((owner, None) for _, owner in step.owners)
 
     def _origin(self, obj: KubernetesObject) -> tuple[Left | None, Creator]:
         """Why an export would leave the object out, and who creates it again. An object that the user names is always written."""
@@ -206,21 +334,16 @@ class Planner:
         if not self._make_body(step):
             return
         living = step.living = self._living.of(step)
-        step.action, step.why, step.fields = judge(identity, stored, living, self.context)
+        step.action, step.why, step.fields = judge(identity, stored, living, self.context, is_patched=step.is_patched)
         if step.action is Action.CONFLICT and not self._is_authored(step, living):
             step.action, step.why, step.fields = Verdict(Action.KEEP)
         if (deletion := pending_deletion(living)) is not None:
             step.held = str(deletion)
         step.was_missing = step.action is Action.CREATE
-        step.owners = tuple(self._owners(identity, stored))
-        self._referred.update(dict.fromkeys(needs(identity, stored)))
-        if self._wanted.resources:
-            self._referred.update(dict.fromkeys(uses(identity, stored)))
+        self._refer_to_needs(step)
         if identity.group_resource == _CLAIMS:
             volume = text(step.body if step.was_missing else living, "spec", "volumeName")
             self._referred.update({Reference("", "PersistentVolume", "", volume): None} if volume else {})
-        if step.action is not Action.KEEP:
-            self._referred.update((owner, None) for _, owner in step.owners)
         if step.action is Action.CONFLICT and may_overwrite:
             step.action = Action.OVERWRITE
         elif step.action is Action.CREATE and identity.group_resource == "services" and not step.held:
@@ -304,9 +427,13 @@ class Planner:
             why, creator = self._origin(obj)
             step = Step(obj.identity, Action.LEAVE, str(why), stored=obj.json or {}, creator=creator, left=why)
             living = self._living.referred(reference)
-            if why in _IMPOSSIBLE:
+            if self._wanted.excluded.has(obj.identity):
+                drops = True
+            elif why in _IMPOSSIBLE:
                 drops = False
             elif creator is Creator.NOBODY:
+                if (patched := self._patcher.preview(obj.identity, step.stored)) is not step.stored:
+                    step.stored, step.unpatched = self._objects.with_defaults(obj.identity, patched), step.stored
                 has_changed = bool(living) and self.judge(step, living or {}).action is Action.CONFLICT
                 drops = has_changed and obj.key not in self._overwrite
             elif reference.kind in ("Pod", "Node"):
@@ -326,6 +453,50 @@ class Planner:
         above = controller_of(found.json if found is not None and direct.kind == "ReplicaSet" else None)
         is_deployed = text(above, "kind") == "Deployment"
         return direct._replace(kind="Deployment", name=text(above, "name")) if is_deployed else direct
+
+    def _settle_exclusions(self, plan: Plan) -> None:
+        """Hold back the objects that cannot do without an excluded one, and warn about those that can."""
+        if not self._wanted.excluded.names:
+            return
+        users: dict[Reference, Step] = {}
+        for step in (step for step in plan.steps if step.may_be_created or (step.is_awaited and step.is_expected)):
+            if lacking := next(filter(self._stays_missing, requirements(step)), None):
+                step.problem, step.cause = f"it needs {lacking}, which is missing and excluded", Cause.EXCLUSION
+            elif step.may_be_created:
+                identity, stored = step.identity, step.stored
+                wanted = (*needs(identity, stored), *uses(identity, stored), *(owner for _, owner in step.owners))
+                users |= dict.fromkeys(filter(self._stays_missing, wanted), step)
+        plan.warnings += [
+            f"{reference} is missing and excluded, but {step.reference} refers to it"
+            for reference, step in users.items()
+        ]
+        hold_back_blocked(plan)
+
+    def _drop_surplus_pods(self, plan: Plan) -> None:
+        """Do not expect more Pods than a patched workload has replicas."""
+        expected = Counter[Reference]()
+        for pod in plan.steps:
+            workload = self._steps.get(pod.workload) if pod.workload is not None and pod.is_expected else None
+            if workload is not None and workload.is_patched:
+                expected[workload.reference] += 1
+                replicas = mapping(workload.stored, "spec").get("replicas")
+                if isinstance(replicas, int) and expected[workload.reference] > replicas:
+                    pod.why, pod.is_expected = "a patch gives its workload fewer replicas", False
+
+    def _is_excluded(self, reference: Reference) -> bool:
+        found = self.stored(reference)
+        return found is not None and self._wanted.excluded.has(found.identity)
+
+    def _stays_missing(self, reference: Reference) -> bool:
+        return self._is_excluded(reference) and _is_gone(self._living.referred(reference))
+
+    def _fate(self, claim: Step) -> Fate:
+        volume = text(claim.stored, "spec", "volumeName")
+        if not volume:
+            return Fate.PATCHED
+        fate = self._volumes.fate(volume, claim.identity.namespace, claim.identity.name)
+        is_excluded = fate is Fate.UNKNOWN and self._is_excluded(Reference("", "PersistentVolume", "", volume))
+        return Fate.EXCLUDED if is_excluded else fate
 
     def _settle_links(self, step: Step) -> None:
         """Plan to connect an object that has outlived its owner or its claim with the restored one."""
@@ -356,18 +527,24 @@ class Planner:
 
     def _make_body(self, step: Step) -> bool:
         """Set the object to send. Gives the step up, and returns False, if the server cannot take it."""
-        identity = step.identity
-        made = body(identity, step.stored, self.context)
+        identity, made = step.identity, self._body(step)
         endpoint = self._endpoint(identity, made)
+        if endpoint is None and self._will_be_aggregated(made):
+            self._defer(step, "its APIService is not restored yet")  # the server of that API may still have the object
+            return False
         if endpoint is None and not self._will_be_defined(identity):
             self._give_up(step, f"the server has no {identity.kind} in version {text(made, 'apiVersion')}")
             return False
         if endpoint is not None:
             made["apiVersion"] = endpoint.api_version
-        if step.creator is Creator.HISTORY and identity.resource == "replicasets":
-            made["spec"] = {**mapping(made, "spec"), "replicas": 0}  # its Deployment decides which revision runs
         step.body = made
         return True
+
+    def _body(self, step: Step) -> JsonObject:
+        made = body(step.identity, step.stored, self.context)
+        if step.creator is Creator.HISTORY and step.identity.resource == "replicasets":
+            made["spec"] = {**mapping(made, "spec"), "replicas": 0}  # its Deployment decides which revision runs
+        return made
 
     def _give_up(self, step: Step, why: str) -> None:
         """Leave an object that cannot be restored. That is a problem only if the cluster lacks it."""
@@ -379,18 +556,21 @@ class Planner:
         found = self._served.find(text(made, "apiVersion"), identity.kind)
         if found is not None or is_of_kubernetes(identity.group):
             return found
-        definition = self._living.referred(
-            Reference("apiextensions.k8s.io", "CustomResourceDefinition", "", identity.group_resource)
-        )
+        definition = self._living.referred(definition_of(identity))
         if text(definition, "spec", "conversion", "strategy") == "Webhook":
             return None  # only its webhook can convert the object
         return self._served.in_any_version(identity.group, identity.kind)
 
     def _will_be_defined(self, identity: Identity) -> bool:
-        """Whether the restore also creates the definition of a custom object."""
-        return not is_of_kubernetes(identity.group) and self._from_source(
-            Reference("apiextensions.k8s.io", "CustomResourceDefinition", "", identity.group_resource)
-        )
+        """Whether the restore also creates the definition of a custom object, or would without --exclude."""
+        return self._from_source(definition_of(identity)) or self._stays_missing(definition_of(identity))
+
+    def _will_be_aggregated(self, made: JsonObject) -> bool:
+        """Whether the object belongs to an aggregated API whose APIService is missing."""
+        reference = api_service_of(text(made, "apiVersion"))
+        found = self.stored(reference)
+        is_aggregated = found is not None and any(called_services(reference.group, found.json or {}))
+        return is_aggregated and _is_gone(self._living.referred(reference))
 
     def _owners(self, identity: Identity, stored: JsonObject) -> Iterator[tuple[JsonObject, Reference]]:
         """The owners that the source contains. An undo file may lack an owner that the cluster has."""
@@ -427,7 +607,12 @@ class Planner:
 
     def _stored_volume(self, name: str) -> JsonObject | None:
         found = self.stored(Reference("", "PersistentVolume", "", name))
-        return found.json if found is not None else None
+        if found is None or found.json is None or self._wanted.excluded.has(found.identity):
+            return None
+        return self._patcher.preview(found.identity, found.json)
+
+    def _future_volume(self, name: str) -> JsonObject | None:
+        return None if self.is_other_cluster else self._living_volume(name) or self._stored_volume(name)
 
     def _living_volume(self, name: str) -> JsonObject | None:
         endpoint = self._served.find("v1", "PersistentVolume")
@@ -439,9 +624,21 @@ def _is_gone(living: JsonObject | None) -> bool:
 
 
 def _was_deleted(step: Step) -> bool:
-    """Whether the object of the source was deleted, also if the cluster has another one of its name by now."""
+    """Whether the object of the source may have been deleted, also if the cluster has another one of its name by now."""
     uid = text(step.living, "metadata", "uid")
-    return step.was_missing or uid not in ("", text(step.stored, "metadata", "uid"))
+    return step.was_missing or step.action is Action.DEFER or uid not in ("", text(step.stored, "metadata", "uid"))
+
+
+def _services_without_pods(plan: Plan, selected: Set[Reference], called: Set[Reference]) -> Iterator[str]:
+    """Warnings about Services that are restored only because the API server calls them."""
+    for step in plan.of(Action.CREATE):
+        if step.reference in called and step.reference not in selected:
+            yield advice(
+                "{} is restored too, because a webhook or an aggregated API needs it. If the server behind it is gone as well, "
+                "restore that with `backstay kube restore SOURCE -n {}`",
+                str(step.reference),
+                step.identity.namespace,
+            )
 
 
 # --- former uids ---

@@ -9,9 +9,8 @@ managers       who manages which field, so that the next `apply` of a delivery t
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 
-from backstay.kube.compare import FieldChange
 from backstay.kube.export import ExportContext, applicable
 from backstay.kube.export.drift import status_for
 from backstay.kube.export.strip_by_kind import LAST_APPLIED
@@ -31,7 +30,7 @@ _FIXED: Mapping[str, tuple[str, ...]] = {
     ),
     "jobs.batch": ("selector", "template", "completionMode"),
 }  # fmt: skip
-"""Fields of a specification that no update can change."""
+"""Fields of a specification that no update can change, and that often differ. An overwrite leaves them, and changes the rest."""
 
 
 def body(identity: Identity, stored: JsonObject, context: ExportContext) -> JsonObject:
@@ -74,7 +73,9 @@ def _for_same_cluster(resource: str, stored: JsonObject, made: JsonObject) -> Js
 def replacement(identity: Identity, made: JsonObject, living: JsonObject) -> JsonObject:
     """`made` as an update of `living`. The update fails if somebody has changed the object meanwhile."""
     there = mapping(living, "metadata")
-    kept = {name: there[name] for name in ("uid", "resourceVersion", "ownerReferences", "finalizers") if name in there}
+    kept: JsonObject = {name: there[name] for name in ("uid", "resourceVersion", "ownerReferences") if name in there}
+    if finalizers := [*there.get("finalizers", ()), *made["metadata"].get("finalizers", ())]:
+        kept["finalizers"] = list(dict.fromkeys(finalizers))  # none is removed, because its cleanup would be skipped
     changed = {**made, "metadata": {**made["metadata"], **kept}}
     spec = mapping(living, "spec")
     if identity.group_resource == "pods":
@@ -96,14 +97,6 @@ def _with_images(living: JsonObject, wanted: JsonObject) -> JsonObject:
             for container in mappings(living, field)
         ]
     return spec
-
-
-def fixed_fields(identity: Identity, fields: Iterable[FieldChange]) -> list[str]:
-    """Those of `fields` that no update can change."""
-    if identity.group_resource == "pods":
-        return [field.path for field in fields if field.path.startswith("spec.") and not field.path.endswith(".image")]
-    fixed = {f"spec.{name}" for name in _FIXED.get(identity.group_resource, ())}
-    return [field.path for field in fields if field.path.partition("[")[0] in fixed]
 
 
 def missing_parts(wanted: JsonObject, found: JsonObject) -> JsonObject:

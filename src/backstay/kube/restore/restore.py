@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Sequence, Set
 from pathlib import Path
 
@@ -15,31 +14,25 @@ from backstay.kube.history.accidents import EarlierChanges
 from backstay.kube.objects.cluster import Objects
 from backstay.kube.objects.excerpt import is_excerpt
 from backstay.kube.restore.access_review import require_rights
-from backstay.kube.restore.additions import Additions, prune
+from backstay.kube.restore.additions import Additions, prune, why_incomplete
+from backstay.kube.restore.backends import backend_remedy, failed_backend
+from backstay.kube.restore.blocked_steps import drop_unused_revisions, fail_dependents
 from backstay.kube.restore.conflicts import STILL_THERE
 from backstay.kube.restore.executor import carry_out
 from backstay.kube.restore.helm_releases import keep_releases_whole
 from backstay.kube.restore.live_objects import Living
 from backstay.kube.restore.object_writer import Writer
 from backstay.kube.restore.planner import Planner
-from backstay.kube.restore.request_bodies import fixed_fields
 from backstay.kube.restore.selection import Wanted
 from backstay.kube.restore.steps import Action, Addition, Cause, Plan, Step
-from backstay.kube.restore.terminating_namespaces import ending_namespaces, wait_until_gone, webhook_remedy
+from backstay.kube.restore.terminating_namespaces import ending_namespaces, wait_until_gone
 from backstay.kube.restore.undo_file import save_replaced
-from backstay.kube.restore.verification import Verification
+from backstay.kube.restore.update_review import UpdateReview, lost_by_deletion
+from backstay.kube.restore.verification import PATIENCE_SECONDS, Verification
 from backstay.kube.safe_access import text
 from backstay.text.plural import counted
 
 _MOST_NAMED = 10
-_UNCHANGEABLE = re.compile(r"immutable|may not change|updates to .* are forbidden")
-"""The server's words about fields that are fixed when the object is created."""
-_LOST_BY_DELETION = {
-    "persistentvolumeclaims": "the data on its volume, unless the reclaim policy is Retain; no backup of etcd has that data",
-    "persistentvolumes": "the data on the volume, unless the reclaim policy is Retain; no backup of etcd has that data",
-    "services": "its present addresses, and its load balancer if it has one",
-    "customresourcedefinitions.apiextensions.k8s.io": "every object of this type, in all namespaces",
-}
 
 
 class Restore:
@@ -54,12 +47,11 @@ class Restore:
         overwrite: Set[bytes] = frozenset(),
         wait_seconds: float,
         is_other_cluster: bool = False,
-        is_copy: bool = False,
         prunes: bool = False,
         earlier: EarlierChanges | None = None,
         helm_options: Command,
     ) -> None:
-        """`is_copy`: `objects` come from `copy_namespace`. `helm_options` make Helm use the cluster of `api`."""
+        """`helm_options` make Helm use the cluster of `api`."""
         self._earlier = earlier
         self._helm_options = helm_options
         self._objects = objects
@@ -75,9 +67,10 @@ class Restore:
             self._living,
             self._served,
             overwrite=overwrite,
-            is_other_cluster=is_other_cluster or is_copy,
+            is_other_cluster=is_other_cluster or bool(wanted.copied_from),
         )
         self._planner = self._new_planner()
+        self._review = UpdateReview(api, self._living, self._planner.context)
         self._may_work_later = False
 
     def wait_for_namespaces(self) -> None:
@@ -93,20 +86,28 @@ class Restore:
                 wait_until_gone(self._api, self._served, name, self._wait_seconds)
         self._living.forget()
         self._planner = self._new_planner()
+        self._review = UpdateReview(self._api, self._living, self._planner.context)
 
     def plan(self) -> Plan:
-        """The plan. Raises `OTHER_CLUSTER`, and `API_FORBIDDEN` if the user may not read the objects to compare."""
+        """The plan. Raises `OTHER_CLUSTER`, `PATCH_INVALID`, and `API_FORBIDDEN` if the user may not read the objects."""
         if not self._is_other_cluster:
             self._require_same_cluster()
+        incomplete = why_incomplete(self._objects)
+        if self._prunes and incomplete:
+            raise errors.USAGE.error(
+                "--prune needs a complete backup of the whole cluster",
+                why=f"SOURCE is not one: {incomplete}",
+                next_step="restore without --prune, or choose another backup",
+            )
         plan = self._planner.plan(self._wanted)
-        # Otherwise objects would count as added only because the source is incomplete, or is not from Kubernetes at all.
-        is_whole = not is_excerpt(self._objects) and self._planner.stored(FIRST_NAMESPACE) is not None
-        if self._prunes and not is_whole:
-            raise errors.USAGE.error("--prune needs a backup of the whole cluster, but SOURCE has only some objects")
+        if incomplete and not is_excerpt(self._objects) and self._planner.stored(FIRST_NAMESPACE) is not None:
+            plan.warnings.append(f"the backup is incomplete: {incomplete}")
         additions = Additions(self._objects, self._wanted, self._living, self._served)
-        if is_whole and not self._is_other_cluster and self._wanted.missing_in is None:
+        if not incomplete and not self._is_other_cluster and self._wanted.missing_in is None:
             additions.find(plan, prunes=self._prunes)
+        self._review.run(plan)
         keep_releases_whole(plan, self._objects, self._living, self._helm_options)
+        drop_unused_revisions(plan)
         additions.add_dependents(plan)
         earlier = self._earlier.objects if self._earlier is not None else {}
         for step in plan.steps:
@@ -139,43 +140,35 @@ class Restore:
         prune(self._api, plan.pruned, self._wait_seconds)  # first, because a new quota or webhook may refuse the writes
         writer = Writer(self._api, self._served, self._living, self._planner.judge)
 
-        def write(steps: list[Step]) -> None:
+        def write(steps: list[Step], wait_seconds: float = self._wait_seconds) -> None:
             writer.expect(steps)
-            self._may_work_later |= carry_out(Plan(steps), writer, wait_seconds=self._wait_seconds)
+            self._may_work_later |= carry_out(Plan(steps), writer, wait_seconds=wait_seconds)
 
-        write([step for step in plan.writing if not step.lacks_only_links])
+        deleted = {step.reference for step in plan.of(Action.CREATE)}
+        for survivor in (step for step in plan.steps if step.lacks_only_links):
+            writer.unlink(survivor, deleted)
+        # Without other writes, nothing is set in motion that could make an unreadable type readable.
+        seconds = self._wait_seconds if plan.writing else min(self._wait_seconds, PATIENCE_SECONDS)
+        write([step for step in plan.attempted if not step.lacks_only_links], seconds)
         for step in plan.of(Action.CONFLICT):
             step.is_expected = False
+        fail_dependents(plan)
         self._may_work_later |= Verification(plan, self._planner, self._living, writer, write).run(self._wait_seconds)
+        self._review.run(Plan(list(plan.of(Action.CONFLICT))))  # some conflicts have appeared since the plan
         return sum(step.is_done and not step.fields and not step.problem for step in plan.steps)
 
     def require_success(self, plan: Plan) -> None:
         """Raise `RESTORE_INCOMPLETE`, `RESTORE_REFUSED` or `RESTORE_CONFLICT` if objects are not as in the source."""
-        failed = [planned for planned in plan.steps if planned.problem]
+        failed = sorted((step for step in plan.steps if step.problem), key=lambda step: step.cause is Cause.OTHER_STEP)
         if failed:
-            kind = errors.RESTORE_INCOMPLETE if self._may_work_later else errors.RESTORE_REFUSED
+            may_work_later = self._may_work_later or any(step.cause is Cause.OUTAGE for step in failed)
+            kind = errors.RESTORE_INCOMPLETE if may_work_later else errors.RESTORE_REFUSED
             raise kind.error(
                 f"{counted(len(failed), 'object is', 'objects are')} not restored",
                 why=_reasons(failed),
-                next_step=next(filter(None, map(self._remedy, failed)), ""),
+                next_step=next(filter(None, map(self._remedy, failed[:_MOST_NAMED])), ""),
             )
-        for step in plan.of(Action.OVERWRITE):
-            if fixed := fixed_fields(step.identity, step.fields):
-                raise errors.RESTORE_CONFLICT.error(
-                    f"{_name(step)} still differs from the backup", why=", ".join(fixed), next_step=_by_deleting(step)
-                )
-        if conflicts := list(plan.of(Action.CONFLICT)):
-            names = ", ".join(_name(conflict) for conflict in conflicts[:_MOST_NAMED])
-            more = f" and {len(conflicts) - _MOST_NAMED} more" if len(conflicts) > _MOST_NAMED else ""
-            first, kind_of_first = _name(conflicts[0]), conflicts[0].identity.group_resource
-            all_of_kind = f", or {fragment('--overwrite {}', kind_of_first)} to replace all of this type"
-            raise errors.RESTORE_CONFLICT.error(
-                f"existing objects differ from the backup, and were not replaced ({len(conflicts)} in all)",
-                why=f"{names}{more}",
-                next_step="\n".join(plan.helm_advice)
-                or f"--dry-run shows the differences; add {fragment('--overwrite {}', first)} to replace {first}"
-                + (all_of_kind if len(conflicts) > 1 else ""),
-            )
+        _require_no_conflicts(plan)
         if altered := [step for step in plan.steps if step.lasting_differences]:
             raise errors.RESTORE_CONFLICT.error(
                 f"{counted(len(altered), 'restored object differs', 'restored objects differ')} from the backup",
@@ -205,30 +198,58 @@ class Restore:
             raise errors.RestoreConflict(
                 "some types could not be searched for added objects",
                 why=", ".join(plan.unlisted[:_MOST_NAMED]),
-                next_step="name the types to restore, or use a kubeconfig that may list all types",
+                next_step="run the same command again when these types can be listed, or leave them out with --exclude TYPE",
             )
 
     def _remedy(self, step: Step) -> str:
         """What to do about one object that the server refuses; empty if nothing is known beyond the server's message."""
-        if step.action is Action.OVERWRITE and step.cause is Cause.REFUSAL and _UNCHANGEABLE.search(step.problem):
-            return _by_deleting(step)
         if step.cause is Cause.DELETION:
             return advice(errors.NAMESPACE_ENDING.next_step)
-        if step.is_awaited:
+        if step.cause is Cause.REFUSAL:
+            return _by_patching(step)
+        if step.cause is Cause.EXCLUSION:
+            return "remove that --exclude, create the missing object yourself, or exclude the objects that need it too"
+        if step.cause is Cause.OUTAGE:
+            backend = failed_backend(self._api, step.problem, text(step.body or step.stored, "apiVersion"))
+            return backend_remedy(self._api, backend) if backend is not None else ""
+        if step.is_awaited and step.cause is None:
             namespace = step.identity.namespace or "default"
             events = suggest(READ_ONLY, "kubectl get events -n {}", namespace)
             return f"check that the controller runs, and look for its errors with `{events}`; then run the same command again"
-        return webhook_remedy(self._api, step.problem)
+        return ""
 
     def _require_same_cluster(self) -> None:
         """Compare the uids of the namespace kube-system. A user who may not read it is trusted to have chosen the right context."""
-        stored, living = self._planner.stored(FIRST_NAMESPACE), self._living.referred(FIRST_NAMESPACE)
+        stored, living = self._planner.stored(FIRST_NAMESPACE), self._living.read(FIRST_NAMESPACE)
         uids = [text(obj, "metadata", "uid") for obj in (stored.json if stored is not None else None, living)]
         if all(uids) and uids[0] != uids[1]:
             raise errors.OTHER_CLUSTER.error(
                 "the backup is not from the cluster of this kubeconfig context",
                 where=f"{self._api.access.server}, context {self._api.access.context}",
             )
+
+
+def _require_no_conflicts(plan: Plan) -> None:
+    conflicts = [step for step in plan.steps if step.action is Action.CONFLICT or (step.fixed_fields and step.fields)]
+    if not conflicts:
+        return
+    ways = []
+    if replaceable := [step for step in conflicts if not step.fixed_fields]:
+        first, kind = _name(replaceable[0]), replaceable[0].identity.group_resource
+        all_of_kind = f", or {fragment('--overwrite {}', kind)} to replace all of this type"
+        ways.append(
+            f"--dry-run shows the differences; add {fragment('--overwrite {}', first)} to replace {first}"
+            + (all_of_kind if len(replaceable) > 1 else "")
+        )
+    if fixed := [step for step in conflicts if step.fixed_fields]:
+        ways.append(_by_deleting(fixed[0]) if fixed[0].needs_deletion else _by_patching(fixed[0]))
+    names = ", ".join(_name(conflict) for conflict in conflicts[:_MOST_NAMED])
+    more = f" and {len(conflicts) - _MOST_NAMED} more" if len(conflicts) > _MOST_NAMED else ""
+    raise errors.RESTORE_CONFLICT.error(
+        f"existing objects differ from the backup, and were not replaced ({len(conflicts)} in all)",
+        why=f"{names}{more}",
+        next_step="\n".join(plan.helm_advice or ways),
+    )
 
 
 def _reasons(steps: Sequence[Step]) -> str:
@@ -244,8 +265,15 @@ def _by_deleting(step: Step) -> str:
     """The decision about fields that are fixed when an object is created."""
     namespace = step.identity.namespace
     place = f" in the namespace {namespace}" if namespace else ""
-    loss = _LOST_BY_DELETION.get(step.identity.group_resource, "its present contents, and the objects that it owns")
     return (
-        f"no update can change these fields. Decide whether to keep {_name(step)}{place} as it is. If you delete it, "
-        f"the same command creates it from the backup, but you lose {loss}"
+        f"no update can change {step.fixed_fields[0].path}. Decide whether to keep {_name(step)}{place} as it is. "
+        f"If you delete it, the same command creates it from the backup, but you lose {lost_by_deletion(step)}"
     )
+
+
+def _by_patching(step: Step) -> str:
+    """The ways around an object whose values the server or a webhook does not accept."""
+    way = f"change what the cluster does not accept in {_name(step)} with --patch FILE"
+    if step.identity.kind == "Namespace":
+        return way
+    return f"{way}, or leave the object out with {fragment('--exclude {}', _name(step))}"

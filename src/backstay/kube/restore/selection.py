@@ -8,10 +8,12 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass, replace
 
+from backstay.kube.excluded import NOTHING, Excluded
 from backstay.kube.export.exclusions import is_record
 from backstay.kube.export.references import Reference, deleted_with
 from backstay.kube.finalizers import is_terminating
 from backstay.kube.objects.cluster import Choice, Objects
+from backstay.kube.patches.patch_file import Patch
 from backstay.kube.printers.label_selectors import LabelSelector
 from backstay.kube.resources import Resource
 from backstay.kube.restore.order import rank
@@ -32,6 +34,11 @@ class Wanted:
     """A later state of the cluster. If it is given, only objects that are missing there are restored."""
     overwritten: frozenset[bytes] = frozenset()
     """The objects that --overwrite names as TYPE/NAME. They are restored whatever the other fields say."""
+    excluded: Excluded = NOTHING
+    """These are not restored, also if other objects need them, and are not pruned."""
+    patches: tuple[Patch, ...] = ()
+    copied_from: str = ""
+    """If the source is a copy of a namespace: the name of the original."""
 
 
 def choose(objects: Objects, wanted: Wanted) -> Iterator[KubernetesObject]:
@@ -57,7 +64,7 @@ def dependents(objects: Objects, wanted: Wanted, deleted: Collection[Reference])
     """The objects that Kubernetes deletes or orphans together with the `deleted` ones, directly or through others."""
     if not (wanted.resources or wanted.labels):
         # All objects of the namespace, or of the cluster, are chosen anyway.
-        deleted = [reference for reference in deleted if wanted.namespace is not None and not reference.namespace]
+        deleted = [reference for reference in deleted if wanted.namespace not in (None, reference.namespace)]
     if not deleted:
         return
     places = {reference.namespace for reference in deleted}
@@ -76,6 +83,8 @@ def dependents(objects: Objects, wanted: Wanted, deleted: Collection[Reference])
     later, waiting = wanted.missing_in, list(deleted)
     while waiting:
         for obj in children.pop(waiting.pop(), ()):
+            if wanted.excluded.has(obj.identity):
+                continue
             waiting.append(Reference.to(obj.identity))
             if later is None or later.read(obj.key) is None:
                 yield obj

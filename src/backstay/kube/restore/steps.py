@@ -30,6 +30,8 @@ class Action(Enum):
     """The cluster has the object as it is in the source."""
     LEAVE = "leave"
     """The object is not written: a controller takes care of it, nobody needs it, or it cannot be restored."""
+    DEFER = "defer"
+    """The server cannot read the object's type now. After the other writes, the object is created if it is missing."""
 
     @property
     def writes(self) -> bool:
@@ -58,6 +60,10 @@ class Cause(Enum):
     """A request has failed, and may succeed later. The problem is the server's message."""
     DELETION = auto()
     """The cluster's object of this name is still being deleted."""
+    EXCLUSION = auto()
+    """The object needs one that the cluster lacks and the user has excluded."""
+    OTHER_STEP = auto()
+    """The object waits for another one, which has a problem."""
 
 
 @dataclass(slots=True, eq=False)
@@ -68,7 +74,10 @@ class Step:
     action: Action
     why: str = ""
     stored: JsonObject = field(default_factory=dict)
-    """The object in the source; empty if it cannot be read."""
+    """The object in the source, with the user's patches; empty if it cannot be read."""
+    unpatched: JsonObject | None = None
+    """The object in the source, if a patch has changed it."""
+    patched_fields: tuple[FieldChange, ...] = ()
     body: JsonObject = field(default_factory=dict)
     """The object as the server gets it, without owners."""
     owners: tuple[tuple[JsonObject, Reference], ...] = ()
@@ -77,11 +86,19 @@ class Step:
     """The restored objects whose former uids this object still contains."""
     living: JsonObject | None = None
     fields: tuple[FieldChange, ...] = ()
+    fixed_fields: tuple[FieldChange, ...] = ()
+    """The differences that no update takes back. In an overwrite, `fields` has only the others."""
+    refusal: str = ""
+    """Why the server would refuse the whole update."""
+    needs_deletion: bool = False
+    """Whether a new object would get the `fixed_fields` of the source."""
     problem: str = ""
     """Why the cluster does not get the object, often in the server's words."""
     cause: Cause | None = None
+    is_created: bool = False
+    """Whether this run has created the object, which may still lack its owners."""
     is_done: bool = False
-    """Whether the restore has written the object."""
+    """Whether the restore has written all of the object."""
     creator: Creator = Creator.NOBODY
     left: Left | None = None
     """Why an export would leave the object out."""
@@ -96,6 +113,15 @@ class Step:
     """What delays the deletion of the cluster's object of this name, and what happens when the deletion goes on."""
     is_in_doubt: bool = False
     """Whether somebody changed or added the object just before the state of the source, perhaps in the same accident."""
+
+    @property
+    def is_patched(self) -> bool:
+        return self.unpatched is not None
+
+    @property
+    def may_be_created(self) -> bool:
+        """Whether the restore creates the object, or will do so if it turns out to be missing."""
+        return self.action in (Action.CREATE, Action.DEFER)
 
     @property
     def is_awaited(self) -> bool:
@@ -149,7 +175,7 @@ class Addition:
 
 @dataclass(slots=True)
 class Plan:
-    """All steps, in the order in which they are carried out."""
+    """All steps, in the order of their types."""
 
     steps: list[Step]
     volumes: dict[str, Fate] = field(default_factory=dict)
@@ -161,6 +187,8 @@ class Plan:
     """The types that could not be searched for objects that Kubernetes deletes together with the pruned ones."""
     helm_advice: list[str] = field(default_factory=list)
     """What to do about each Helm release that the plan does not take back."""
+    warnings: list[str] = field(default_factory=list)
+    """What the source or the selection lacks."""
 
     def of(self, *actions: Action) -> Iterator[Step]:
         """The steps with one of these actions."""
@@ -170,6 +198,23 @@ class Plan:
     def writing(self) -> list[Step]:
         """The steps that change the cluster."""
         return [step for step in self.steps if step.action.writes]
+
+    @property
+    def attempted(self) -> list[Step]:
+        """The steps that change the cluster, or may do so."""
+        return [step for step in self.steps if step.action.writes or step.action is Action.DEFER]
+
+    @property
+    def is_complete(self) -> bool:
+        """Whether the plan is known to make the selection equal to the source."""
+        return self.added == self.pruned and not any(
+            step.problem
+            or step.held
+            or step.is_in_doubt
+            or step.fixed_fields
+            or step.action in (Action.CONFLICT, Action.DEFER)
+            for step in self.steps
+        )
 
     @property
     def pruned(self) -> list[Addition]:

@@ -9,15 +9,16 @@ from __future__ import annotations
 import re
 import time
 from collections.abc import Callable, Collection
+from contextlib import suppress
 
 from backstay import errors
-from backstay.errors.suggest import OWN, READ_ONLY, suggest
+from backstay.errors.suggest import READ_ONLY, suggest
 from backstay.kube.api_server import ApiServer, Served
+from backstay.kube.api_server.client import TypeUnavailable
+from backstay.kube.restore.backends import backend_remedy, failed_backend
 from backstay.kube.safe_access import mapping, mappings, text
-from backstay.kube.values import JsonObject
 
 _REMAINING = re.compile(r"([a-z0-9-]+)\.([a-z0-9.-]*) has \d+ resource")
-_WEBHOOK = re.compile(r'failed calling webhook "([^"]+)"')
 _PAUSE_SECONDS = 0.5
 _MOST_NAMED = 5
 
@@ -57,15 +58,16 @@ def wait_until_gone(
 
 
 def _still_there(api: ApiServer, served: Served, name: str, said: str) -> errors.BackstayError:
-    if found := _WEBHOOK.search(said):
+    if (backend := failed_backend(api, said)) is not None:
         return errors.NAMESPACE_ENDING.error(
-            f"the namespace {name} is still being deleted, because the webhook {found[1]} does not answer",
+            f"the namespace {name} is still being deleted, because {backend.title} does not answer",
             why=said,
-            next_step=webhook_remedy(api, said),
+            next_step=backend_remedy(api, backend),
         )
     held: dict[str, str] = {}
     for plural, group in _REMAINING.findall(said):
-        held |= _held(api, served, plural, group, name)
+        with suppress(TypeUnavailable):
+            held |= _held(api, served, plural, group, name)
     if not held:
         return errors.NAMESPACE_ENDING.error(
             f"the namespace {name} is still being deleted",
@@ -82,19 +84,6 @@ def _still_there(api: ApiServer, served: Served, name: str, said: str) -> errors
     )
 
 
-def webhook_remedy(api: ApiServer, said: str) -> str:
-    """What to do if the server's message `said` names a webhook that does not answer; empty if it names none."""
-    found = _WEBHOOK.search(said)
-    owner = _configuration(api, found[1]) if found is not None else ""
-    if not owner:
-        return ""
-    return (
-        f"start the server of the webhook, and run the same command again. If it cannot start, decide whether to delete {owner}: "
-        "the cluster then accepts objects without the checks and changes of its webhooks, until "
-        f"`{suggest(OWN, 'backstay kube restore SOURCE {}', owner)}` brings it back"
-    )
-
-
 def _held(api: ApiServer, served: Served, plural: str, group: str, namespace: str) -> dict[str, str]:
     """The objects of one resource that finalizers keep, with their finalizers."""
     endpoint = served.of_resource(group, plural)
@@ -105,13 +94,3 @@ def _held(api: ApiServer, served: Served, plural: str, group: str, namespace: st
         for obj in found
         if (finalizers := mapping(obj, "metadata").get("finalizers"))
     }
-
-
-def _configuration(api: ApiServer, webhook: str) -> str:
-    """The configuration that contains the webhook, as `TYPE/NAME` for kubectl; empty if there is none."""
-    for resource in ("validatingwebhookconfigurations", "mutatingwebhookconfigurations"):
-        configuration: JsonObject
-        for configuration in api.collection(f"/apis/admissionregistration.k8s.io/v1/{resource}"):
-            if any(text(one, "name") == webhook for one in mappings(configuration, "webhooks")):
-                return f"{resource}/{text(configuration, 'metadata', 'name')}"
-    return ""

@@ -12,14 +12,15 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Sequence
 
+from backstay.kube.api_server.client import TypeUnavailable
 from backstay.kube.export.creators import Creator
 from backstay.kube.finalizers import pending_deletion
 from backstay.kube.restore.health import defect
 from backstay.kube.restore.links import link_patch
 from backstay.kube.restore.live_objects import Living
-from backstay.kube.restore.object_writer import NotYet, Refused, Writer
+from backstay.kube.restore.object_writer import WriteFailure, Writer
 from backstay.kube.restore.planner import Planner
-from backstay.kube.restore.steps import Action, Plan, Step
+from backstay.kube.restore.steps import Action, Cause, Plan, Step
 from backstay.kube.restore.successors import absent
 
 PATIENCE_SECONDS = 10.0
@@ -49,7 +50,7 @@ class Verification:
     ) -> bool:
         """Set `problem`, `fields` and `living` of the steps. Returns whether it gave up after `wait_seconds` without progress."""
         patience = min(wait_seconds, PATIENCE_SECONDS)
-        if not self._plan.writing or any(step.problem for step in self._plan.writing):
+        if not self._plan.writing or any(step.problem for step in self._plan.attempted):
             wait_seconds = patience  # nothing was set in motion, or the writes have waited already
         watched = [step for step in self._plan.steps if step.is_expected and not step.problem]
         looked_at, fewest = watched, len(watched)
@@ -86,30 +87,49 @@ class Verification:
         self._living.forget()
         missing = []
         for step in steps:
-            step.problem = ""
-            if step.is_awaited:
-                continue
-            found = self._living.of(step)
-            if (deletion := pending_deletion(found)) is not None:
-                step.problem = f"it is being deleted; {deletion}"
-            elif found is None:
-                step.problem = "somebody or a controller deleted the object again"
-            else:
-                step.living = found
-                step.problem = self._link(step) or self._defect(step)
-                step.fields = self._planner.remaining(step) if step.is_done else ()
-                continue
-            missing.append(step)
+            step.problem, step.cause = "", None
+            try:
+                missing += [] if step.is_awaited or self._look_at(step) else [step]
+            except TypeUnavailable as failure:
+                step.problem, step.cause = failure.why, Cause.OUTAGE
         if self._has_linked:
             self._has_linked = False
             self._living.forget()  # Pods are counted by the owners of their ReplicaSets
-        for step in absent([step for step in steps if step.is_awaited], self._living):
-            if self._planner.is_obsolete(step):
-                continue
-            step.problem = f"{step.workload or 'its controller'} has not created it again"
-            if step.creator is Creator.CONTROLLER:
-                missing.append(step)
+        by_type: dict[str, list[Step]] = {}
+        for step in steps:
+            if step.is_awaited:
+                by_type.setdefault(step.identity.group_resource, []).append(step)
+        for awaited in by_type.values():
+            missing += self._look_at_awaited(awaited)
         return [step for step in steps if step.problem], missing
+
+    def _look_at(self, step: Step) -> bool:
+        """Check an object that is written or kept. Returns whether it exists."""
+        found = self._living.of(step)
+        if (deletion := pending_deletion(found)) is not None:
+            step.problem = f"it is being deleted; {deletion}"
+            return False
+        if found is None:
+            step.problem = "somebody or a controller deleted the object again"
+            return False
+        step.living = found
+        step.problem = self._link(step) or self._defect(step)
+        step.fields = self._planner.remaining(step) if step.is_done else ()
+        if step.is_done:
+            self._living.require_conversion(step)
+        return True
+
+    def _look_at_awaited(self, steps: Sequence[Step]) -> list[Step]:
+        """Check the objects of one type that are left to controllers. Returns the missing ones that can be written."""
+        try:
+            lacking = [step for step in absent(steps, self._living) if not self._planner.is_obsolete(step)]
+        except TypeUnavailable as failure:
+            for step in steps:
+                step.problem, step.cause = failure.why, Cause.OUTAGE
+            return []
+        for step in lacking:
+            step.problem = f"{step.workload or 'its controller'} has not created it again"
+        return [step for step in lacking if step.creator is Creator.CONTROLLER]
 
     def _link(self, step: Step) -> str:
         """Connect the object with its owners or its claim; returns why that failed."""
@@ -117,7 +137,7 @@ class Verification:
             if patch := link_patch(step, step.living or {}, self._living.referred):
                 self._writer.patch(step, patch)
                 self._has_linked = True
-        except (NotYet, Refused) as problem:
+        except WriteFailure as problem:
             return f"it is not connected with its owner or claim: {problem}"
         step.is_done |= step.lacks_only_links
         return ""

@@ -23,6 +23,8 @@ class Fate(Enum):
     TAKEN = "EMPTY: another claim has its volume now"
     UNKNOWN = "EMPTY: neither the cluster nor the backup has its volume"
     ELSEWHERE = "EMPTY: its volume belongs to another cluster"
+    EXCLUDED = "EMPTY: its volume is excluded"
+    PATCHED = "EMPTY: the patch separates it from its volume"
 
     def __str__(self) -> str:
         return self.value

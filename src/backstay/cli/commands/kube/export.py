@@ -6,13 +6,22 @@ backup.db -> 10-namespaces/... 20-definitions/... 85-controllers/01-deployments.
 
 from __future__ import annotations
 
+import functools
 import os
+from collections import deque
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 import click
 
+from backstay.cli.commands.kube.exclude_patch_options import (
+    exclude_option,
+    excluded_by,
+    patch_option,
+    patches_of,
+    refuse_excluded,
+)
 from backstay.cli.commands.kube.options import KubeSettings, kube_options
 from backstay.cli.commands.kube.resource_arguments import chosen, warn_if_absent
 from backstay.cli.context import Call, own_command
@@ -41,6 +50,7 @@ _LONGEST = 220
     backstay kube export backup.db -o cluster/ && kubectl apply -R -f cluster/
     backstay kube export backup.db configmap/app -n shop -o - | kubectl apply -f -
     backstay kube export backup.db deployments configmaps -n shop -o shop/ --dry-run
+    backstay kube export backup.db -n shop --exclude ingresses --patch storage-class.yaml -o -
     """,
     changes=True,
     prints=False,
@@ -52,6 +62,8 @@ _LONGEST = 220
     metavar="SOURCE",
     help="Only objects that do not exist in this other source; usually `live`, the running cluster.",
 )
+@exclude_option
+@patch_option
 @click.option("--show-secrets", is_flag=True, help="Export Secrets too.")
 @click.option(
     "--keep-addresses",
@@ -80,6 +92,8 @@ def command(
     words: tuple[str, ...],
     namespace: str | None,
     missing_in: str | None,
+    exclude: tuple[str, ...],
+    patch_files: tuple[Path, ...],
     show_secrets: bool,
     keep_addresses: bool,
     with_owned: bool,
@@ -97,9 +111,13 @@ def command(
     """
     from backstay.kube.export.export import Export
 
+    patches = patches_of(patch_files)
     with kube.with_other(source, missing_in, call.reporting) as (objects, target):
         wanted = chosen(words, objects, namespace)
-        export = Export(
+        excluded = excluded_by(exclude, objects, namespace)
+        refuse_excluded(excluded, objects, wanted.resources, wanted.keys)
+        new_export = functools.partial(
+            Export,
             objects,
             resources=wanted.resources,
             keys=wanted.keys,
@@ -108,8 +126,12 @@ def command(
             with_secrets=show_secrets,
             keeps_addresses=keep_addresses,
             takes_children=with_owned,
+            excluded=excluded,
+            patches=patches,
         )
-        advice = _Advice()
+        if patches:
+            deque(new_export(), maxlen=0)  # a wrong patch must fail before `kubectl apply` gets the first object
+        export, advice = new_export(), _Advice()
         if call.dry_run:
             _plan(advice.watched(export))
         elif output == _STREAM:
@@ -157,17 +179,18 @@ def _say_left_out(export: Export, reporting: Reporting) -> None:
             printable(f"{remark}: {', '.join(subjects[:_NAMED])}{more}{remedy}"),
             count=len(subjects), reason=remark.name.lower(),
         )  # fmt: skip
-    if export.lacking:
-        needed = [f"{reference} (for {needed_by})" for reference, needed_by in export.lacking.items()]
-        more = f" and {len(needed) - _NAMED} more" if len(needed) > _NAMED else ""
-        reporting.warn(
-            printable(
-                "export these objects too, because exported objects need them and the target cluster does not have them: "
-                f"{', '.join(needed[:_NAMED])}{more}"
-            ),
-            code="export-lacks",
-            count=len(needed),
-        )
+    for lacking, what in (
+        (
+            export.lacking,
+            "export these objects too, because exported objects need them and the target cluster does not have them",
+        ),
+        (export.excluded_needs, "exported objects need these excluded ones, so the target cluster must have them"),
+    ):
+        if needed := [f"{reference} (for {needed_by})" for reference, needed_by in lacking.items()]:
+            more = f" and {len(needed) - _NAMED} more" if len(needed) > _NAMED else ""
+            reporting.warn(
+                printable(f"{what}: {', '.join(needed[:_NAMED])}{more}"), code="export-lacks", count=len(needed)
+            )
     if export.partial:
         (first, lacks), count = next(iter(export.partial.items())), len(export.partial)
         reporting.warn(
@@ -181,10 +204,15 @@ def _say_left_out(export: Export, reporting: Reporting) -> None:
 
 
 def _plan(export: Iterator[Ready]) -> None:
+    from backstay.cli.commands.kube.field_changes import field_lines, without_secrets
     from backstay.cli.output.tables import printable
+    from backstay.kube.compare import compare_objects
 
     for ready in export:
         click.echo(printable(f"{ready.stage.number} {ready.identity}"))
+        fields = compare_objects(ready.unpatched, ready.json) if ready.unpatched is not None else ()
+        for line in field_lines(without_secrets(ready.identity, fields, ready.unpatched, ready.json)):
+            click.echo(line)
 
 
 class _Advice:

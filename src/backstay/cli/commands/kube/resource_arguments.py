@@ -166,7 +166,7 @@ def chosen(words: Sequence[str], objects: Objects, namespace: str | None, is_add
 
     Raises `RESOURCE_UNKNOWN`, `OBJECT_NOT_FOUND`, and `USAGE` if several namespaces have an object with that name.
     """
-    words = [part for word in words for part in _parts(word)]
+    words = [part for word in words for part in parts_of(word)]
     slashed = ["/" in word for word in words]
     if any(slashed):
         if not all(slashed):
@@ -187,7 +187,7 @@ def requests_of(words: Sequence[str]) -> tuple[tuple[str, str], ...]:
     from backstay.kube.keys import PREFIXES, Layout
 
     requests = []
-    for word in (part for argument in words for part in _parts(argument)):
+    for word in (part for argument in words for part in parts_of(argument)):
         kind, _, name = word.partition("/")
         if not kind or "/" in name:
             layout = Layout(PREFIXES)
@@ -197,7 +197,7 @@ def requests_of(words: Sequence[str]) -> tuple[tuple[str, str], ...]:
     return tuple(requests)
 
 
-def _parts(word: str) -> list[str]:
+def parts_of(word: str) -> list[str]:
     """The parts of `deploy,svc` and `cm/app,cm/web`; a key of etcd may contain commas."""
     parts = [part for part in word.split(",") if part]
     is_list = "/" not in word or all(part.count("/") == 1 for part in parts)
@@ -214,7 +214,7 @@ def replaced(
     from backstay.kube.objects import Choice
 
     single, whole = set[bytes](), set[bytes]()
-    for word in (part for argument in words for part in _parts(argument)):
+    for word in (part for argument in words for part in parts_of(argument)):
         found = chosen((word,), objects, namespace)
         single |= found.keys
         for resource in () if found.keys else found.resources:

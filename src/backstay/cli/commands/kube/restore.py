@@ -10,6 +10,13 @@ from typing import TYPE_CHECKING
 import click
 
 from backstay import errors
+from backstay.cli.commands.kube.exclude_patch_options import (
+    exclude_option,
+    excluded_by,
+    patch_option,
+    patches_of,
+    refuse_excluded,
+)
 from backstay.cli.commands.kube.options import KubeSettings, kube_options
 from backstay.cli.commands.kube.resource_arguments import chosen, replaced, requests_of, warn_if_absent
 from backstay.cli.context import Call, own_command
@@ -40,6 +47,7 @@ _CLAIMS = "persistentvolumeclaims"
     backstay kube restore /mnt/backups deployment/web secret/web -n shop
     backstay kube restore /mnt/backups -n shop --overwrite configmap/settings --prune
     backstay kube restore /mnt/backups -n shop --to-namespace shop-copy
+    backstay kube restore monday.db -n shop --exclude cronjobs --patch no-replicas.yaml
     backstay kube restore live --revision 81234 -n shop
     backstay kube restore /mnt/backups@monday --missing-in /mnt/backups@tuesday
     """,
@@ -52,6 +60,8 @@ _CLAIMS = "persistentvolumeclaims"
     "--selector", "-l", default="", metavar="LABELS", help="Only objects with these labels: app=web,tier in (a,b)."
 )
 @click.option("--missing-in", metavar="SOURCE", help="Only objects that no longer exist in this later backup.")
+@exclude_option
+@patch_option
 @click.option(
     "--overwrite",
     multiple=True,
@@ -88,6 +98,8 @@ def command(
     namespace: str | None,
     selector: str,
     missing_in: str | None,
+    exclude: tuple[str, ...],
+    patch_files: tuple[Path, ...],
     overwrite: tuple[str, ...],
     prune: bool,
     to_namespace: str | None,
@@ -128,6 +140,7 @@ def command(
     except errors.FormatError as problem:
         raise errors.USAGE.error(problem.what, where="--selector", why=problem.why) from problem
     _refuse_contradictions(namespace, to_namespace, missing_in, prunes=prune, is_other_cluster=into_other_cluster)
+    patches = patches_of(patch_files)
     access = read_access(call.environment, file=kubeconfig, context=context)
     with ExitStack() as opened:
         api = opened.enter_context(ApiServer(access, call.environment))
@@ -140,6 +153,7 @@ def command(
                 labels=labels,
                 overwritten=requests_of(overwrite),
                 prunes=prune,
+                excluded=requests_of(exclude),
             )
             is_elsewhere = into_other_cluster or to_namespace is not None
             found = _find_state(kube, source, None if is_elsewhere else scope, living.present, call)
@@ -155,15 +169,17 @@ def command(
             "warnings": [],
             "undo": "",
         }
-        copy = None
+        excluded = excluded_by(exclude, objects, namespace, living.has_anywhere)
+        copy, copied_from = None, ""
         if namespace is not None and to_namespace is not None:
             if warn_if_absent([objects], (), namespace, call.reporting):
                 return ExitStatus.WARNINGS
             with call.reporting.waiting("reading the namespace"):
                 copy = copy_namespace(objects, namespace, to_namespace)
-            objects, namespace = copy.objects, to_namespace
+            objects, namespace, copied_from = copy.objects, to_namespace, namespace
         named = chosen(words, objects, namespace, living.has if prune else None)
         single, whole_types = replaced(overwrite, objects, namespace)
+        refuse_excluded(excluded, objects, named.resources, named.keys | single)
         wanted = Wanted(
             resources=named.resources,
             keys=named.keys | single if named.keys else named.keys,
@@ -171,10 +187,13 @@ def command(
             labels=labels,
             missing_in=later,
             overwritten=single,
+            excluded=excluded,
+            patches=patches,
+            copied_from=copied_from,
         )
         restore = Restore(
             api, objects, wanted, overwrite=single | whole_types, wait_seconds=duration_seconds(wait),
-            is_other_cluster=into_other_cluster, is_copy=copy is not None, prunes=prune, earlier=earlier,
+            is_other_cluster=into_other_cluster, prunes=prune, earlier=earlier,
             helm_options=_cluster_options(kubeconfig, "--kube-context", context),
         )  # fmt: skip
         if not call.dry_run:
@@ -206,11 +225,8 @@ def command(
                 _plain(plan, head, is_verified=False),
                 lambda: wrapped_lines(f"{printable(heading)}\n\n{plan_text(plan)}"),
             )
-            is_whole = not any(
-                step.problem or step.held or step.is_in_doubt or step.action is Action.CONFLICT for step in plan.steps
-            )
-            return None if is_whole and plan.added == plan.pruned else ExitStatus.WARNINGS
-        count = len(plan.writing)
+            return None if plan.is_complete and not (prune and plan.unlisted) else ExitStatus.WARNINGS
+        count = len(plan.attempted)
         if count or plan.pruned:
             show_text(lambda: wrapped_lines(f"{plan_text(plan)}\n\n{printable(heading)}"), err=True)
             deletion = f", and delete {len(plan.pruned)}" if plan.pruned else ""

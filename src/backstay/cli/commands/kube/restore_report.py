@@ -5,22 +5,21 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 
+from backstay.cli.commands.kube.field_changes import field_lines, without_secrets
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.object_changes import value_text
 from backstay.cli.output.tables import printable
 from backstay.kube.compare import MISSING, FieldChange
-from backstay.kube.compare.redaction import hidden_field
 from backstay.kube.export import Left
 from backstay.kube.export.creators import Creator
 from backstay.kube.gitops import gitops_tool
-from backstay.kube.redaction import is_secret
 from backstay.kube.resources import is_of_kubernetes
 from backstay.kube.restore.additions import STORAGE
 from backstay.kube.restore.namespace_copy import NamespaceCopy
 from backstay.kube.restore.steps import Action, Addition, Outcome, Plan, Step
+from backstay.kube.restore.update_review import lost_by_deletion
 from backstay.kube.restore.volumes import Fate
 from backstay.kube.safe_access import text
-from backstay.kube.secret_values import SecretValues
 from backstay.text.plural import counted, plural
 
 _ROLES = ("role or binding", "roles or bindings")
@@ -46,6 +45,8 @@ def plan_text(plan: Plan) -> str:
         lines.append(f"FINISH  {_named(map(_title, finished))}")
     if overwritten := list(plan.of(Action.OVERWRITE)):
         lines += ["OVERWRITE  now -> afterwards", *(line for step in overwritten for line in _overwrite_lines(step))]
+    if patched := [step for step in plan.attempted if step.patched_fields and step.may_be_created]:
+        lines += ["PATCH   backup -> afterwards", *_patch_lines(patched)]
     if plan.pruned:
         lines += [
             "DELETE  added since the backup",
@@ -65,9 +66,17 @@ def plan_text(plan: Plan) -> str:
             "BEING DELETED  Kubernetes cannot take a deletion back, so the restore waits until these are gone",
         ]
         lines += [*(f"  {_title(step)}  {printable(step.held)}" for step in held[:_MOST_NAMED]), *_more(held)]
-    conflicts = list(plan.of(Action.CONFLICT))
-    if conflicts:
+    if deferred := list(plan.of(Action.DEFER)):
+        lines += [
+            "",
+            "LATER  cannot be read now; created after the other objects, if missing",
+            *_deferred_lines(deferred),
+        ]
+    if conflicts := [step for step in plan.of(Action.CONFLICT) if not step.fixed_fields]:
         lines += ["", "CONFLICT  stays as it is, unless you add --overwrite TYPE/NAME", *_differing(conflicts)]
+    if fixed := [step for step in plan.steps if step.fixed_fields]:
+        lines += ["", "CONFLICT  no update can take these fields back; backup -> now"]
+        lines += [*(line for step in fixed[:_MOST_NAMED] for line in _fixed_lines(step)), *_more(fixed)]
     if staying := [addition for addition in plan.added if not addition.is_pruned]:
         lines += ["", "ADDED  since the backup; only --prune deletes such objects", *_addition_lines(staying)]
     if doubted := [_title(step) for step in plan.steps if step.is_in_doubt]:
@@ -112,6 +121,8 @@ def result_text(plan: Plan, whole: int) -> str:
         return "\n".join(["Nothing to restore.", *added])
     done = [written for written in plan.writing if written.is_done]
     lines = [f"{counted(len(done), 'object')} restored, {whole} of them as in the backup"]
+    if patched := sum(step.is_patched for step in done):
+        lines[0] += f" ({patched} with patches)"
     if outcomes[Outcome.BY_CONTROLLER]:
         lines[0] += f"; controllers created {outcomes[Outcome.BY_CONTROLLER]} more"
     if unneeded := [step for step in plan.steps if step.outcome is Outcome.NOT_NEEDED]:
@@ -135,6 +146,7 @@ def result_text(plan: Plan, whole: int) -> str:
 
 def warnings_of(plan: Plan, copy: NamespaceCopy | None) -> Iterator[str]:
     """What a person must know about other tools, and about a copy."""
+    yield from plan.warnings
     yield from plan.helm_advice
     replaced: list[Step | Addition] = [*plan.of(Action.OVERWRITE), *plan.pruned]
     for tool in sorted({gitops_tool(entry.living) for entry in replaced} - {""}):
@@ -151,6 +163,8 @@ def warnings_of(plan: Plan, copy: NamespaceCopy | None) -> Iterator[str]:
     if copy is not None:
         yield from (f"{reference} is not copied: {why}" for reference, why in copy.left_out.items())
         yield from (f"{_title(step)} {note}" for step in plan.writing for note in copy.notes.get(step.reference, ()))
+        for reference, paths in copy.outside.items():
+            yield f"{reference} points to the original, and not to the copy, in {_named(paths)}"
 
 
 def added_plain(plan: Plan) -> list[Plain]:
@@ -177,7 +191,10 @@ def plan_plain(plan: Plan, *, is_verified: bool) -> list[Plain]:
             "namespace": step.identity.namespace,
             "name": step.identity.name,
             "why": step.why,
-            "fields": [_field(field) for field in shown_fields(step)],
+            "fields": [_field(field) for field in _shown(step, step.fields)],
+            "fixedFields": [_field(field) for field in _shown(step, step.fixed_fields)],
+            "patchedFields": [_field(field) for field in _shown(step, step.patched_fields)],
+            "refusal": step.refusal,
             "problem": step.problem,
             "outcome": step.outcome.value if is_verified else "",
             "held": step.held,
@@ -188,12 +205,8 @@ def plan_plain(plan: Plan, *, is_verified: bool) -> list[Plain]:
     ]
 
 
-def shown_fields(step: Step) -> Sequence[FieldChange]:
-    """The differences without the values of Secrets."""
-    if not is_secret(step.identity, step.stored):
-        return step.fields
-    values = SecretValues(step.stored, step.living)
-    return [hidden_field(field, values) for field in step.fields]
+def _shown(step: Step, fields: Sequence[FieldChange]) -> Sequence[FieldChange]:
+    return without_secrets(step.identity, fields, step.stored, step.living, step.unpatched)
 
 
 def _fate(plan: Plan, step: Step) -> str:
@@ -232,7 +245,7 @@ def _differing(steps: Sequence[Step]) -> Iterator[str]:
 
 def _step_lines(step: Step) -> Iterator[str]:
     """An object, and the first fields that differ."""
-    fields = shown_fields(step)
+    fields = _shown(step, step.fields)
     said = [f"{printable(field.path)}: {value_text(field.before)} -> {value_text(field.after)}" for field in fields[:3]]
     if len(fields) > len(said):
         said.append(f"and {len(fields) - len(said)} more")
@@ -240,11 +253,35 @@ def _step_lines(step: Step) -> Iterator[str]:
 
 
 def _overwrite_lines(step: Step) -> Iterator[str]:
-    fields = shown_fields(step)
     yield f"  {_title(step)}"
-    for field in fields[:_MOST_NAMED]:
-        yield f"    {printable(field.path)}: {value_text(field.after)} -> {value_text(field.before)}"
-    yield from (f"  {line}" for line in _more(fields))
+    yield from field_lines([FieldChange(path, now, wanted) for path, wanted, now in _shown(step, step.fields)])
+
+
+def _patch_lines(steps: Sequence[Step]) -> Iterator[str]:
+    for step in steps[:_MOST_NAMED]:
+        yield f"  {_title(step)}"
+        yield from field_lines(_shown(step, step.patched_fields))
+    yield from _more(steps)
+
+
+def _fixed_lines(step: Step) -> Iterator[str]:
+    yield f"  {_title(step)}"
+    yield from field_lines(_shown(step, step.fixed_fields))
+    if step.refusal:
+        yield f"    {printable(step.refusal.partition(chr(10))[0])}"
+    if step.needs_deletion:
+        yield f"    To restore it, you must delete it first. You then lose {lost_by_deletion(step)}."
+    else:
+        yield "    The cluster does not accept the values of the backup."
+
+
+def _deferred_lines(steps: Sequence[Step]) -> Iterator[str]:
+    by_type: dict[str, list[Step]] = {}
+    for step in steps:
+        by_type.setdefault(step.identity.group_resource, []).append(step)
+    for alike in by_type.values():
+        yield f"  {_named(map(_title, alike))}"
+        yield f"    {printable(alike[0].why.partition(chr(10))[0])}"
 
 
 def _added_result(plan: Plan) -> list[str]:

@@ -1,0 +1,155 @@
+"""The order in which single objects are written, and which of them must wait for which.
+
+An object comes after what it needs, and an owner after its children. Otherwise the owner's controller would invent the missing
+children: a Secret with a new password, an empty claim, a first revision. So a child is created without the reference to its owner,
+which the garbage collector cannot object to, and is linked as soon as the owner exists.
+
+    create Secret, create claim, create StatefulSet, link claim, create Database, link Secret, link StatefulSet
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import NamedTuple
+
+from backstay.kube.export.creators import Creator
+from backstay.kube.export.references import (
+    Reference,
+    api_service_of,
+    called_services,
+    definition_of,
+    deleted_with,
+    needs,
+    uses,
+)
+from backstay.kube.resources import is_of_kubernetes
+from backstay.kube.restore.order import ADMISSION, CUSTOM, rank
+from backstay.kube.restore.steps import Action, Step
+from backstay.kube.safe_access import text
+
+_Priority = tuple[int, ...]
+_LINK: _Priority = (0,)
+_DEFERRED: _Priority = (ADMISSION - 1,)
+_CLAIM = "PersistentVolumeClaim"
+
+
+class Task(NamedTuple):
+    """Writing an object, or linking it to its new owners."""
+
+    step: Step
+    is_link: bool = False
+
+
+class Schedule:
+    """The tasks for some steps. The tasks of one batch may run at the same time."""
+
+    def __init__(self, steps: Sequence[Step]) -> None:
+        self._steps = {step.reference: step for step in steps}
+        self._after: dict[Task, set[Task]] = {Task(step): set() for step in steps}
+        self._blockers: dict[Task, list[Step]] = {}
+        for step in steps:
+            self._follow_needs(step)
+        for step in steps:  # second, so that a need wins if both orders are impossible
+            self._precede_owners(step)
+        self.batches = list(self._batches())
+
+    def blockers(self, task: Task) -> Sequence[Step]:
+        """The steps whose objects must exist before the task may run."""
+        return self._blockers.get(task, ())
+
+    def _follow_needs(self, step: Step) -> None:
+        required = list(requirements(step))
+        others = (*needs(step.identity, step.stored), *uses(step.identity, step.stored))
+        parents = deleted_with(step.identity, step.stored) if _is_token(step) else ()
+        accounts = (parent for parent in parents if parent.kind == "ServiceAccount")
+        for reference in dict.fromkeys((*required, *others, *accounts)):
+            if (needed := self._steps.get(reference)) is not None:
+                self._order(needed, Task(step), blocks=reference in required or _depends_on(step, reference))
+
+    def _precede_owners(self, step: Step) -> None:
+        for owner in self._owners(step):
+            is_custom = not is_of_kubernetes(owner.identity.group)
+            # Until its server runs, a webhook may refuse that server's own Deployment or role, which often owns it.
+            if is_custom or not _intercepts(step):
+                self._order(step, Task(owner), blocks=is_custom and step.creator is not Creator.HISTORY)
+            if owner.may_be_created and step.action is not Action.OVERWRITE:
+                link = Task(step, is_link=True)
+                self._after.setdefault(link, set()).update((Task(step), Task(owner)))
+                self._blockers.setdefault(link, []).append(owner)
+
+    def _order(self, first: Step, second: Task, *, blocks: bool) -> None:
+        """Put `first` before `second`, unless that would close a circle."""
+        seen, waiting = set[Task](), [Task(first)]
+        while waiting:
+            if (task := waiting.pop()) == second:
+                return
+            waiting += self._after[task] - seen
+            seen |= self._after[task]
+        self._after[second].add(Task(first))
+        if blocks and first.may_be_created and second.step.may_be_created:
+            self._blockers.setdefault(second, []).append(first)
+
+    def _batches(self) -> Iterator[list[Task]]:
+        """Kahn's algorithm. Of the tasks that are ready, those with the lowest priority number come first."""
+        unmet = {task: len(earlier) for task, earlier in self._after.items()}
+        followers: dict[Task, list[Task]] = {}
+        for task, earlier in self._after.items():
+            for other in earlier:
+                followers.setdefault(other, []).append(task)
+        ready: dict[_Priority, list[Task]] = {}
+        released = [task for task, count in unmet.items() if not count]
+        while released or ready:
+            for task in released:
+                ready.setdefault(self._priority(task), []).append(task)
+            batch, released = ready.pop(min(ready)), []
+            yield batch
+            for follower in (follower for task in batch for follower in followers.get(task, ())):
+                unmet[follower] -= 1
+                released += [] if unmet[follower] else [follower]
+
+    def _priority(self, task: Task) -> _Priority:
+        step, own = task.step, rank(task.step.identity)
+        if task.is_link:
+            return _LINK
+        if step.action is Action.DEFER:
+            return _DEFERRED
+        if own[0] > CUSTOM and not _intercepts(step) and self._has_custom_ancestor(step):
+            return CUSTOM, *own  # so that the custom object still comes before its operator
+        return own
+
+    def _has_custom_ancestor(self, step: Step) -> bool:
+        ancestors = [step]
+        for child in ancestors:
+            ancestors += [owner for owner in self._owners(child) if owner not in ancestors]
+        return any(not is_of_kubernetes(owner.identity.group) for owner in ancestors[1:])
+
+    def _owners(self, step: Step) -> list[Step]:
+        return [self._steps[reference] for _, reference in step.owners if reference in self._steps]
+
+
+def requirements(step: Step) -> Iterator[Reference]:
+    """The objects without which the object of a step cannot be created, or would make the API server fail."""
+    identity = step.identity
+    if identity.namespace:
+        yield Reference("", "Namespace", "", identity.namespace)
+    yield definition_of(identity)
+    if step.action is Action.DEFER:
+        yield api_service_of(text(step.body, "apiVersion"))
+    yield from called_services(identity.group, step.stored)
+    if identity.kind == _CLAIM and (volume := text(step.body, "spec", "volumeName")):
+        yield Reference("", "PersistentVolume", "", volume)
+
+
+def _depends_on(step: Step, used: Reference) -> bool:
+    """Whether `used` must exist first: a StatefulSet would create an empty claim, and a Pod is refused without its account."""
+    return (step.identity.kind, used.kind) in (("StatefulSet", _CLAIM), ("Pod", "ServiceAccount"))
+
+
+def _is_token(step: Step) -> bool:
+    """Kubernetes deletes a token whose account does not exist."""
+    return text(step.stored, "type") == "kubernetes.io/service-account-token"
+
+
+def _intercepts(step: Step) -> bool:
+    """Whether the object makes the API server check requests, or pass them to another server."""
+    return rank(step.identity)[0] == ADMISSION or step.identity.resource == "apiservices"

@@ -1,0 +1,125 @@
+"""Finds out what an overwrite would change in an existing object, and which differences it would leave.
+
+No table can list every immutable field: definitions and webhooks add their own. So the API server gets each update as a dry run.
+If it gives no answer about the update, the plan shows the request.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+
+from backstay.kube.api_server import Answer, ApiServer, Endpoint
+from backstay.kube.api_server.client import TypeUnavailable
+from backstay.kube.compare import FieldChange
+from backstay.kube.export import ExportContext
+from backstay.kube.restore.conflicts import differences
+from backstay.kube.restore.executor import THREADS
+from backstay.kube.restore.live_objects import Living
+from backstay.kube.restore.object_writer import Refused, failure_of, is_denial
+from backstay.kube.restore.order import ADMISSION, rank
+from backstay.kube.restore.request_bodies import MANAGER, replacement
+from backstay.kube.restore.steps import Action, Cause, Plan, Step
+from backstay.kube.safe_access import mappings, text
+from backstay.kube.values import JsonObject
+
+_DRY_RUN = f"?dryRun=All&fieldManager={MANAGER}"
+_TRIES = 5
+_UNCHANGEABLE = re.compile(r"immutable|may not change|updates to .* are forbidden")
+"""The server's words about fields that are fixed when the object is created."""
+_NO_RIGHT = re.compile(r"cannot update resource")
+_LOST_BY_DELETION = {
+    "persistentvolumeclaims": "the data on its volume, unless the reclaim policy is Retain; no backup of etcd has that data",
+    "persistentvolumes": "the data on the volume, unless the reclaim policy is Retain; no backup of etcd has that data",
+    "services": "its present addresses, and its load balancer if it has one",
+    "customresourcedefinitions.apiextensions.k8s.io": "every object of this type, in all namespaces",
+    "namespaces": "every object in it",
+    "pods": "its running containers and their files",
+    "statefulsets.apps": "its running Pods, and its claims if their retention policy is Delete",
+    **dict.fromkeys(("deployments.apps", "daemonsets.apps", "replicasets.apps", "jobs.batch"), "its running Pods"),
+}
+
+
+def lost_by_deletion(step: Step) -> str:
+    """What deleting the cluster's object would cost."""
+    return _LOST_BY_DELETION.get(step.identity.group_resource, "its present contents, and the objects that it owns")
+
+
+class UpdateReview:
+    """Reviews each conflict and each overwrite once."""
+
+    def __init__(self, api: ApiServer, living: Living, context: ExportContext) -> None:
+        self._api, self._living, self._context = api, living, context
+        self._reviewed: set[Step] = set()
+
+    def run(self, plan: Plan) -> None:
+        """Set `fixed_fields`. An overwrite that would change nothing, or that the server refuses, becomes a conflict."""
+        steps = [
+            step
+            for step in plan.of(Action.CONFLICT, Action.OVERWRITE)
+            if step.living and step.fields and step not in self._reviewed
+        ]
+        self._reviewed.update(steps)
+        changes_admission = any(
+            rank(identity)[0] == ADMISSION or identity.resource == "limitranges" for identity, _ in plan.replaced
+        )
+        with ThreadPoolExecutor(THREADS) as pool:
+            list(pool.map(lambda step: self._review(step, changes_admission=changes_admission), steps))
+
+    def _review(self, step: Step, *, changes_admission: bool) -> None:
+        """With `changes_admission`, the plan may remove the webhook or the policy that objects to the update now."""
+        living, endpoint = step.living or {}, self._living.endpoint(step)
+        request = result = replacement(step.identity, step.body, living)
+        if endpoint is not None:
+            answer = self._try_update(step, endpoint)
+            is_invalid = answer.status == 422 and not is_denial(answer)
+            if is_invalid or (_is_forbidden(answer) and not changes_admission):
+                self._note_refusal(step, endpoint, answer)
+                return
+            result = answer.body if answer.is_success and not changes_admission else request
+        step.fixed_fields = self._differences(step, step.stored, result)
+        step.needs_deletion = bool(step.fixed_fields and self._differences(step, step.stored, request))
+        if step.action is Action.OVERWRITE and (sent := self._differences(step, result, living)):
+            step.fields = sent
+        elif step.fixed_fields:
+            step.action, step.is_expected = Action.CONFLICT, False
+
+    def _try_update(self, step: Step, endpoint: Endpoint) -> Answer:
+        path, living = endpoint.path(step.identity.namespace, step.identity.name), step.living or {}
+        for _ in range(_TRIES):
+            answer = self._api.call("PUT", path + _DRY_RUN, replacement(step.identity, step.body, living))
+            if answer.status != 409:
+                break
+            with suppress(TypeUnavailable):
+                living = self._api.get(path) or living  # a controller has written its status
+        return answer
+
+    def _note_refusal(self, step: Step, endpoint: Endpoint, answer: Answer) -> None:
+        """The server checks a new object before it finds that the name is taken. So `AlreadyExists` shows that it would take it."""
+        step.needs_deletion = (not is_denial(answer) and _UNCHANGEABLE.search(answer.message) is not None) or (
+            self._api.call("POST", endpoint.path(step.identity.namespace) + _DRY_RUN, step.body).reason
+            == "AlreadyExists"
+        )
+        if step.action is Action.OVERWRITE and not step.needs_deletion:
+            step.problem, step.cause = answer.message, Cause.REFUSAL
+        causes = (text(cause, "field") for cause in mappings(answer.body, "details", "causes"))
+        refused = tuple(dict.fromkeys(filter(None, causes)))
+        step.fields = step.fixed_fields = _refused_first(step.fields, refused)
+        step.action, step.is_expected = Action.CONFLICT, False
+        step.refusal = f"the server refuses to update {', '.join(refused)}" if refused else answer.message
+
+    def _differences(self, step: Step, wanted: JsonObject, found: JsonObject) -> tuple[FieldChange, ...]:
+        is_patched = step.is_patched and wanted is step.stored
+        return differences(step.identity, wanted, found, self._context, is_patched=is_patched)
+
+
+def _is_forbidden(answer: Answer) -> bool:
+    """Whether admission rejects the update for good. Missing rights are reported by `access_review`."""
+    is_rejected = is_denial(answer) or (answer.status == 403 and not _NO_RIGHT.search(answer.message))
+    return is_rejected and isinstance(failure_of(answer), Refused)
+
+
+def _refused_first(fields: Sequence[FieldChange], refused: tuple[str, ...]) -> tuple[FieldChange, ...]:
+    return tuple(sorted(fields, key=lambda field: not field.path.startswith(refused)))
