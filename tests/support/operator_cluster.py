@@ -59,20 +59,21 @@ class OperatorCluster:
         definitions = [each for each in operators if each["kind"] == "CustomResourceDefinition"]
         self._discover()
         for each in (*definitions, kubernetes_shop.definition()):
-            self._create(each)
+            self.create(each)
         for each in (*operators, *_application()):
             if each["kind"] != "CustomResourceDefinition":
-                self._create(each)
+                self.create(each)
         self._add_owned_objects()
         for resource, name in (("deployments.apps", "web"), ("statefulsets.apps", "db"), ("daemonsets.apps", "agent")):
             self._roll_out((resource, SHOP, name))
         self.wait_until_quiet()
         self._discover()
 
-    def state(self) -> dict[Name, Json]:
-        """Every object, except records such as Events."""
+    def state(self, resources: tuple[str, ...] = ()) -> dict[Name, Json]:
+        """Every object of `resources`. By default all objects, except records such as Events."""
         found = {}
-        for resource, served in self._types.items():
+        for resource in resources or self._types:
+            served = self._types[resource]
             for each in self._list(f"{served['base']}/{served['name']}"):
                 found[resource, each["metadata"].get("namespace", ""), each["metadata"]["name"]] = each
         return found
@@ -98,12 +99,12 @@ class OperatorCluster:
 
         wait_for(is_written, f"{name} keeps changing")
 
-    def wait_until_quiet(self) -> dict[Name, Json]:
-        """The state, once it is the same twice in a row."""
+    def wait_until_quiet(self, read: Callable[[], dict[Name, Json]] | None = None) -> dict[Name, Json]:
+        """The state, or the part that `read` gives, once it is the same twice in a row."""
         states: list[dict[Name, Json]] = [{}]
 
         def is_quiet() -> bool:
-            states[:] = states[-1], self.state()
+            states[:] = states[-1], (read or self.state)()
             return states[0] == states[1]
 
         wait_for(is_quiet, "the controllers do not come to rest")
@@ -139,7 +140,9 @@ class OperatorCluster:
                         f"{each['name']}.{group}".rstrip("."), {**each, "base": base, "group": group}
                     )
 
-    def _create(self, each: Json) -> None:
+    def create(self, each: Json) -> None:
+        """Create an object, unless it exists."""
+
         def is_created() -> bool:
             kind = each["kind"], each["apiVersion"].rpartition("/")[0]
             resource = next(
@@ -169,13 +172,11 @@ class OperatorCluster:
             return {"ownerReferences": [{**reference, "uid": owner["metadata"]["uid"], "blockOwnerDeletion": True}]}
 
         car, part = ("cars.example.test", SHOP, "first"), ("cars.example.test", SHOP, "part")
-        self._create(_made("example.test/v1", "Car", "part", child_of(car), spec={}))
-        self._create(_made("v1", "Secret", "car-key", child_of(part), stringData={"key": "1"}))
-        self._create(_deployment("car-server", child_of(car)))
-        self._create(_made("v1", "ConfigMap", "of-web", child_of(("deployments.apps", SHOP, "web"))))
-        self._create(
-            _made("rbac.authorization.k8s.io/v1", "ClusterRole", "of-shop", child_of(("namespaces", "", SHOP)))
-        )
+        self.create(made("example.test/v1", "Car", "part", child_of(car), spec={}))
+        self.create(made("v1", "Secret", "car-key", child_of(part), stringData={"key": "1"}))
+        self.create(_deployment("car-server", child_of(car)))
+        self.create(made("v1", "ConfigMap", "of-web", child_of(("deployments.apps", SHOP, "web"))))
+        self.create(made("rbac.authorization.k8s.io/v1", "ClusterRole", "of-shop", child_of(("namespaces", "", SHOP))))
         self.change(car, lambda found: found["spec"].update(wheels=3))
         ready = {"observedGeneration": 2, "conditions": [{"type": "Ready", "status": "True", "observedGeneration": 2}]}
         self.change(car, lambda found: found.update(status=ready), "/status")
@@ -203,7 +204,7 @@ def wait_for(condition: Callable[[], bool], otherwise: str) -> None:
 
 def _operators() -> Iterator[Json]:
     for file in sorted(Path(_MANIFESTS).glob("*.yaml")) if _MANIFESTS else ():
-        yield _made("v1", "Namespace", file.stem)
+        yield made("v1", "Namespace", file.stem)
         for each in filter(None, yaml.load_all(file.read_text(), yaml.CSafeLoader)):
             each["metadata"].setdefault("namespace", file.stem)
             for webhook in each.get("webhooks", ()):
@@ -213,22 +214,22 @@ def _operators() -> Iterator[Json]:
             if each["kind"] != "APIService":
                 yield each
         if file.stem == "cert-manager":
-            yield _made("cert-manager.io/v1", "ClusterIssuer", "own", spec={"selfSigned": {}})
+            yield made("cert-manager.io/v1", "ClusterIssuer", "own", spec={"selfSigned": {}})
             spec = {"secretName": "tls", "dnsNames": ["shop.example.test"], "issuerRef": {"name": "own"}}
-            yield _made("cert-manager.io/v1", "Certificate", "tls", {"namespace": file.stem}, spec=spec)
+            yield made("cert-manager.io/v1", "Certificate", "tls", {"namespace": file.stem}, spec=spec)
         if file.stem == "argocd":
             metadata = {"namespace": file.stem, "finalizers": ["resources-finalizer.argocd.argoproj.io"]}
             spec = {"project": "default", "destination": {"namespace": SHOP}}
-            yield _made("argoproj.io/v1alpha1", "Application", "shop", metadata, spec=spec)
+            yield made("argoproj.io/v1alpha1", "Application", "shop", metadata, spec=spec)
 
 
 def _application() -> Iterator[Json]:
     """One or two objects of every common kind."""
-    yield _made("v1", "Node", "worker", {"labels": {"zone": "a"}})
-    yield _made("storage.k8s.io/v1", "StorageClass", "manual", provisioner="kubernetes.io/no-provisioner")
-    yield _made("scheduling.k8s.io/v1", "PriorityClass", "high", value=1000)
-    yield _made("v1", "Namespace", GITOPS)
-    yield _made("v1", "ConfigMap", "apps", {"namespace": GITOPS, "finalizers": [FOREIGN_FINALIZER]})
+    yield made("v1", "Node", "worker", {"labels": {"zone": "a"}})
+    yield made("storage.k8s.io/v1", "StorageClass", "manual", provisioner="kubernetes.io/no-provisioner")
+    yield made("scheduling.k8s.io/v1", "PriorityClass", "high", value=1000)
+    yield made("v1", "Namespace", GITOPS)
+    yield made("v1", "ConfigMap", "apps", {"namespace": GITOPS, "finalizers": [FOREIGN_FINALIZER]})
     kinds = set()
     for each in json.loads(json.dumps(list(kubernetes_shop.objects(SHOP)))):
         if each["kind"] not in (*kinds, "Deployment", "StatefulSet", "DaemonSet", "Endpoints"):
@@ -244,35 +245,35 @@ def _application() -> Iterator[Json]:
             "capacity": {"storage": "1Gi"}, "accessModes": ["ReadWriteOnce"], "storageClassName": "manual",
             "claimRef": {"namespace": SHOP, "name": claim}, "csi": {"driver": "disk.example.test", "volumeHandle": claim},
         }  # fmt: skip
-        yield _made("v1", "PersistentVolume", claim, spec=spec)
-    yield _made("v1", "PersistentVolumeClaim", "logs", spec=wish)
+        yield made("v1", "PersistentVolume", claim, spec=spec)
+    yield made("v1", "PersistentVolumeClaim", "logs", spec=wish)
     yield _deployment("web", {}, replicas=2, strategy={"type": "Recreate"})
     claims = [{"metadata": {"name": "data"}, "spec": wish}]
-    yield _made(
-        "apps/v1", "StatefulSet", "db", spec={**_selecting("db"), "serviceName": "db", "volumeClaimTemplates": claims}
+    yield made(
+        "apps/v1", "StatefulSet", "db", spec={**selecting("db"), "serviceName": "db", "volumeClaimTemplates": claims}
     )
-    yield _made("apps/v1", "DaemonSet", "agent", spec=_selecting("agent"))
-    yield _made("v1", "Service", "outside", spec={"type": "NodePort", "ports": [{"port": 5432}]})
-    yield _made("v1", "Endpoints", "outside", subsets=[{"addresses": [{"ip": "192.0.2.1"}], "ports": [{"port": 5432}]}])
+    yield made("apps/v1", "DaemonSet", "agent", spec=selecting("agent"))
+    yield made("v1", "Service", "outside", spec={"type": "NodePort", "ports": [{"port": 5432}]})
+    yield made("v1", "Endpoints", "outside", subsets=[{"addresses": [{"ip": "192.0.2.1"}], "ports": [{"port": 5432}]}])
     by_hand = {"labels": {"endpointslice.kubernetes.io/managed-by": "staff"}}
-    yield _made("discovery.k8s.io/v1", "EndpointSlice", "by-hand", by_hand, addressType="IPv4", endpoints=[])
+    yield made("discovery.k8s.io/v1", "EndpointSlice", "by-hand", by_hand, addressType="IPv4", endpoints=[])
     of_account = {"annotations": {"kubernetes.io/service-account.name": "account-0"}}
-    yield _made("v1", "Secret", "account-0-token-x7k2p", of_account, type="kubernetes.io/service-account-token")
-    yield _made("example.test/v1", "Car", "first", spec={"wheels": 4})
+    yield made("v1", "Secret", "account-0-token-x7k2p", of_account, type="kubernetes.io/service-account-token")
+    yield made("example.test/v1", "Car", "first", spec={"wheels": 4})
 
 
 def _deployment(name: str, metadata: Json, **spec: object) -> Json:
     """No Pod starts here. With the default deadline, the controller would change the status after ten minutes, during some test."""
-    spec = {**_selecting(name), "progressDeadlineSeconds": 86400, **spec}
-    return _made("apps/v1", "Deployment", name, metadata, spec=spec)
+    spec = {**selecting(name), "progressDeadlineSeconds": 86400, **spec}
+    return made("apps/v1", "Deployment", name, metadata, spec=spec)
 
 
-def _selecting(app: str) -> Json:
+def selecting(app: str) -> Json:
     labels = {"app": app}
     return {"selector": {"matchLabels": labels}, "template": {"metadata": {"labels": labels}, "spec": _POD}}
 
 
-def _made(api_version: str, kind: str, name: str, metadata: Json | None = None, **body: Any) -> Json:
+def made(api_version: str, kind: str, name: str, metadata: Json | None = None, **body: Any) -> Json:
     return {
         "apiVersion": api_version,
         "kind": kind,
