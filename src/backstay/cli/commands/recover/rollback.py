@@ -19,7 +19,7 @@ def loss_rows(losses: Sequence[RollbackLoss]) -> list[tuple[str, object]]:
     loss = greatest_loss(losses)
     began = min(datetime.fromisoformat(one.began) for one in losses)
     kept = "" if loss.writes == 0 else "; the directory with them is kept"
-    return [("Recovered", f"{began:%Y-%m-%d %H:%M} UTC"), ("Loses", f"{loss}{kept}")]
+    return [("Date", f"{began:%Y-%m-%d %H:%M} UTC"), ("Loses", f"{loss}{kept}")]
 
 
 def confirm_rollback(call: Call, losses: Sequence[RollbackLoss], cluster_name: str) -> str:
