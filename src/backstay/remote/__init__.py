@@ -4,7 +4,7 @@ ssh         the administrator's side of a connection to a host
 session     the host's side: it runs the functions that the other side calls
 hosts       connects to all hosts, and checks them first
 deployment  `deploy systemd --hosts`
-diagnosis   `doctor --hosts`
+diagnosis   `doctor --hosts`; `repairs` is its --fix
 recovery/   `recover --hosts`
 statefulset/  the same commands with --statefulset, for which each volume is a host
 """

@@ -58,10 +58,7 @@ def test_the_names_of_the_peer_certificate_count_although_the_flags_name_no_othe
     )
     grown = replace(alone, peers=(peer("cp2", OTHER),))
     connected = replace(grown, live=live([health()], (member(2), member(3, name="cp2"))))
+    elsewhere = replace(grown, live=live([health()], [member(n, peer=f"https://10.9.0.{n}:2380") for n in (1, 2)]))
     moved = replace(alone, certificates=(replace(SERVER_CERTIFICATE, names=own.names), own))
-    assert [bool(needed_names(of)[1].missing_names) for of in (alone, grown, connected, moved)] == [
-        False,
-        True,
-        False,
-        True,
-    ]
+    assert [bool(needed_names(of)[1].missing_names) for of in (grown, connected, moved)] == [True] * 3
+    assert [bool(needed_names(of)[1].missing_names) for of in (alone, elsewhere)] == [False] * 2

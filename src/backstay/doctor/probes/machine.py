@@ -145,15 +145,17 @@ def with_files(facts: Facts, host: Host, clock: Clock) -> Facts:
 def needed_names(facts: Facts) -> tuple[CertificateFile, ...]:
     """The certificates, of which the peer certificate has its `wanted_names` only if they matter.
 
-    They do if other members are known, unless these serve together with this one; and after a change of this host's address.
+    They do if other members are known, and after a change of this host's address. Members that serve together use the URLs in
+    their list, and not those in the flags.
     """
     peer = facts.installation.paths.get("peer-cert-file") if facts.installation is not None else None
-    is_connected = facts.serves and facts.live is not None and len(facts.live.members) > 1
+    members = facts.live.members if facts.live is not None and facts.serves else ()
     has_moved = any(found.missing_names for found in facts.certificates if found.path != peer)
-    if has_moved or (facts.peers and not is_connected):
+    if has_moved or (facts.peers and len(members) < 2):
         return facts.certificates
+    used = {host_of(url) for member in members for url in member.peer_urls if len(members) > 1}
     return tuple(
-        replace(found, wanted_names=frozenset()) if found.what == "peer certificate" else found
+        replace(found, wanted_names=found.wanted_names & used) if found.what == "peer certificate" else found
         for found in facts.certificates
     )
 

@@ -2,6 +2,7 @@
 
 eligibility      chooses the etcd of this host, and refuses hosts that must not be recovered
 preflight        reasons why the control plane would not start again
+reachability     reasons why the planned members would not reach each other
 facts            the facts of the host; `plan` is the part of every plan that describes the host
 control_plane    stops and starts the control plane
 data_dir_swap    replaces the old data directory by the new one, or undoes that
