@@ -751,6 +751,24 @@ def test_a_child_that_has_outlived_its_owner_is_saved_from_the_garbage_collector
     assert "ownerReferences" not in (server.find("secret", "order-password", "shop") or {})["metadata"]
 
 
+@pytest.mark.parametrize(("moment", "status"), [("accessreviews", 0), ("/orders?field", 3)])
+def test_a_child_that_the_garbage_collector_takes_after_the_plan_is_restored_or_named(
+    moment: str, status: int, server: SmallApiServer, etcd: EtcdProcess, tmp_path: Path
+) -> None:
+    put_all(etcd, SHOP, DEFINITION, PASSWORD)
+    collected = []
+
+    def collect_and_operate(method: str, path: str, body: Any) -> None:
+        if moment in path and not collected:
+            collected.append(etcd.etcdctl("del", key_of(PASSWORD)))
+        if "/orders?field" in path and server.find("secret", "order-password", "shop") is None:
+            put_all(etcd, made("Secret", "order-password", data={"p": "bmV3"}, metadata={"uid": "new"}))
+
+    server.refuse = collect_and_operate
+    assert restore(server, backup(tmp_path, ROOT, SHOP, DEFINITION, ORDER, PASSWORD), "-n", "shop", "-y") == status
+    assert ((server.find("secret", "order-password", "shop") or {})["data"] == PASSWORD["data"]) is (status == 0)
+
+
 def test_an_excluded_object_is_neither_restored_nor_pruned_and_what_needs_it_is_named(
     server: SmallApiServer, etcd: EtcdProcess, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -135,11 +135,12 @@ def cause_accident(chance: random.Random, site: Site) -> list[Name]:
     """Delete a part of the application, and then perhaps the operator's webhooks or their Service."""
     owner = chance.choice([TENANT, TENANT, DATABASE, DEFINITION])
     policy = chance.choice(["Background", "Foreground", "Orphan"]) if owner != DEFINITION else "Background"
+    # The garbage collector needs up to a minute to learn of a restored definition, so the test does not rely on it.
+    for child in ([DATABASE] if owner == TENANT else OF_DATABASE) if policy == "Orphan" else ():
+        site.cluster.change(child, lambda found: found["metadata"].pop("ownerReferences", None))
     site.delete(owner, policy=policy)
     if policy != "Orphan":
-        site.delete(
-            DATABASE, *OF_DATABASE
-        )  # the garbage collector needs up to a minute to learn of a restored definition
+        site.delete(DATABASE, *OF_DATABASE)
     others = [name for name in (SETTINGS, WEB, CACHE, *WEBHOOKS, SERVICE) if chance.random() < 0.5]
     if chance.random() < 0.2:
         site.delete(DATABASE, (DATABASE[0], SHOP, "by-hand"))  # while the conversion webhook runs

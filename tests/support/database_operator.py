@@ -39,6 +39,8 @@ _WATCHED = (
     "replicasets.apps", "statefulsets.apps", "controllerrevisions.apps", DEFINITIONS, TENANT[0], DATABASE[0],
     *(name[0] for name in WEBHOOKS),
 )  # fmt: skip
+_CHECKED = {"annotations": {f"{GROUP}/checked": "yes"}}
+"""What the mutating webhook adds. Objects that are created while it is deleted have it too."""
 CLAIM = {"accessModes": ["ReadWriteOnce"], "storageClassName": "manual", "resources": {"requests": {"storage": "1Gi"}}}
 
 
@@ -63,7 +65,7 @@ class Webhooks(http.server.ThreadingHTTPServer):
             return {"result": {"status": "Success"}, "convertedObjects": converted}
         metadata = request["object"]["metadata"]
         if path.startswith("/mutating"):
-            annotations = {**metadata.get("annotations", {}), f"{GROUP}/checked": "yes"}
+            annotations = metadata.get("annotations", {}) | _CHECKED["annotations"]
             patch = json.dumps([{"op": "add", "path": "/metadata/annotations", "value": annotations}])
             return {"allowed": True, "patchType": "JSONPatch", "patch": base64.b64encode(patch.encode()).decode()}
         is_allowed = self.refused_label not in metadata.get("labels", {})
@@ -158,9 +160,9 @@ class DatabaseCluster(OperatorCluster):
         disk = {"capacity": {"storage": "1Gi"}, "csi": {"driver": f"disk.{GROUP}", "volumeHandle": "orders"}}
         held = {"claimRef": {"namespace": SHOP, "name": "orders"}, "storageClassName": "manual"}
         yield made("v1", "PersistentVolume", "orders", spec={**disk, **held, "accessModes": CLAIM["accessModes"]})
-        yield made(f"{GROUP}/v1", "Database", "by-hand", spec={})
+        yield made(f"{GROUP}/v1", "Database", "by-hand", _CHECKED, spec={})
         yield made(f"{GROUP}/v1", "Tenant", TENANT[2], spec={})
-        yield made("v1", "ConfigMap", "settings", data={"a": "1"})
+        yield made("v1", "ConfigMap", "settings", _CHECKED, data={"a": "1"})
         yield made("v1", "PersistentVolumeClaim", "cache", spec={**CLAIM, "storageClassName": "none"})
         yield made("apps/v1", "Deployment", "web", spec={**selecting("web"), "progressDeadlineSeconds": 86400})
 
@@ -206,7 +208,7 @@ def _operate(api: KubernetesApi, plural: str, stop: threading.Event) -> None:
                 if event["type"] != "ADDED" or metadata["uid"] in seen or "deletionTimestamp" in metadata:
                     continue
                 reference = {name: (owner | metadata)[name] for name in ("apiVersion", "kind", "name", "uid")}
-                own = {"name": DATABASE[2], "ownerReferences": [{**reference, "controller": True}]}
+                own = {"name": DATABASE[2], **_CHECKED, "ownerReferences": [{**reference, "controller": True}]}
                 for path, child in _children(owner):
                     try:
                         api.create(f"{path}?fieldManager=database-operator", {**child, "metadata": own})

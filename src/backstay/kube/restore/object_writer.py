@@ -104,17 +104,20 @@ class Writer:
             raise failure_of(answer)
         step.living = answer.body
 
-    def unlink(self, step: Step, deleted: Container[Reference]) -> None:
-        """Save an object that has outlived its owners from the garbage collector. If that fails, the verification notices."""
+    def unlink(self, step: Step, deleted: Container[Reference]) -> bool:
+        """Save an object that has outlived its owners from the garbage collector. Returns False if it is too late for that."""
         found = step.living
         for _ in range(_TRIES):
-            if found is None or is_terminating(found) or not (patch := unlink_patch(step, found, deleted)):
-                return
+            if found is None or is_terminating(found):
+                return False
+            if not (patch := unlink_patch(step, found, deleted)):
+                break
             with suppress(WriteFailure):
                 self.patch(step, patch)
-                return
+                break
             with suppress(WriteFailure), self._type_of(step) as endpoint:
                 found = self._read(step, endpoint)
+        return True
 
     def write(self, step: Step) -> None:
         """Do one step, and record in it what has happened. If an owner is still to come, `link` ends the step.

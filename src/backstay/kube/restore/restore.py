@@ -9,6 +9,7 @@ from backstay import errors
 from backstay.durable import LocalDisk
 from backstay.errors.suggest import READ_ONLY, Command, advice, fragment, suggest
 from backstay.kube.api_server import ApiServer, Served
+from backstay.kube.export.creators import Creator
 from backstay.kube.export.references import FIRST_NAMESPACE
 from backstay.kube.history.accidents import EarlierChanges
 from backstay.kube.objects.cluster import Objects
@@ -146,7 +147,8 @@ class Restore:
 
         deleted = {step.reference for step in plan.of(Action.CREATE)}
         for survivor in (step for step in plan.steps if step.lacks_only_links):
-            writer.unlink(survivor, deleted)
+            if not writer.unlink(survivor, deleted) and survivor.creator in (Creator.NOBODY, Creator.HISTORY):
+                self._planner.take_over(survivor)  # now, before its owner
         # Without other writes, nothing is set in motion that could make an unreadable type readable.
         seconds = self._wait_seconds if plan.writing else min(self._wait_seconds, PATIENCE_SECONDS)
         write([step for step in plan.attempted if not step.lacks_only_links], seconds)

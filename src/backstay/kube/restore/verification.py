@@ -22,6 +22,7 @@ from backstay.kube.restore.object_writer import WriteFailure, Writer
 from backstay.kube.restore.planner import Planner
 from backstay.kube.restore.steps import Action, Cause, Plan, Step
 from backstay.kube.restore.successors import absent
+from backstay.kube.safe_access import text
 
 PATIENCE_SECONDS = 10.0
 """How long a controller gets for an object that the restore can also write itself."""
@@ -112,7 +113,15 @@ class Verification:
         if found is None:
             step.problem = "somebody or a controller deleted the object again"
             return False
+        is_replaced = text(step.living, "metadata", "uid") not in ("", text(found, "metadata", "uid"))
         step.living = found
+        if is_replaced and (step.lacks_only_links or step.action is Action.KEEP):
+            verdict = self._planner.judge(step, found)  # the plan has compared another object
+            if verdict.action is Action.CONFLICT:
+                step.action, step.why, step.fields = verdict
+                step.lacks_only_links = step.is_done = False
+        if step.action is Action.CONFLICT:
+            return True
         step.problem = self._link(step) or self._defect(step)
         step.fields = self._planner.remaining(step) if step.is_done else ()
         if step.is_done:
