@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from datetime import timedelta
 from typing import TypeVar
 
 from backstay import errors
@@ -31,7 +32,8 @@ from backstay.remote.recovery.preview import bootstrap_options, refuse_missing_m
 from backstay.remote.recovery.request import Request, source_request, this_host
 from backstay.remote.session import Session
 from backstay.repository.points.companions import CompanionFile
-from backstay.resolve.recovery_backup import RecoveryBackup, back_up_recovered
+from backstay.repository.record.entries import JOINED, OK, Entry, Kind
+from backstay.resolve.recovery_backup import RecoveryBackup, back_up_recovered, record_recovery
 from backstay.text.typed_json import from_json
 from backstay.verdict.membership import name_of
 
@@ -111,7 +113,24 @@ def join(session: Session, request: Request, url: str, founder: str, files: tupl
 
 def back_up(session: Session, request: Request) -> RecoveryBackup:
     """Each host needs a backup of its own, because it can read no other one without a key."""
-    return back_up_recovered(this_host(session, request).sources, session.host, session, request.data_dir)
+    sources = this_host(session, request).sources
+    if (entry := _entry_of_recovery(session)) is not None:
+        record_recovery(sources, session.host, entry, request.data_dir)
+    return back_up_recovered(sources, session.host, session, request.data_dir)
+
+
+def _entry_of_recovery(session: Session) -> Entry | None:
+    """The entry for the record. Hosts that join a new cluster leave it to the founder."""
+    journal = current_journal(session)
+    reports = [own.report for own in journal.recoveries(session) if own.report is not None]
+    is_join = journal.own.action is Action.JOIN
+    if not reports or (is_join and journal.plan.source is not None):
+        return None
+    seconds = (
+        from_json(JoinReport, reports[-1]) if is_join else from_json(RecoverReport, reports[-1])
+    ).seconds_to_ready
+    began = session.clock.now() - timedelta(seconds=seconds)
+    return Entry(kind=Kind.RECOVERY, time=began, result=JOINED if is_join else OK, milliseconds=round(seconds * 1000))
 
 
 def check_rollback(
