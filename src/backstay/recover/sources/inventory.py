@@ -48,7 +48,10 @@ def sources_of(comparison: Comparison, candidates: Sequence[Candidate], host: st
     ]
     return {
         replace(
-            _source(comparison, one, host), is_replaced=one in own and one not in heads, is_accepted=one in accepted
+            _source(comparison, one, host),
+            is_replaced=one in own and one not in heads,
+            is_accepted=one in accepted,
+            is_held=one.is_held or (one not in own and _continues_held_backup(comparison, one)),
         ): one
         for one in dict.fromkeys((*own, *heads, *locked))
     }
@@ -111,6 +114,13 @@ def _source(comparison: Comparison, candidate: Candidate, host: str) -> Source:
     reading = comparison.reader.read(candidate)
     log = Log(last_entry(reading.store, candidate.files), uncommitted_entries(candidate.files.log))
     return replace(source, is_own=True, log=log, is_complete=not reading.why_incomplete)
+
+
+def _continues_held_backup(comparison: Comparison, candidate: Candidate) -> bool:
+    """The verdict does not get a backup that another source replaces, so that source stands for its open break."""
+    held = (state for one, state in comparison.states.items() if one.is_held)
+    state = comparison.states.get(candidate)
+    return state is not None and any(state.relation_to(backup).contains for backup in held)
 
 
 def _is_released(comparison: Comparison, candidate: Candidate) -> bool:
