@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from backstay import errors
 from backstay.errors import BackstayError
-from backstay.errors.suggest import OWN, Command, on_host, options, suggest
+from backstay.errors.suggest import OWN, Command, advice, on_host, options, suggest
 from backstay.recover.sources.choice import source_unclear
 from backstay.recover.sources.inventory import name_with_host
 from backstay.remote.hosts import Hosts
@@ -53,7 +53,10 @@ class Refusals:
                 return errors.CLUSTER_HEALTHY.error(
                     "there is nothing to recover: all members serve the same data",
                     why=f"{name_with_host(unread[0])} was not compared, because it needs --identity" if unread else "",
-                    next_step="to return to other data, specify it with --from or --at",
+                    next_step=advice(
+                        "to return to other data, specify it with --from or --at. To keep this data after a loss, make a "
+                        "backup, and remove the hold that `backstay status` then names"
+                    ),
                 )
             case verdicts.Refusing() | verdicts.Repair():
                 return errors.CLUSTER_HEALTHY.error(
