@@ -114,6 +114,17 @@ def with_data(
     )
 
 
+def with_hashes(state: ClusterState, etcd: Installation, clock: Clock) -> ClusterState:
+    """`state` with the hashes of the serving members, at the highest of their revisions. Separate clusters are not compared."""
+    clusters = serving_clusters(state.members)
+    if len(clusters) != 1 or len(serving := clusters[0]) < 2 or not state.members[0].serves:
+        return state
+    if not (revision := max(member.revision for member in serving)):
+        return state
+    hashed = (replace(one, hash=hash_at(revision, one, etcd, clock)) if one.serves else one for one in state.members)
+    return replace(state, members=tuple(hashed))
+
+
 def served_keys(url: str, revision: int, etcd: Installation) -> KeyTable | None:
     """None without etcd's password. Values are not read, because that would slow the member."""
     with suppress(BackstayError), LiveSource(Client(with_short_deadline([url], etcd.credentials))) as live:

@@ -29,7 +29,7 @@ from backstay.recover import (
 )
 from backstay.recover.host.facts import files_of
 from backstay.recover.host.new_host import FilesOfNewHost
-from backstay.recover.observation import observe_cluster
+from backstay.recover.observation import observe_cluster, with_hashes
 from backstay.recover.standby import later_than
 from backstay.repository.points.companions import CompanionFile
 from backstay.resolve.clusters import given_credentials
@@ -96,21 +96,27 @@ class RecoveryHost:
             credentials=tools.credentials,
         )
 
-    def observe(self, *, recalls: bool = True) -> ClusterState | None:
-        """The cluster as this host sees it; None if it has no member. If it `recalls`, its last backups name members too."""
+    def observe(self, *, is_recovered: bool = False) -> ClusterState | None:
+        """The cluster as this host sees it; None if it has no member.
+
+        Its last backups name members too, and the members are compared, unless it `is_recovered`: a join has just done that.
+        """
         if (etcd := self.discover().chosen) is None or etcd.data_dir is None:
             return None
         etcd = replace(etcd, credentials=self.tools.credentials.with_defaults(etcd.credentials))
-        backups = own_backups(etcd, self.sources.access, self.tools.host.root) if recalls else []
+        if is_recovered:
+            return observe_cluster(etcd, self.tools.clock)
+        backups = own_backups(etcd, self.sources.access, self.tools.host.root)
         remembered = [one for one in remembered_members(backups) if one.name not in former_members(backups)]
-        return observe_cluster(etcd, self.tools.clock, remembered, [series[-1] for series in backups])
+        state = observe_cluster(etcd, self.tools.clock, remembered, [series[-1] for series in backups])
+        return with_hashes(state, etcd, self.tools.clock)
 
     def next_verdict(self) -> Verdict:
         """The verdict after a recovery. A member that has just been restarted gets the time of an election."""
         verdict: Verdict = Healthy()
         recovered = replace(self, tools=replace(self.tools, data_dir=self.recovery.data_directory()))
         for _ in poll(self.tools.clock, timeout=ELECTION_SECONDS):
-            state = recovered.observe(recalls=False)
+            state = recovered.observe(is_recovered=True)
             assert state is not None
             if isinstance(verdict := decide(state), Healthy | Refusing):
                 break

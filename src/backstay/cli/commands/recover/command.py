@@ -27,6 +27,7 @@ from backstay.durable import LocalDisk
 from backstay.errors.known_values import selecting
 from backstay.errors.suggest import advice
 from backstay.host import LocalHost
+from backstay.host.discovery.urls import host_of
 from backstay.recover import JoinOptions, RecoverOptions, RecoveryTools, look, parse_survivor
 from backstay.recover.bootstrap.survivors import RUNNING
 from backstay.recover.distributions import Distribution, distribution_of
@@ -39,9 +40,9 @@ from backstay.resolve.recovery_choice import SourceRequest
 from backstay.resolve.recovery_host import RecoveryHost
 from backstay.resolve.repositories import SYSTEM_STATE
 from backstay.resolve.sources import Sources
-from backstay.verdict.description import names_of
+from backstay.verdict.description import describe, names_of
 from backstay.verdict.table import decide
-from backstay.verdict.verdicts import Join, Start
+from backstay.verdict.verdicts import Choose, Conflict, Join, Start
 
 if TYPE_CHECKING:
     from backstay.remote.statefulset.connection import Target
@@ -290,7 +291,10 @@ def command(
 
 
 def _url_to_join(here: RecoveryHost, distribution: Distribution | None) -> str | None:
-    """The address of the other members, if the verdict is that this host joins them. Raises `CLUSTER_HEALTHY`."""
+    """The address of the other members, if the verdict is that this host joins them.
+
+    Raises `CLUSTER_HEALTHY` and `MEMBERS_DISAGREE`.
+    """
     if (state := here.observe()) is None:
         return None
     verdict = decide(state)
@@ -298,6 +302,16 @@ def _url_to_join(here: RecoveryHost, distribution: Distribution | None) -> str |
         verdict = verdict.otherwise
     if isinstance(verdict, Join) and verdict.joining:
         return join_url_of(verdict.kept[0])
+    if isinstance(verdict, Choose) and verdict.conflict is Conflict.MEMBERS_DIFFER:
+        hosts = ",".join(host_of(next(iter(member.peer_urls), member.url)) for member in verdict.members)
+        raise errors.MEMBERS_DISAGREE.error(
+            describe(verdict),
+            next_step=advice(
+                "do not compact, defragment or restart etcd. `backstay recover --hosts {}` shows the data of each member, and "
+                "asks which one is right",
+                hosts,
+            ),
+        )
     serving = tuple(member for member in state.members[1:] if member.serves)
     if distribution is not None and serving and not state.members[0].serves:
         # Only backstay's own steps pass the guard, so printed ones must not replace a cluster unless a person names the data.
