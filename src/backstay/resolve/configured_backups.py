@@ -28,9 +28,7 @@ class ConfiguredBackups:
     cluster: Cluster | None = None
 
 
-def find_configured_backups(
-    urls: Iterable[str], environment: Mapping[str, str], directory: Path, silent_mounts: Sequence[Mount] = ()
-) -> ConfiguredBackups:
+def find_configured_backups(urls: Iterable[str], environment: Mapping[str, str], host: Host) -> ConfiguredBackups:
     """The backups of the cluster with one of `urls`, or of the only cluster if `urls` is empty.
 
     If `urls` is empty and the configuration has no clusters, the result has all repositories of the configuration.
@@ -38,9 +36,12 @@ def find_configured_backups(
     without a repository are left out.
     """
     try:
-        configuration = load(find("", environment, directory))
+        found = host_configuration("", environment, host)
     except (errors.BackstayError, OSError):
-        return ConfiguredBackups()  # a mistake in backstay.toml must not stop `doctor`
+        found = None  # a mistake in backstay.toml must not stop `doctor`
+    if found is None:
+        return ConfiguredBackups()
+    configuration, silent_mounts = found[1], host.silent_mounts()
     wanted = {_plain(url) for url in urls}
     if not wanted and not configuration.clusters:
         entries = configuration.repositories.values()

@@ -64,7 +64,7 @@ def search_for(
             raise errors.INSTALLATION_UNCLEAR.error(f"`{data_dir}` is not a data directory of an etcd on this host")
         if data_dir.name == "member" and not (_existing(data_dir) / "member").exists():
             data_dir = data_dir.parent
-        beside = find_configured_backups((), environment, Path(), host.silent_mounts())
+        beside = find_configured_backups((), environment, host)
         return Search(data_dir=_existing(data_dir), repositories=beside.repositories)
     own_urls = discovery.chosen.client_urls if discovery.chosen is not None and not connection.names_etcd else ()
     connection = with_configured_login(connection, own_urls, environment)
@@ -81,9 +81,9 @@ def search_for(
         notes = (*notes, f"the members were not asked: {problem}")
     places = ConfiguredBackups()
     if discovery.chosen is not None:
-        places = find_configured_backups(discovery.chosen.client_urls, environment, Path(), host.silent_mounts())
+        places = find_configured_backups(discovery.chosen.client_urls, environment, host)
     elif connection.endpoints:  # an etcd on another host, whose backups this one may make
-        places = find_configured_backups(connection.endpoints, environment, Path(), host.silent_mounts())
+        places = find_configured_backups(connection.endpoints, environment, host)
     if places.repositories:
         notes = (
             *notes,

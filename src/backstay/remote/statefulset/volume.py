@@ -132,7 +132,7 @@ def _with_credentials(session: Session, etcd: Installation, flags: Mapping[str, 
             password = session.host.path(file).read_text(encoding="utf-8").rstrip("\n")
     if password:
         environment |= {"BACKSTAY_USER": "root", "BACKSTAY_PASSWORD": password}
-    if cluster := find_configured_backups(etcd.client_urls, environment, Path()).cluster:
+    if cluster := find_configured_backups(etcd.client_urls, environment, session.host).cluster:
         files = {"BACKSTAY_CACERT": cluster.cacert, "BACKSTAY_CERT": cluster.cert, "BACKSTAY_KEY": cluster.key}
         environment |= {name: str(path) for name, path in files.items() if path is not None}
     return environment
