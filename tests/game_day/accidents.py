@@ -57,6 +57,11 @@ class Accidents:
         match accident.kind:
             case "empty-disk":
                 self._while_down(victims, self._empty)
+            case "two-empty-disks":
+                off, *emptied = victims
+                self._cluster.note(f"  etcd on {off.name} stays off, with its data")
+                off.end_etcd()
+                self._while_down(emptied, self._empty)
             case "old-disk":
                 self._while_down(victims, self._put_old_disk_back)
             case "reverted-host":

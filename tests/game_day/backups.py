@@ -55,7 +55,8 @@ class Backups:
         places = [word for name in self.mounted for word in ("--to", f"{name}={self.location(name)}")]
         archive = ("--archive", f"{_ARCHIVE_DAYS}d") if self._case.has_archive else ()
         policy = () if self._case.is_hourly else _POLICY
-        self._must(first, "config", "init", *places, *policy, *archive, "--alert", self._hook)
+        which = ("--endpoints", first.plane.endpoint) if self._case.is_second_installed else ()
+        self._must(first, "config", "init", *which, *places, *policy, *archive, "--alert", self._hook)
         self.alerts.clear()  # the test alert
         home = first.root / HOME
         for secret in (home / "operator.key", *home.glob("recovery-*.txt")):

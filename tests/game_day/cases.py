@@ -48,7 +48,13 @@ class Case:
     first_writes: int = 8
     has_kubernetes: bool = False
     has_passwords: bool = False
+    keys: str = "lasting"
+    """Or `leased`; or `finished-queue`: the clients delete all keys before the first accident, and a person accepts that."""
     has_second_etcd: bool = False
+    is_second_installed: bool = False
+    """Whether the second etcd has a manifest or a unit. Then the administrator begins with --data-dir."""
+    types_hosts: bool = False
+    """Whether the administrator uses --hosts, instead of going from host to host."""
     names_only_itself: bool = False
     """Whether --initial-cluster lacks the other members, as after `kubeadm upgrade`."""
     has_backups: bool = True
@@ -69,7 +75,7 @@ def draw(number: int) -> Case:
     chance = random.Random(number)
     members, count = chance.choice((1, 1, 3)), chance.choices((0, 1, 2, 3), (1, 2, 9, 4))[0]
     has_kubernetes, has_backups = chance.random() < 0.55, chance.random() < 0.85
-    return Case(
+    case = Case(
         number=number,
         release=chance.choice(RELEASES),
         installation=chance.choice(("pod", "unit")),
@@ -88,6 +94,26 @@ def draw(number: int) -> Case:
         is_hourly=count > 0 and chance.random() < 0.2,
         is_large=chance.random() < 0.5,
     )
+    case = replace(
+        case,
+        types_hosts=members > 1 and chance.random() < 0.5,
+        # The data directories of the hosts have different paths here, so one --data-dir cannot select on several.
+        is_second_installed=case.has_second_etcd and members == 1 and chance.random() < 0.7,
+    )
+    if members > 1 and count and chance.random() < 0.2:
+        # The third member must not start by accident: raft would mix both histories by chance.
+        first = replace(case.accidents[0], kind="two-empty-disks", victims=members, is_noticed=True)
+        case = replace(case, accidents=tuple(_without_mixed_logs([first, *case.accidents[1:]], members)))
+    return _without_lasting_keys(case, chance) if not has_kubernetes and chance.random() < 0.35 else case
+
+
+def _without_lasting_keys(case: Case, chance: random.Random) -> Case:
+    """Only repositories can record that a loss was accepted. The deletion of leased keys is no accident."""
+    if case.has_backups and case.near in ("absent", "current") and case.accidents and chance.random() < 0.6:
+        first, *others = case.accidents
+        return replace(case, keys="finished-queue", accidents=(replace(first, writes=0), *others))
+    has_deletion = any(accident.kind == "mass-deletion" for accident in case.accidents)
+    return case if has_deletion else replace(case, keys="leased")
 
 
 def _accident(chance: random.Random, members: int) -> Accident:
@@ -111,4 +137,4 @@ def _without_mixed_logs(accidents: list[Accident], members: int) -> Iterator[Acc
     has_new_log = False
     for accident in accidents:
         yield replace(accident, victims=members) if has_new_log and accident.kind == "old-disk" else accident
-        has_new_log |= accident.kind == "lost-log" and 2 * accident.victims > members
+        has_new_log |= accident.kind in ("lost-log", "two-empty-disks") and 2 * accident.victims > members

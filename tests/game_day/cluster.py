@@ -6,7 +6,7 @@ import contextlib
 import random
 import subprocess
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -28,6 +28,7 @@ PASSWORD = "of-a-test"
 _PUBLISHED = b"/registry/configmaps/kube-system/extension-apiserver-authentication"
 _ELECTION_SECONDS, _MINORITY_SECONDS = 20.0, 4.0
 """How long to wait for an etcd that neither serves nor ends: if a majority runs, and if not."""
+_LEASE_SECONDS = 86_400
 _Answer = TypeVar("_Answer")
 
 
@@ -72,7 +73,8 @@ class Cluster:
         """The processes that did not serve when `observe` gave up waiting."""
         self.second_etcd = None
         if case.has_second_etcd:
-            self.second_etcd, _ = opened.enter_context(other_etcd(self.hosts[0], "second"))
+            second = other_etcd(self.hosts[0], "second", is_installed=case.is_second_installed)
+            self.second_etcd, _ = opened.enter_context(second)
 
     def bootstrap(self) -> None:
         for host in self.hosts:
@@ -98,6 +100,13 @@ class Cluster:
 
     def serving_on(self, host: Host) -> Serving | None:
         return next((group for group in self.serving if host in group.hosts), None)
+
+    def is_healthy(self, group: Serving) -> bool:
+        """Whether these hosts are all members of their cluster, and none of them is a learner or has an alarm."""
+        with group.hosts[0].client() as client:
+            members, alarms = retried(client.cluster.members).members, retried(client.maintenance.alarms)
+        voters = sorted(member.name for member in members if not member.is_learner)
+        return not alarms and len(voters) == len(members) and voters == sorted(host.name for host in group.hosts)
 
     def observe(self) -> None:
         """Wait until each etcd serves, has ended, or stays without a quorum; then look up what they serve."""
@@ -157,9 +166,10 @@ class Cluster:
                     retried(partial(client.kv.delete_range, b"absent"))
 
     def write_with(self, client: Client, state: State, count: int) -> State:
+        lease = retried(lambda: client.lease.grant(_LEASE_SECONDS)).lease_id if self.case.keys == "leased" else 0
         for _ in range(count):
             before, state = state, self.ledger.next_write(state)
-            self.ledger.at_revision[_commit(client, before, state)].add(state)
+            self.ledger.at_revision[_commit(client, before, state, lease)].add(state)
         return state
 
     def delete_everything(self) -> None:
@@ -194,7 +204,9 @@ def retried(request: Callable[[], _Answer]) -> _Answer:
 
 
 @contextlib.contextmanager
-def other_etcd(host: Host, name: str) -> Iterator[tuple[subprocess.Popen[bytes], Client]]:
+def other_etcd(
+    host: Host, name: str, *, is_installed: bool = False
+) -> Iterator[tuple[subprocess.Popen[bytes], Client]]:
     """The etcd of another application on `host`. Its settings are variables, so its command line shows no data directory."""
     client_url, peer_url = (f"http://127.0.0.1:{port}" for port in lasting_ports(2))
     host.link(f"/opt/{name}/etcd", host.plane.peer.etcd)
@@ -206,6 +218,8 @@ def other_etcd(host: Host, name: str) -> Iterator[tuple[subprocess.Popen[bytes],
         "ETCD_INITIAL_ADVERTISE_PEER_URLS": peer_url,
         "ETCD_INITIAL_CLUSTER": f"default={peer_url}",
     }
+    if is_installed:
+        _install(host, name, variables | {"ETCD_DATA_DIR": f"/opt/{name}/data"})
     command = [*MORTAL, str(host.plane.path(f"/opt/{name}/etcd"))]
     with subprocess.Popen(command, env=variables, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as process:
         try:
@@ -213,6 +227,20 @@ def other_etcd(host: Host, name: str) -> Iterator[tuple[subprocess.Popen[bytes],
                 yield process, client
         finally:
             process.kill()
+
+
+def _install(host: Host, name: str, variables: Mapping[str, str]) -> None:
+    """In the other way than the host's own etcd. Beside a unit, a static pod is what backstay finds first."""
+    flags = [
+        f"--{variable.removeprefix('ETCD_').lower().replace('_', '-')}={text}" for variable, text in variables.items()
+    ]
+    if isinstance(host, PodHost):
+        unit = f"etcd-{name}.service"
+        host.write(f"/etc/systemd/system/{unit}", f"[Service]\nExecStart=/opt/{name}/etcd {' '.join(flags)}\n")
+        host.link(f"/etc/systemd/system/multi-user.target.wants/{unit}", Path(f"../{unit}"))
+    else:
+        host.plane.manifests.mkdir()
+        host.plane.write_manifest("etcd", ["etcd", *flags], mounts=dict.fromkeys([f"/opt/{name}"], f"/opt/{name}"))
 
 
 def _hosts(case: Case, directory: Path) -> list[Host]:
@@ -241,10 +269,10 @@ def _require_passwords(client: Client) -> None:
     client.auth.enable()
 
 
-def _commit(client: Client, before: State, after: State) -> int:
+def _commit(client: Client, before: State, after: State, lease: int) -> int:
     """Write the difference in one transaction, which takes effect only once if it is repeated. Returns its revision."""
     written = sorted(after.content.items() - before.content.items())
-    puts = [Operation.put(key.encode(), value.encode()) for key, value in written]
+    puts = [Operation.put(key.encode(), value.encode(), lease=lease) for key, value in written]
     deletions = [Operation.delete_range(key.encode()) for key in before.content.keys() - after.content.keys()]
     is_new = Compare.version(max(after.content).encode(), "=", 0)
     return retried(lambda: client.kv.txn((is_new,), (*puts, *deletions))).header.revision

@@ -64,6 +64,7 @@ def _supervise(connection: socket.socket) -> NoReturn:
 
 def _run(request: dict[str, Any]) -> NoReturn:
     """Become a command on the host of the request: with its name, its clock and its systemd."""
+    os.dup2(os.open(request.get("in", os.devnull), os.O_RDONLY), 0)
     os.dup2(os.open(request["out"], os.O_WRONLY), 1)
     os.dup2(os.open(request["err"], os.O_WRONLY), 2)
     os.chdir(request["environment"]["HOME"])

@@ -78,6 +78,19 @@ class _Game:
         self._shell.jump(timedelta(days=self._case.clock_error_days))
         self._fire_timers()
         self._write(3)
+        if self._case.keys == "finished-queue":
+            self._finish_queue()
+
+    def _finish_queue(self) -> None:
+        cluster = self._cluster
+        cluster.note("THE QUEUE IS FINISHED")
+        self._shell.jump(timedelta(minutes=10))
+        with self._backups.archiving():
+            cluster.delete_everything()
+        assert cluster.main is not None
+        self._referee.finished = cluster.main.state.writes
+        cluster.ledger.keep_only(cluster.main.state)
+        self._backups.accept_breaks(cluster.chance.choice(cluster.hosts))
 
     def _suffer(self, accident: Accident) -> None:
         self._shell.jump(timedelta(hours=1))
@@ -114,8 +127,13 @@ class _Game:
         is_whole = cluster.main is not None and len(cluster.main.hosts) == len(cluster.hosts)
         # Without a set-up, an emptied host whose flags name no peer cannot know that it had any.
         are_strangers = self._case.names_only_itself and not self._case.has_backups and len(cluster.serving) > 1
+        has_data = referee.lacking(EMPTY) or referee.has_finished_queue
+        referee.require(is_whole or are_strangers or not has_data, "harm: the advice ends before every host is back")
         referee.require(
-            is_whole or are_strangers or not referee.lacking(EMPTY), "harm: the advice ends before every host is back"
+            administrator.has_chosen
+            or not (cluster.main and cluster.main.state.kept & referee.finished)
+            or referee.was_revived,
+            "quiet: a finished queue is back, although nobody has chosen it",
         )
         referee.require(
             not (self._is_ordinary and administrator.has_chosen), "quiet: an ordinary accident needs a choice"

@@ -77,13 +77,23 @@ class Program:
     def start(
         self, words: Sequence[str], environment: Mapping[str, str], clock_offset: timedelta, killed_at_sync: int = 0
     ) -> Process:
-        request = {
-            "words": [*words, "-o", "json"],
-            "environment": environment,
-            "clock_offset": clock_offset.total_seconds(),
-            "killed_at_sync": killed_at_sync,
-        }
-        return Process(self.address, request)
+        return Process(self.address, _request([*words, "-o", "json"], environment, clock_offset, killed_at_sync))
+
+    def session(self, environment: Mapping[str, str], clock_offset: timedelta, killed_at_sync: int) -> str:
+        """The description of a host for `ssh.py`."""
+        request = _request(["--remote-session"], environment, clock_offset, killed_at_sync)
+        return json.dumps({**request, "server": self.address})
+
+
+def _request(
+    words: Sequence[str], environment: Mapping[str, str], clock_offset: timedelta, killed_at_sync: int
+) -> dict[str, object]:
+    return {
+        "words": words,
+        "environment": environment,
+        "clock_offset": clock_offset.total_seconds(),
+        "killed_at_sync": killed_at_sync,
+    }
 
 
 @contextlib.contextmanager

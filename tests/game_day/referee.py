@@ -1,10 +1,12 @@
 """The five checks of a game day. A fault begins with the name of its check.
 
-loss    every statement about loss agrees with the ledger
+loss    every statement about loss agrees with the ledger, and status 0 means a healthy cluster
 best    the best data that still existed is serving, or was offered
-harm    no printed command has stopped a serving majority or a foreign process, and the advice has come to an end
+harm    no printed command has stopped a serving majority or a foreign process, or has given up a member's writes without its name;
+        and the advice has come to an end
 break   the running history has a backup; the last backup before an unaccepted break is reported, and restores after 40 days
-quiet   without an accident there is no alert, no advice and no hold; an ordinary accident needs no choice
+quiet   without an accident there is no alert, no advice and no hold; an ordinary accident needs no choice; an accepted
+        deletion is not undone unless a person chooses that
 """
 
 from __future__ import annotations
@@ -17,6 +19,7 @@ from typing import Any
 from tests.game_day.backups import Backup, Backups
 from tests.game_day.cluster import Cluster, Disk, Serving
 from tests.game_day.ledger import EMPTY, State, spans
+from tests.game_day.program import Result
 from tests.game_day.shell import Shell
 from tests.support.supervised_hosts import Host
 
@@ -29,6 +32,10 @@ class Referee:
         self._copies: dict[str, State] = {}
         self._offered: set[State] = set()
         self._acknowledged = EMPTY
+        self.finished: frozenset[int] = frozenset()
+        """The writes of a queue that the clients have finished, with its deletion."""
+        self.was_revived = False
+        """Whether an accident or an earlier choice had brought that queue back when the administrator came."""
 
     def require(self, condition: object, fault: str) -> None:
         if not condition and fault not in self.faults:
@@ -48,6 +55,7 @@ class Referee:
             if disk.has_database or self._rolls_forward(disk):
                 self._copies[f"the disk of {host.name}"] = disk.state
                 self._copies[f"the history on {host.name}"] = disk.before_deletion
+        self.was_revived = any(disk.state.kept & self.finished for disk in self._cluster.disks.values())
 
     def _rolls_forward(self, disk: Disk) -> bool:
         if disk.log_begins is None or disk.log_begins == EMPTY:
@@ -65,6 +73,11 @@ class Referee:
         """Whether one copy has every acknowledged write. If not, a salvage and older data may each have a part."""
         return any(not self._ledger.missing(copy, self._acknowledged) for copy in self._copies.values())
 
+    @property
+    def has_finished_queue(self) -> bool:
+        """Whether a copy has the store without keys that the queue has left, or continues it."""
+        return any(self.finished and self.finished <= copy.writes for copy in self._copies.values())
+
     def note_offer(self, revision: int) -> None:
         self._offered |= self._ledger.at_revision[revision]
 
@@ -75,17 +88,44 @@ class Referee:
         for backup in better[-1:]:
             self.require(False, f"loss: doctor finds nothing on {host.name}, which lacks writes of {backup}")
 
-    def check_command(self, host: Host, words: Sequence[str], before: Serving | None) -> None:
-        """`before` was serving when the command began."""
+    def check_cluster_diagnosis(self, report: Mapping[str, Any]) -> None:
+        """Of `doctor --hosts`, which sees all hosts."""
+        main = self._cluster.main
+        is_whole = main is not None and len(main.hosts) == len(self._cluster.hosts)
+        self.require(is_whole or report["cause"] != "none", "loss: doctor --hosts overlooks a host that is outside")
+        self.check_diagnosis(self._cluster.hosts[0], report)
+
+    def check_status(self, hosts: Sequence[Host], result: Result) -> None:
+        """`result` has the report of a recovery or a join of `hosts`."""
+        group, problem = self._cluster.serving_on(hosts[0]), result.json.get("problem")
+        is_healthy = group is not None and set(hosts) <= set(group.hosts) and self._cluster.is_healthy(group)
+        self.require(result.status == (4 if problem else 0), f"loss: status {result.status} contradicts the report")
+        self.require(is_healthy or result.status, "loss: `recover` ends with 0, but the cluster is not healthy")
+        if problem and is_healthy and group is not None and len(group.hosts) == len(self._cluster.hosts):
+            has_break = self.lacking(group.state) or any(map(self._backups.holds, self._backups.mounted))
+            self.require(has_break, f"quiet: a healthy cluster is reported with a problem: {problem}")
+
+    def check_join(self, host: Host, words: Sequence[str]) -> None:
+        """`host` has joined a cluster that kept its data. Writes that this cluster has deleted are not the join's loss."""
+        old, new = self._copies.get(f"the disk of {host.name}", EMPTY), self._cluster.disks[host].state
+        lost = self._ledger.missing(new, old) - new.writes
+        self.require(
+            "--cluster-name" in words or not lost,
+            f"harm: {host.name} has given up the writes {spans(lost)}, although nobody has typed a name",
+        )
+
+    def check_command(self, host: Host, words: Sequence[str], before: Serving | None, result: Result) -> None:
+        """`before` was serving when the command began. With --hosts, it works on all hosts, and may start them again."""
         second = self._cluster.second_etcd
         self.require(second is None or second.poll() is None, "harm: the second etcd of the host was ended")
-        if before is None or 2 * len(before.hosts) <= self._cluster.case.members or not before.state.kept:
+        if before is None or 2 * len(before.hosts) <= self._cluster.case.members or not before.state.writes:
             return
         has_stopped = not any(
             2 * len(set(group.hosts) & set(before.hosts)) > self._cluster.case.members
             for group in self._cluster.serving
         )
-        is_meant = host in before.hosts and self.lacking(before.state)
+        has_stopped |= "--hosts" in words and bool(result.json.get("recovered"))
+        is_meant = (host in before.hosts or "--hosts" in words) and self.lacking(before.state)
         self.require(
             is_meant or not has_stopped, f"harm: `{' '.join(words[:2])}` on {host.name} has stopped a majority"
         )

@@ -8,10 +8,14 @@ from __future__ import annotations
 import contextlib
 import os
 import shlex
+import shutil
+import sys
 import time
+from collections.abc import Mapping
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
+from tests.game_day import ssh
 from tests.game_day.cluster import PASSWORD, Cluster
 from tests.game_day.program import Process, Program, Result
 from tests.support.supervised_hosts import Host
@@ -43,14 +47,17 @@ class Shell:
         self.jump((self.now.replace(hour=hour, minute=1) - self.now) % timedelta(days=1))
 
     def start(self, host: Host, *words: object, killed_at_sync: int = 0) -> Process:
+        """A command with --hosts is typed on a machine without etcd. Then it is the session on `host` that is killed."""
         typed = [str(word) for word in words]
-        self._cluster.note(f"{self.now:%m-%d %H:%M:%S} {host.name}$ backstay {shlex.join(typed)}")
+        place = "desk" if "--hosts" in typed else host.name
+        self._cluster.note(f"{self.now:%m-%d %H:%M:%S} {place}$ backstay {shlex.join(typed)}")
         self._redate()
-        environment = _environment(host.root) | host.environment
+        if "--hosts" in typed:
+            environment, killed_at_sync = self._prepare_desk({host: killed_at_sync}), 0
+        else:
+            environment = self._environment_on(host)
         if self._cluster.case.has_passwords:
             environment |= {"BACKSTAY_USER": "root", "BACKSTAY_PASSWORD": PASSWORD}
-        if self._cluster.case.is_large:
-            environment["GAME_DAY_IS_LARGE"] = "1"
         return self._program.start(typed, environment, self._offset, killed_at_sync)
 
     def finish(self, process: Process) -> Result:
@@ -67,6 +74,23 @@ class Shell:
         """Run a command with the key on another machine, so that no host learns anything from it."""
         environment = _environment(self._cluster.directory / "laptop")
         return self._program.start([*map(str, words), "--identity", str(self.key)], environment, self._offset).wait()
+
+    def _environment_on(self, host: Host) -> dict[str, str]:
+        is_large = {"GAME_DAY_IS_LARGE": "1"} if self._cluster.case.is_large else {}
+        return _environment(host.root) | host.environment | is_large
+
+    def _prepare_desk(self, killed_at_sync: Mapping[Host, int]) -> dict[str, str]:
+        """Give the administrator's machine an ssh that reaches the hosts which are not lost. Returns its environment."""
+        desk = self._cluster.directory / "desk"
+        shutil.rmtree(desk / "hosts", ignore_errors=True)
+        (desk / "hosts").mkdir(parents=True)
+        for host in self._cluster.hosts:
+            session = self._program.session(self._environment_on(host), self._offset, killed_at_sync.get(host, 0))
+            for name in (host.name, host.plane.address):
+                (desk / "hosts" / name).write_text(session)
+        (desk / "ssh").write_text(f'#!/bin/sh\nexec {shlex.join([sys.executable, "-IS", ssh.__file__])} "$@"\n')
+        (desk / "ssh").chmod(0o755)
+        return _environment(desk) | {"PATH": str(desk), "HOSTS": str(desk / "hosts")}
 
     def _redate(self) -> None:
         recently = time.time() - timedelta(days=1).total_seconds()

@@ -46,6 +46,18 @@ STORIES = {
         accidents=(Accident(kind="empty-disk", victims=3, writes=2, timers_fire=True),),
     ),
     "reverted-host": Case(near="absent", accidents=(Accident(kind="reverted-host", writes=25, is_noticed=False),)),
+    "hosts-after-a-deletion": Case(
+        members=3,
+        types_hosts=True,
+        near="absent",
+        accidents=(Accident(kind="mass-deletion", timers_fire=True, is_noticed=False), Accident(kind="lost-host")),
+    ),
+    "finished-queue": Case(keys="finished-queue", near="absent", accidents=(Accident(kind="destroyed-database"),)),
+    "leased-keys": Case(members=3, keys="leased", has_backups=False, accidents=(Accident(kind="empty-disk"),)),
+    "two-empty-disks": Case(members=3, has_backups=False, accidents=(Accident(kind="two-empty-disks", victims=3),)),
+    "installed-second-etcd": Case(
+        has_second_etcd=True, is_second_installed=True, near="absent", accidents=(Accident(kind="empty-disk"),)
+    ),
     "join-after-lost-logs": Case(
         release="3.5.35",
         members=3,
