@@ -99,18 +99,14 @@ def test_the_whole_story_on_the_command_line(
             client.kv.put(b"/registry/pods/default/late", b"1")
         break_log(plane)
         plane.kubelet.go_on()
-        assert recover(plane.root, "--from", taken, "--etcd", newest_peer.etcd, "--yes") == 0
+        assert recover(plane.root, "--from", taken, "--etcd", newest_peer.etcd, "--yes", "-v") == 0
         said = capsys.readouterr()
-        assert "Plan\n" in said.err
-        assert [line.partition(":")[0] for line in said.err.strip().splitlines()[-4:]] == [
-            "Source",
-            "Time",
-            "Keys",
-            "Loses",
-        ]
-        assert said.out.splitlines()[-1].startswith("Lost: ")
+        assert f"etcd on {MEMBER_NAME} does not serve.\n" in said.err
+        summary = said.err.strip().split("\n\n")[-2]  # the phases follow it
+        labels = [line.partition(":")[0] for line in summary.splitlines()]
+        assert labels == ["Source", "Keys", "Loses", "Restarts", "Old data"]
         assert "Proven by:   a drill with a real etcd" in said.out
-        assert "Lost: revisions written after the snapshot: 1 " in said.out
+        assert "\nLost: 1 revision, as the old data shows" in said.out
         assert "/registry/pods/default/late" in said.out
         assert "systemctl restart kubelet" in said.out
         plane.wait_ready()

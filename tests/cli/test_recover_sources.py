@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import gzip
+import io
 import itertools
 import json
 import os
@@ -48,9 +49,27 @@ def test_a_backup_and_the_log_lose_nothing_and_the_runners_up_say_what_they_woul
     ]
     assert [step["name"] for step in plan["steps"]][:3] == ["check", "stop", "restore"]
     assert host.run("recover", "--plan") == 0
-    assert "Loses:    nothing (0 revisions, 0 seconds)" in host.out
+    assert "Loses:    nothing\n" in host.out
     assert f"1 h, {LATE} revisions" in host.out
     assert sorted(host.plane.root.rglob("*")) == before
+
+
+def test_the_question_hides_details_but_no_warning(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
+    host.has_directory("crashed", is_damaged=True)
+    first, _ = host.has_file("first.db", 2), host.has_file("last.db", 1)
+    plan = host.plan("--from", first)
+    routine = plan["routine_notices"]
+    warnings = [notice for notice in plan["notices"] if notice not in routine]
+    assert routine and any("last.db has newer data" in warning for warning in warnings)
+
+    monkeypatch.setattr("sys.stdin", io.StringIO("n\nn\n"))
+    assert host.run("recover", "--from", first) == ExitStatus.INTERRUPTED
+    assert [notice for notice in plan["notices"] if notice in host.err] == warnings
+    assert "Recover? (-v shows the steps, and 1 other source)" in host.err
+    assert "Other sources" not in host.err
+
+    assert host.run("recover", "--from", first, "-v") == ExitStatus.INTERRUPTED
+    assert all(text in host.err for text in (*plan["notices"], "Other sources", "Recover? [y/N]"))
 
 
 def test_a_named_backup_is_taken_as_it_is_with_a_line_about_the_log(host: Host) -> None:

@@ -14,7 +14,7 @@ import os
 import re
 import shlex
 import sys
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import chdir, contextmanager, redirect_stdout
 from datetime import UTC, datetime, timedelta
 from io import StringIO
@@ -24,8 +24,10 @@ from typing import Any
 import pytest
 
 from backstay.cli.app import run
+from backstay.cli.output.line_wrap import fitted
 from backstay.cli.output.tables import cell_width
 from backstay.host import systemd
+from backstay.host.control_plane import API_SERVER, CONTROLLERS
 from backstay.lab.cluster.certificates import make_certificates
 from backstay.lab.cluster.control_plane import restore
 from backstay.lab.course import read_snapshot
@@ -33,6 +35,7 @@ from backstay.resolve import repositories
 from backstay.runtime import native
 from backstay.runtime.clock import SystemClock
 from backstay.testing import Etcd
+from tests.docs import recovery_screens
 from tests.support import peers
 from tests.support.repository_cli import forget_daily_keys
 from tests.support.small_api_server import small_api_server
@@ -93,6 +96,17 @@ class Host:
                 rows.insert(1 - ROWS, SCROLLED)
             shown.append("\n".join([*rows, *([f"[exit status {status:d}]"] if status else []), ""]))
         return "\n".join(shown)
+
+    def question(self, line: str) -> str:
+        """The rows of the terminal while the command waits for an answer."""
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setattr(sys, "stdin", StringIO("n\n"))
+            return "".join(self.screen(line).partition("[y/N]:")[:2]) + "\n"
+
+    def text(self, line: str, make: Callable[[], str]) -> str:
+        """The text of a command that this host cannot run."""
+        with terminal_here() as terminal, fitted(terminal, {}):
+            return f"$ backstay {line}\n{make()}\n"
 
     def pipe(self, *lines: str) -> str:
         """The first lines that each of the commands writes into a pipe."""
@@ -206,6 +220,32 @@ def many_clusters(host: Host) -> str:
     return host.screen("status --config clusters", "report --config clusters --since 4w")
 
 
+def recovery(host: Host) -> Iterator[tuple[str, str]]:
+    """The question of `recover` with README's set-up, after a disk has damaged the database. This host has no kubelet."""
+    host.roll_out(1)  # a log can only be compared with a backup that has one of its writes
+    host.do(SET_UP)
+    host.do("run --once")
+    host.now += timedelta(hours=14)
+    host.roll_out(3)
+    endpoint = host.etcd.endpoint
+    host.etcd.stop()
+    with (host.root / "var/lib/etcd/member/snap/db").open("r+b") as database:
+        database.write(b"\xff" * 16384)
+    for program in (API_SERVER, *CONTROLLERS):
+        flags = [f"--etcd-servers={endpoint}"] if program == API_SERVER else []
+        pod = {"kind": "Pod", "spec": {"containers": [{"name": program, "command": [program, *flags]}]}}
+        (host.root / f"etc/kubernetes/manifests/{program}.yaml").write_text(json.dumps(pod))
+    yield "recover", host.question("recover")
+    yield "recover-report", host.text("recover --yes", recovery_screens.report)
+    yield (
+        "recover-hosts",
+        "\n".join(
+            host.text("recover --hosts cp1,cp2,cp3", screen)
+            for screen in (recovery_screens.bootstrap, recovery_screens.join)
+        ),
+    )
+
+
 def day_30(host: Host) -> Iterator[tuple[str, str]]:
     """The screens after thirty nights. Only the last night has the whole run, because its drills take seconds."""
     host.now = LAST_NIGHT - timedelta(days=NIGHTS)
@@ -248,7 +288,7 @@ def day_30(host: Host) -> Iterator[tuple[str, str]]:
 def screens(tmp_path_factory: pytest.TempPathFactory) -> dict[str, str]:
     """Every screen by its name."""
     made: dict[str, str] = {}
-    for story in (first_day, outage, day_30):
+    for story in (first_day, outage, recovery, day_30):
         with control_plane(tmp_path_factory.mktemp(story.__name__)) as host:
             made.update(story(host))
     if os.environ.get("WRITE_SCREENS"):

@@ -64,8 +64,9 @@ def test_no_acknowledged_write_is_lost_with_a_destroyed_database(
         plane.kubelet.go_on()  # which starts etcd again and again, in vain
 
         assert host.run("recover", "--yes") == 0, host.err
-        assert f"+ the log of {plane.data}" in host.out
+        assert "(near), and etcd's log since then" in host.out
         assert "Lost: nothing." in host.out
+        assert "Now:" not in host.out, "nothing is lost, and the cluster is backed up"
         assert served(plane) == acknowledged
         assert len(list(plane.data.parent.iterdir())) == 3  # the data, the old data, and the journals
 

@@ -34,8 +34,10 @@ from backstay.recover.sources.rows import SourceRow
 from backstay.restore.drill_times import WITHOUT_A_DRILL, DrillTimes
 from backstay.snapshot import restore as snapshot_restore
 from backstay.snapshot.restore import DEFAULT_BUMP, Changes, Fence, RestorePlan, Target
+from backstay.text.notices import Routine, notice_fields
 from backstay.text.values import ClusterId, MemberId, hex_id, size_text
 from backstay.verdict.membership import name_of
+from backstay.verdict.state import Data
 from backstay.verdict.writes import has_all_its_entries, why_loss_unknown
 
 __all__ = ["CHANGES", "LOG_BYTES", "Owner", "PlannedStep", "RecoverPlan", "make_plan"]
@@ -205,7 +207,8 @@ def make_plan(facts: RecoverFacts, options: RecoverOptions, began: datetime, hos
         is_healthy=facts.is_healthy,
         steps=tuple(steps),
         changes=restore.changes,
-        notices=tuple(notices),
+        **notice_fields(notices),
+        situation=_situation(facts, options),
         snapshot_log=rolled_with.log if rolled_with is not None else local.log,
         adopts_log=facts.adopts_log,
         founder=hex_id(member.id),
@@ -358,16 +361,30 @@ def _steps(
     return steps
 
 
+def _situation(facts: RecoverFacts, options: RecoverOptions) -> str:
+    name, data = facts.cluster_name, facts.choice.own_data
+    if options.new_files is not None:
+        return "this host is new, and has no data"
+    if facts.is_healthy:
+        return f"etcd on {name} runs, " + (
+            "but is empty" if data is Data.NONE else "and this recovery replaces its data"
+        )
+    sentences = {Data.DAMAGED: f"the data of {name} is damaged", Data.NONE: f"etcd on {name} has no data"}
+    return sentences.get(data, f"etcd on {name} does not serve")
+
+
 def _notices(facts: RecoverFacts, restore: RestorePlan, why_offline: str, *, is_by_hand: bool) -> list[str]:
     """Unless the other hosts are recovered by hand, the plan for all hosts says what happens to them."""
     notices = [*facts.choice.notices, *facts.warnings]
     if is_by_hand and replaces_served_data(facts):
         notices.append(
-            f"the cluster of `{facts.cluster_name}` is healthy ({facts.why_healthy}), and will lose every write since the "
-            "snapshot; to confirm that, you have to type the name of this host's etcd member"
+            f"the cluster of `{facts.cluster_name}` is healthy ({facts.why_healthy}); to replace its data, you have to "
+            "type the name of this host's etcd member"
         )
     if why_offline:
-        notices.append(f"backstay checks the restored data without starting an etcd program on a copy: {why_offline}")
+        notices.append(
+            Routine(f"backstay checks the restored data without starting an etcd program on a copy: {why_offline}")
+        )
     has_api_server = any(component.name == API_SERVER for component in facts.components)
     if is_by_hand and facts.source.kubernetes_prefix and not has_api_server:
         notices.append(
@@ -391,7 +408,7 @@ def _notices(facts: RecoverFacts, restore: RestorePlan, why_offline: str, *, is_
 
 def _of_others(facts: RecoverFacts) -> Iterator[str]:
     names = ", ".join(name_of(member) for member in facts.old.joining)
-    yield (
+    yield Routine(
         f"the new cluster begins with this host alone: until {names} have joined, everything depends on this disk; the command "
         "with which they join is at the end of the report"
     )

@@ -14,6 +14,7 @@ from backstay.recover.bootstrap import steps
 from backstay.recover.bootstrap.lost_changes import Loss, find_loss, nothing, unknown
 from backstay.recover.bootstrap.plan import RecoverPlan, staging_beside
 from backstay.recover.sources.candidate import Kind, unpacking_for
+from backstay.recover.sources.rows import SourceRow
 from backstay.recover.step_context import Work
 from backstay.restore.server_check import ServerAnswer
 from backstay.snapshot.opened import Unpacking
@@ -57,6 +58,10 @@ class RecoverReport:
     """The backups that were made of the recovered cluster, as REPO@BACKUP."""
     problem: str = ""
     """The verdict after the recovery, unless it is "healthy"."""
+    source: SourceRow | None = None
+    data_directory: str = ""
+    why_incomplete: str = ""
+    """If a member's log is a part of the source: why that may lack writes."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,16 +80,21 @@ class RollbackReport:
 
 
 SAVE_NOW = "take a new snapshot now: backstay snapshot save FILE"
-REMINDERS = (
+"""The new log continues no older backup. Whoever makes a backup removes this reminder."""
+_AFTER_LOSS = (
     "restart the kubelet on every node: systemctl restart kubelet",
     "restart clients that watch the API and do not relist by themselves: kube-proxy, the CNI, operators",
     "check that the objects are as you expect: kubectl get nodes,pv,pvc,services -A",
-    SAVE_NOW,
 )
-REMINDERS_WITHOUT_KUBERNETES = (
+_AFTER_LOSS_WITHOUT_KUBERNETES = (
     "restart the programs that use this etcd: they may have cached data that it no longer has",
-    SAVE_NOW,
 )
+
+
+def reminders_after(*, lost_nothing: bool, is_of_kubernetes: bool) -> tuple[str, ...]:
+    """Without a loss, no client has cached anything that etcd lacks, and its watches start again by themselves."""
+    after_loss = _AFTER_LOSS if is_of_kubernetes else _AFTER_LOSS_WITHOUT_KUBERNETES
+    return (SAVE_NOW,) if lost_nothing else (*after_loss, SAVE_NOW)
 
 
 def report(work: Work[RecoverPlan]) -> RecoverReport:
@@ -109,11 +119,10 @@ def report(work: Work[RecoverPlan]) -> RecoverReport:
         if aside.is_dir() and any(aside.iterdir())
         else []
     )
-    general = REMINDERS if plan.is_of_kubernetes else REMINDERS_WITHOUT_KUBERNETES
-    reminders = (*general, *(f"when all is well, remove the old data: {path}" for path in kept), *copies)
     restored = journal.result("restore") or {}  # earlier releases did not write the next two fields
     before, after = restored.get("revisions", (plan.revision_before, plan.revision_after))
     why_incomplete = restored.get("why_incomplete", plan.why_incomplete) or plan.why_others_unknown
+    reminders = reminders_after(lost_nothing=not why_incomplete, is_of_kubernetes=plan.is_of_kubernetes)
     row = plan.sources[0] if plan.sources and plan.why_incomplete else None
     unread = [
         f"{place.name} was not read: {place.problem}" for place in plan.sources if place.kind == Kind.LOCATION.value
@@ -142,10 +151,13 @@ def report(work: Work[RecoverPlan]) -> RecoverReport:
         lost_revisions=0 if not why_incomplete else row.lost_revisions if row is not None else None,
         lost_seconds=0 if not why_incomplete else row.lost_seconds if row is not None else None,
         kept=kept,
-        reminders=(*plan.reminders, *reminders, *_left_by_killed_commands(plan)),
+        reminders=(*plan.reminders, *reminders, *copies, *_left_by_killed_commands(plan)),
         journal=str(journal.path),
         next_hosts=tuple(host.name for host in plan.others),
         next_command=plan.join_command if plan.others else "",
+        source=plan.sources[0] if plan.sources else None,
+        data_directory=str(plan.data_directory),
+        why_incomplete=why_incomplete if plan.adopts_log else "",
     )
 
 

@@ -66,6 +66,10 @@ class HostPlan:
     steps: tuple[PlannedStep, ...]
     notices: tuple[str, ...]
     api_server_address: str = LOOPBACK
+    routine_notices: tuple[str, ...] = ()
+    """Those `notices` that cannot change a person's answer."""
+    situation: str = ""
+    """What is wrong, in one sentence without its full stop."""
 
     @property
     def seconds(self) -> float:

@@ -19,6 +19,7 @@ from backstay.recover.host import new_host
 from backstay.recover.host.facts import of_host, stop_title
 from backstay.recover.host.plan import ID_FORMAT, PlannedStep
 from backstay.recover.join.facts import JoinFacts
+from backstay.text.notices import Routine, notice_fields
 from backstay.text.values import hex_id
 from backstay.verdict.membership import name_of
 
@@ -40,6 +41,10 @@ class JoinPlan(new_host.InstallingPlan):
     replaced_name: str
     old_member: str
     remaining: tuple[str, ...]
+    voters: tuple[str, ...] = ()
+    """The names of the members that keep serving."""
+    may_lose_writes: bool = True
+    """False if this member was found to have no write that the cluster lacks, as far as its data can be read."""
 
     def join_command(self, member: str) -> str:
         """The command for the next host. `member` is the id of any member, which is used if the founder was not named."""
@@ -59,12 +64,16 @@ def plan_join(facts: JoinFacts, began: datetime, host_root: Path) -> JoinPlan:
     replaced = facts.replaced
     host = of_host(facts, began, host_root)
     present = {member.name for member in facts.members} | {facts.old.own.name}
+    voters = tuple(member.name for member in facts.members if not member.is_learner and member is not replaced)
     plan = JoinPlan(
         **host,
         cluster_name=facts.old.own.name,
         exchanges=exchanges,
         steps=tuple(_steps(facts, host["aside"], exchanges)),
-        notices=(*facts.warnings, *_notices(facts)),
+        **notice_fields((*facts.warnings, *_notices(facts, voters))),
+        situation=_situation(facts),
+        voters=voters,
+        may_lose_writes=bool(facts.why_healthy or facts.founder),
         url=facts.url,
         founder=facts.founder,
         cluster=hex_id(facts.cluster_id),
@@ -130,13 +139,16 @@ def _steps(facts: JoinFacts, aside: Path, exchanges: tuple[DirectoryExchange, ..
     yield PlannedStep(name="compare", title="ask all members for HashKV at one revision", seconds=1.0)
 
 
-def _notices(facts: JoinFacts) -> Iterator[str]:
-    voters = len([member for member in facts.members if not member.is_learner and member is not facts.replaced])
-    if voters < 3:
-        yield (
-            "until this host has joined as a voting member, do not stop or restart the other members: if one of them fails, the "
-            "cluster accepts no writes"
-        )
+def _situation(facts: JoinFacts) -> str:
+    name = facts.old.own.name
+    if facts.why_healthy:
+        return f"the member {name} is healthy, or has data of its own, and this join replaces its data"
+    return f"the cluster serves without {name}"
+
+
+def _notices(facts: JoinFacts, voters: tuple[str, ...]) -> Iterator[str]:
+    if len(voters) == 1:
+        yield Routine(f"until this host has joined, do not stop or restart {voters[0]}: no other member has the data")
     if facts.why_healthy:
         yield f"you have to type the name of the member on this host, because {facts.why_healthy}"
     if facts.rivals:

@@ -31,9 +31,10 @@ from backstay.recover.sources.unread_backup import UnreadBackup
 from backstay.repository.points.companions import CompanionFile
 from backstay.snapshot.opened import OpenedStore
 from backstay.snapshot.restore import SourceFacts
+from backstay.text.notices import Routine
 from backstay.text.plural import counted
 from backstay.verdict.source_options import SourceOptions
-from backstay.verdict.state import HERE, ClusterState, MemberState, Source, Status
+from backstay.verdict.state import HERE, ClusterState, Data, MemberState, Source, Status
 from backstay.verdict.table import decide
 from backstay.verdict.verdicts import Bootstrap, Choose, Conflict, NeedsKey
 
@@ -100,6 +101,8 @@ class Choice:
     """The member's own data and the backups, as far as they were compared."""
     max_key_loss: float = MAX_KEY_LOSS
     elsewhere: OtherHostSources = NO_OTHER_HOSTS
+    own_data: Data = Data.UNKNOWN
+    """The condition of the member's own directory. An empty cluster counts as no data."""
 
 
 def find_best(comparison: Comparison, candidates: Sequence[Candidate], ask: Ask) -> Candidate:
@@ -177,6 +180,7 @@ def choose(comparison: Comparison, reading: Reading, *, is_named: bool, elsewher
         known=known_sources(comparison),
         max_key_loss=comparison.max_key_loss,
         elsewhere=elsewhere,
+        own_data=_own_data(comparison),
     )
 
 
@@ -250,16 +254,30 @@ def _command_for(options: SourceOptions) -> Command:
     return suggest(OWN, "sudo backstay recover {}", options.typed)
 
 
+def _own_data(comparison: Comparison) -> Data:
+    own = next(filter(comparison.is_own, comparison.reader.candidates), None)
+    if own in comparison.reader.damaged:
+        return Data.DAMAGED
+    state = comparison.states.get(own) if own is not None else None
+    return Data.NONE if own is None or (state is not None and state.fingerprint.is_empty) else Data.UNKNOWN
+
+
+def _short_problem(comparison: Comparison, candidate: Candidate) -> str:
+    """The row of the source has the whole problem, with its offsets and magic numbers."""
+    error = None if comparison.is_locked(candidate) else comparison.unreadable.get(candidate)
+    return error.what if error is not None else comparison.problem_of(candidate)
+
+
 def _describe_lack(comparison: Comparison, other: Candidate, chosen: KnownState) -> str:
     if other not in comparison.states:
-        return f"{other.name} may have newer data, but cannot be read: {comparison.problem_of(other)}"
+        return f"{other.name} may have newer data, but cannot be read: {_short_problem(comparison, other)}"
     theirs = comparison.states[other].fingerprint
     what = "newer data" if chosen.relation_to(comparison.states[other]) is Relation.BEHIND else "other data"
     numbers = f"revision {theirs.revision}; keys that the result lacks: {missing_keys(chosen.fingerprint, theirs)}"
     is_related = chosen.relation_to(comparison.states[other]) is not Relation.UNRELATED
     if is_related and (rewritten := differing_values(chosen.fingerprint, theirs)):
         numbers += f"; values that differ at the same revision, and may be damaged: {rewritten}"
-    problem = comparison.problem_of(other)
+    problem = _short_problem(comparison, other)
     return f"{other.name} has {what} ({numbers})" + (f", but cannot be read: {problem}" if problem else "")
 
 
@@ -270,7 +288,7 @@ def _doubts(comparison: Comparison, reading: Reading) -> Iterator[str]:
     elif why := _why_foreign(comparison.member, reading):
         yield f"{reading.name} may be the wrong source: {why}"
     if reading.unread is not None:
-        yield f"the records of {reading.name} are not verified yet; if they are damaged, backstay plans again"
+        yield Routine(f"the records of {reading.name} are not verified yet; if they are damaged, backstay plans again")
     if reading.damage:
         yield reading.damage
     for held in comparison.reader.candidates:
@@ -288,10 +306,10 @@ def _preview(comparison: Comparison, own: MemberFiles, reading: Reading, row: So
     """The row with the loss that the member's log shows, and the line about rolling forward."""
     reader, backup = comparison.reader, reading.candidate.backup or reading.candidate
     if backup.files is not None:
-        return row, f"{backup.name} goes up to revision {reader.read(backup).store.revision}"
+        return row, Routine(f"{backup.name} goes up to revision {reader.read(backup).store.revision}")
     rolled = caught(partial(reader.preview, backup, own))
     if isinstance(rolled, BackstayError):
-        return row, f"the log of {own.directory} cannot add later writes: {rolled.why or rolled.what}"
+        return row, Routine(f"the log of {own.directory} cannot add later writes: {rolled.why or rolled.what}")
     added = max(0, rolled.revision - reading.store.revision)
     others = (
         comparison.states.get(other)
@@ -307,7 +325,7 @@ def _preview(comparison: Comparison, own: MemberFiles, reading: Reading, row: So
     if is_newest and rolled.is_complete and not why_not_the_end(rolled.last_index, rolled.revision, own):
         row = replace(row, lost_revisions=added, lost_seconds=_seconds(row, last_write(own)) if added else 0)
     if not added:
-        return row, f"rolling forward would add nothing: the log of {own.directory} has no later write"
+        return row, Routine(f"rolling forward would add nothing: the log of {own.directory} has no later write")
     command = suggest(OWN, "sudo backstay recover {} --roll-forward", backup.options.typed)
     return row, (
         f"rolling forward would add {counted(added, 'revision')} from the log of {own.directory}, up to revision "

@@ -121,6 +121,8 @@ class Reader(Closing):
         """Newest first."""
         self.alternatives: list[Candidate] = []
         """For each salvaged directory, a backup with the readable part of its log. Each may have keys that the other lacks."""
+        self.damaged: set[Candidate] = set()
+        """The data directories that were found to be damaged."""
         self._beside, self._unpacking, self._clock, self._progress = beside, unpacking, clock, progress
         self._read: dict[Candidate, Reading | BackstayError] = {}
         self._unread: dict[Candidate, Reading] = {}
@@ -193,6 +195,7 @@ class Reader(Closing):
         with contextlib.suppress(BackstayError), database.open(None) as store, files.open_log(self._progress) as log:
             if contradiction := find_contradiction(store, log, self._progress):
                 whole.damage = f"a value in {files.database} may be damaged: {contradiction}"
+                self.damaged.add(directory)
         self._read[directory] = whole
         return self.rebuild(directory) if whole.damage else whole
 
@@ -305,6 +308,8 @@ class Reader(Closing):
         whole = None if is_running else caught(partial(self.read_whole, directory))
         if isinstance(whole, Reading):
             return whole
+        if whole is not None and not isinstance(whole, (errors.DirectoryInUse, errors.SourceChanged, *LOCKED)):
+            self.damaged.add(directory)
         database = caught(lambda: self._retry(lambda: self._open_database(directory, files, is_running=is_running)))
         failed: list[str] = []
         if isinstance(database, Reading):

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from datetime import datetime
 
-from backstay.recover.sources.candidate import Candidate
+from backstay.recover.sources.candidate import Candidate, Kind
 from backstay.recover.sources.comparison import Comparison
 from backstay.recover.sources.reader import Reading
 from backstay.verdict.source_options import SourceOptions
@@ -28,6 +28,11 @@ class SourceRow:
     lost_revisions: int | None = None
     problem: str = ""
     keys: int | None = None
+    repository: str = ""
+    """Set if the source is a whole backup in a repository, or was rolled forward from one. That backup is of `backup_time`."""
+    backup_time: str = ""
+    added_log: str = ""
+    """The data directory whose log was added to a backup."""
 
 
 def row_of(comparison: Comparison, candidate: Candidate, chosen: Reading | None = None) -> SourceRow:
@@ -35,6 +40,8 @@ def row_of(comparison: Comparison, candidate: Candidate, chosen: Reading | None 
     reading = chosen or _compared_reading(comparison, candidate)
     state = reading.state if reading else comparison.states.get(candidate)
     source = reading or candidate
+    base = reading.base.candidate if reading and reading.base else candidate
+    is_backup = base.kind is Kind.BACKUP and base.backup is None and base.time is not None
     return SourceRow(
         name=source.name,
         kind="backup and log" if reading and reading.base else candidate.kind.value,
@@ -43,6 +50,9 @@ def row_of(comparison: Comparison, candidate: Candidate, chosen: Reading | None 
         revision=state.fingerprint.revision if state else candidate.revision,
         keys=state.fingerprint.key_count if state else candidate.keys,
         problem=comparison.problem_of(candidate),
+        repository=base.options.text if is_backup else "",
+        backup_time=iso_time(base.time) if is_backup else "",
+        added_log=candidate.name if base is not candidate else "",
     )
 
 

@@ -47,6 +47,8 @@ class PlannedSource:
     why_incomplete: str
     elsewhere: OtherHostSources
     needs_secrets: bool
+    missing_keys: int | None = None
+    """How many keys of the newest backup it lacks."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -77,6 +79,12 @@ class ClusterPlan:
     skip_hash_check: bool = False
     notices: tuple[str, ...] = ()
     has_open_break: bool = False
+    routine_notices: tuple[str, ...] = ()
+    """Those `notices` that cannot change a person's answer."""
+    situation: str = ""
+    """What is wrong, in one sentence without its full stop."""
+    scaled: str = ""
+    """The StatefulSet that is scaled to 0."""
 
     def doing(self, *actions: Action) -> list[PlannedHost]:
         """The hosts with one of these actions."""

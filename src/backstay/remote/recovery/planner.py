@@ -31,8 +31,9 @@ from backstay.remote.recovery.refusals import Refusals
 from backstay.remote.recovery.request import Request
 from backstay.remote.ssh import RemoteHost
 from backstay.runtime.clock import Clock
+from backstay.text.notices import notice_fields, notices_of
 from backstay.text.values import MemberId, hex_id
-from backstay.verdict import table, verdicts
+from backstay.verdict import description, table, verdicts
 from backstay.verdict.guard import members_to_confirm
 from backstay.verdict.membership import name_of
 from backstay.verdict.source_options import SourceOptions
@@ -151,6 +152,7 @@ class Planner:
                 if set(entry.peer_urls).isdisjoint(first)
             ),
             has_open_break=has_open_break(state, verdict.kept),
+            situation=description.describe(verdict),
         )
         plan = self._guarded(plan, state, joining, verdict.kept)
         return replace(plan, notices=(*plan.notices, *self._preview_others(plan, kept.host, BEST_SOURCE)))
@@ -170,6 +172,7 @@ class Planner:
             why_incomplete=preview.why_incomplete if preview.adopts_log else "",
             elsewhere=self._seen.seen_from(founder),
             needs_secrets=founder in self._with_secrets,
+            missing_keys=preview.missing_keys,
         )
         members = tuple(self._seen.having(Role.MEMBER, Role.NEW))
         actions = {member.host: Action.JOIN for member in members}
@@ -177,7 +180,8 @@ class Planner:
         plan = replace(
             self._plan_of({**actions, founder: Action.BOOTSTRAP}),
             source=source,
-            notices=self._notices(preview, founder),
+            **notice_fields(self._notices(preview, founder)),
+            situation=_situation(members, is_named=is_named),
         )
         plan = self._guarded(plan, state, members, ())
         if verdict.newer is not None:
@@ -219,11 +223,7 @@ class Planner:
         )
 
     def _notices(self, preview: RecoverPlan, founder: str) -> tuple[str, ...]:
-        notices = [f"{founder}: {notice}" for notice in preview.notices]
-        if preview.missing_keys and preview.newest_backup != preview.source:
-            notices.insert(
-                0, f"keys of the newest backup, {preview.newest_backup}, that the source lacks: {preview.missing_keys}"
-            )
+        notices = notices_of(preview, prefix=f"{founder}: ")
         has_api_server = preview.api_server_port is not None or self._seen.having(Role.API_SERVER)
         if preview.is_of_kubernetes and self._hosts.statefulset:
             notices.append("stop the API servers that use this etcd first, and start them again afterwards")
@@ -293,6 +293,14 @@ class Planner:
 
     def _request_for(self, name: str) -> Request:
         return self._request if name in self._with_secrets else self._request.public
+
+
+def _situation(members: Members, *, is_named: bool) -> str:
+    if not (serving := description.names_of(tuple(member for member in members if member.serves))):
+        return "no member of the cluster serves"
+    if is_named:
+        return f"etcd serves on {serving}, and this recovery replaces its data"
+    return f"etcd serves on {serving}, but no majority has all data of the cluster"
 
 
 def _locked_in(verdict: Verdict) -> list[Source]:

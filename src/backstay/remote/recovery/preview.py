@@ -22,6 +22,7 @@ from backstay.remote.recovery.api_servers import ApiServerHost, find_api_compone
 from backstay.remote.recovery.request import Request, source_request, this_host
 from backstay.remote.session import Session
 from backstay.repository.points.companions import CompanionFile
+from backstay.text.notices import warnings_of
 from backstay.verdict.membership import name_of
 from backstay.verdict.source_options import SourceOptions
 
@@ -60,7 +61,7 @@ def preview_host(
         return ()
     if url:
         with here.plan_join(source_request(here), JoinOptions(url, founder, is_guarded=False), files) as (plan, _):
-            return plan.notices
+            return tuple(warnings_of(plan))
     with here.chooser(source_request(here)) as chooser:
         staged = chooser.stage(files or None)
         found = here.facts(shall_start=True, new_files=staged)

@@ -45,11 +45,10 @@ class StatefulSetDriver(Driver):
         self._volumes.control.require_permissions()
         if plan.source is None:
             return plan
-        notices = [f"{self._set} is scaled to 0, and grows back to {len(self._set.pod_names)} as the members join"]
-        notices += [
+        notices = [
             f"the backups in the claim {claim} were not read, and may be newer" for claim in self._volumes.unread_claims
         ]
-        return replace(plan, notices=(*plan.notices, *notices))
+        return replace(plan, notices=(*plan.notices, *notices), scaled=str(self._set))
 
     def plan_to_resume(self) -> ClusterPlan:
         plan = super().plan_to_resume()

@@ -18,6 +18,7 @@ from backstay.snapshot.inspect import Trailer
 from backstay.snapshot.opened.store import LOG_BEYOND_COMMIT
 from backstay.snapshot.restore.members import NewCluster
 from backstay.snapshot.restore.source_check import SourceFacts
+from backstay.text.notices import Routine
 from backstay.text.plural import counted
 from backstay.text.values import Revision, hex_id, size_text
 
@@ -239,10 +240,12 @@ def _notices(
             "--clear-alarms restores without them"
         )
     if facts.lease_count and changes.leases in _WITH_LEASES:
-        notices.append(
-            f"the TTL of {counted(facts.lease_count, 'lease')} runs again as soon as etcd starts; when it ends, the attached keys "
-            "are deleted" + (" (--lease drop keeps them forever)" if offers_options else "")
+        leases, option = (
+            counted(facts.lease_count, "lease"),
+            " (--lease drop keeps them forever)" if offers_options else "",
         )
+        ending = f"when it ends, the attached keys are deleted{option}"
+        notices.append(Routine(f"the TTL of {leases} runs again as soon as etcd starts; {ending}"))
     if facts.trailer is Trailer.NOT_COMPARED:
         notices.append("the SHA-256 of the snapshot was not compared (--skip-hash-check)")
     elif facts.trailer is Trailer.MISSING and not facts.is_directory:

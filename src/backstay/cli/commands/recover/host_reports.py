@@ -1,10 +1,10 @@
-"""The plans and reports of `backstay recover --hosts` for people. The source and the loss come last, above the question."""
+"""The plans and reports of `backstay recover --hosts` for people. They have the same rows as those of one host."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
-from backstay.cli.commands.recover.reports import lost_keys, lost_text, time_text
+from backstay.cli.commands.recover import reports
 from backstay.cli.commands.recover.rollback import loss_rows
 from backstay.cli.output.tables import bullets, columns, pairs
 from backstay.recover.bootstrap.report import SAVE_NOW
@@ -20,7 +20,7 @@ _ACTIONS = {
 }
 
 
-def plan_text(plan: ClusterPlan) -> str:
+def plan_text(plan: ClusterPlan, *, in_full: bool) -> str:
     """The plan for all hosts."""
     rows = [(host.host, host.member or "-", host.state, _ACTIONS[host.action]) for host in plan.hosts]
     rows += [
@@ -28,48 +28,87 @@ def plan_text(plan: ClusterPlan) -> str:
         for name in plan.gone
         if all(name != host.member for host in plan.hosts)
     ]
-    facts: list[tuple[str, object]] = [("Source", f"the cluster that serves at {plan.join_url}")]
-    if plan.source is not None:
-        facts = [
-            ("Outage", "all hosts stop first, and keep their old data"),
-            ("Source", f"{plan.source.row.name} on {plan.doing(Action.BOOTSTRAP)[0].host}"),
-            ("Keys", f"{plan.source.row.keys} at revision {plan.source.revision}"),
-            ("Loses", _loss_in_plan(plan.source)),
+    steps = f"Steps:\n{bullets(_steps(plan))}"
+    facts = _join_rows(plan) if plan.source is None else _bootstrap_rows(plan, plan.source)
+    summary = [columns(("HOST", "MEMBER", "STATE", "PLAN"), rows), pairs(facts)]
+    return reports.plan_screen(plan, plan.situation, [steps], summary, in_full=in_full)
+
+
+def _bootstrap_rows(plan: ClusterPlan, source: PlannedSource) -> list[tuple[str, object]]:
+    restarts = "etcd on all hosts, with their control planes"
+    if plan.scaled:
+        restarts = f"all pods: {plan.scaled} is scaled to 0, and grows back as the members join"
+    return [
+        ("Source", f"{reports.source_title(source.row)}, on {_hosts(plan, Action.BOOTSTRAP)}"),
+        ("Keys", reports.keys_text(source.row, source.missing_keys)),
+        ("Loses", "nothing" if source.is_complete else reports.loss_text(source.row, source.why_incomplete)),
+        ("Restarts", restarts),
+        ("Old data", "kept beside the new data of each member"),
+    ]
+
+
+def _join_rows(plan: ClusterPlan) -> list[tuple[str, object]]:
+    kept = [host.member for host in plan.doing(Action.KEEP) if host.member]
+    rows = reports.join_rows(kept, plan.replaces_serving)
+    if joining := _hosts(plan, Action.JOIN):
+        return [
+            *rows,
+            ("Restarts", f"etcd on {joining}, with any control plane there"),
+            ("Old data", f"kept on {joining}"),
         ]
-    else:
-        facts.append(("Old data", "each host that joins stops using its data, and keeps it"))
-    notes = [f"Note:\n{bullets(plan.notices)}"] if plan.notices else []
-    return "\n\n".join([*notes, columns(("HOST", "MEMBER", "STATE", "PLAN"), rows), pairs(facts)])
+    return [*rows, ("Restarts", "nothing")]
 
 
-def report_text(report: ClusterReport) -> str:
+def _steps(plan: ClusterPlan) -> Iterator[str]:
+    if plan.source is not None:
+        yield "stop all members, and the API servers on their hosts"
+        yield (
+            f"on {_hosts(plan, Action.BOOTSTRAP)}, restore {plan.source.row.name} (revision {plan.source.revision}), "
+            "verify the result, and start a new cluster on it"
+        )
+    for member in plan.removed:
+        yield f"remove the member {member.name} ({member.id})"
+    for host in plan.doing(Action.JOIN):
+        yield f"on {host.host}, move the old data aside, join as a learner, compare the data, and become a voter"
+    yield "make a backup, if the hosts have scheduled ones"
+
+
+def _hosts(plan: ClusterPlan, action: Action) -> str:
+    return ", ".join(host.host for host in plan.doing(action))
+
+
+def report_text(report: ClusterReport, *, in_full: bool) -> str:
     """The report for all hosts."""
-    recovered = report.recovered
-    parts = lost_keys(recovered) if recovered else []
+    recovered, last_join = report.recovered, report.joined[-1:]
+    details = [
+        *(reports.report_details(recovered) if recovered else ()),
+        *(part for join in last_join for part in reports.join_details(join)),
+    ]
     reminders = [line for line in recovered.reminders if line != SAVE_NOW or not report.backups] if recovered else []
     notes = [
         *(recovered.notes if recovered else ()),
         *(note for join in report.joined for note in join.notes),
         *report.notes,
     ]
-    if others := [note for note in dict.fromkeys(notes) if note not in reminders]:
-        parts.append(f"Note:\n{bullets(others)}")
-    if reminders:
-        parts.append(f"Now:\n{bullets(reminders)}")
-    rows: list[tuple[str, object]] = []
-    if recovered is not None:
-        rows += [("Recovered", f"{recovered.cluster_name} from {recovered.snapshot}"), ("Keys", recovered.keys)]
-    for join in report.joined:
-        rows.append(("Joined", join.joined + "".join(f"; old data: {path}" for path in join.kept)))
-    rows += [("Removed", name) for name in report.removed]
-    for last in report.joined[-1:]:
-        if last.hash is not None:
-            rows.append(
-                ("Checksum", f"{last.hash} at revision {last.revision}, the same on {len(last.members)} members")
-            )
-    if report.backups:
-        rows.append(("Backed up", ", ".join(report.backups)))
-    return "\n\n".join([*parts, pairs(rows), *([lost_text(recovered)] if recovered else [])])
+    kept = [(recovered.cluster_name, recovered.kept)] if recovered else []
+    kept += [(join.joined, join.kept) for join in report.joined]
+    rows = [
+        *(reports.recovered_rows(recovered) if recovered else ()),
+        *([("Joined", ", ".join(join.joined for join in report.joined))] if report.joined else []),
+        *([("Removed", ", ".join(report.removed))] if report.removed else []),
+        *map(reports.members_row, last_join),
+        *reports.backup_rows(report.backups),
+        *(("Old data", f"{path} on {member}") for member, paths in kept for path in paths),
+    ]
+    return "\n\n".join(
+        [
+            *(details if in_full else ()),
+            *(reports.lost_keys(recovered) if recovered else ()),
+            *reports.notes([note for note in dict.fromkeys(notes) if note not in reminders]),
+            pairs(rows) + (f"\n{reports.lost_text(recovered, in_full=in_full)}" if recovered else ""),
+            *reports.reminders(reminders),
+        ]
+    )
 
 
 def rollback_plan_text(plan: ClusterPlan, losses: Sequence[RollbackLoss]) -> str:
@@ -89,11 +128,3 @@ def rollback_text(report: ClusterRollback) -> str:
     kept = [("Kept", f"{path} on {host}") for host, paths in report.kept.items() for path in paths]
     state = ("State", "as before the recovery: a host whose data was damaged or missing does not serve")
     return pairs([("Rolled back", f"{report.id} on {', '.join(report.kept)}"), *kept, state])
-
-
-def _loss_in_plan(source: PlannedSource) -> str:
-    if source.is_complete:
-        return "nothing: the logs of a majority have no later write"
-    if source.why_incomplete:
-        return f"unknown, because {source.why_incomplete}"
-    return f"everything that was written after {time_text(source.row) if source.row.time else 'this state'}"

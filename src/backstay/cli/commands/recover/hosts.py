@@ -13,7 +13,8 @@ import click
 
 from backstay import errors
 from backstay.cli.commands.recover import host_reports as texts
-from backstay.cli.commands.recover.prompts import ask_for_source, show_plan, show_report
+from backstay.cli.commands.recover.prompts import ask_for_source, show_plan, show_report, wants_details
+from backstay.cli.commands.recover.reports import question
 from backstay.cli.commands.recover.rollback import confirm_rollback
 from backstay.cli.context import Call
 from backstay.cli.hangup import outliving_the_terminal
@@ -86,7 +87,9 @@ def recover_hosts(call: Call, options: ClusterOptions, *, resume: bool, rollback
             plan = driver.plan_to_resume()
         else:
             plan = driver.checked(planner.plan(driver.provide(wanted), partial(ask_for_source, call, progress)))
-        if not show_plan(call, progress, plan, lambda: texts.plan_text(plan)):
+        if not show_plan(
+            call, progress, plan, lambda: texts.plan_text(plan, in_full=wants_details(call)), has_heading=True
+        ):
             return ExitStatus.OK
         if planner is not None or plan.replaces_serving:
             _confirm(call, plan, options.cluster_name)
@@ -96,7 +99,9 @@ def recover_hosts(call: Call, options: ClusterOptions, *, resume: bool, rollback
             report = driver.recover(plan)
             progress.finish()
     doctor = suggest(OWN, "backstay doctor {}", hosts.option)
-    return show_report(call, report, lambda: texts.report_text(report), report.problem, doctor)
+    return show_report(
+        call, report, partial(texts.report_text, report, in_full=wants_details(call)), report.problem, doctor
+    )
 
 
 @contextmanager
@@ -125,11 +130,11 @@ def _confirm(call: Call, plan: ClusterPlan, cluster_name: str) -> None:
     """Ask once. If the guard wants it, the answer is the name of any member."""
     guarded, names = plan.replaces_serving, [host.member for host in plan.hosts if host.member]
     if not guarded or cluster_name in names:
-        call.confirm("Do this now?")
+        call.confirm(question("Recover", in_full=wants_details(call)))
         return
-    question = f"This gives up data of {', '.join(guarded)}. To confirm, type the name of the member {guarded[0]}"
+    prompt = f"This gives up data of {', '.join(guarded)}. To confirm, type the name of the member {guarded[0]}"
     is_asked = not cluster_name and sys.stdin.isatty()
-    if not is_asked or click.prompt(question, default="", show_default=False, err=True) not in names:
+    if not is_asked or click.prompt(prompt, default="", show_default=False, err=True) not in names:
         raise errors.CLUSTER_HEALTHY.error(
             f"nothing was changed, because the plan gives up data that is served or has later writes, on {', '.join(guarded)}",
             next_step=f"to replace it anyway, add {fragment('--cluster-name {}', guarded[0])}",

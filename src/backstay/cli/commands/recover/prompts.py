@@ -82,10 +82,6 @@ class Conversation:
         """It must be finished before anything is printed."""
         return self.here.tools.progress
 
-    @property
-    def _wants_details(self) -> bool:
-        return self.call.reporting.verbose or self.call.dry_run
-
     def bootstrap(self, options: RecoverOptions, request: SourceRequest, program: Path | None) -> int:
         """Start a new cluster on this host from the source that `request` names, or from the best one."""
         request = self.asking(request)
@@ -98,13 +94,13 @@ class Conversation:
 
     def _bootstrap(self, asked: RecoverOptions, request: SourceRequest, program: Path | None) -> int:
         with self.here.plan_bootstrap(request, asked, program) as (plan, facts, options):
-            if not show_plan(
-                self.call, self.progress, plan, lambda: texts.plan_text(plan, in_full=self._wants_details)
-            ):
+            text = partial(texts.plan_text, plan, in_full=wants_details(self.call))
+            if not show_plan(self.call, self.progress, plan, text, has_heading=True):
                 return ExitStatus.OK
             typed = self._typed_name(facts.cluster_name, is_wanted=wants_name(facts))
             refuse_unasked(facts, typed, options.gone)
-            self.call.confirm("Do this now?")
+            others = sum(not row.problem for row in plan.sources[1:])
+            self.call.confirm(texts.question("Recover", others, in_full=wants_details(self.call)))
             return self.carry_out(partial(self._begin, plan, facts, options, typed))
 
     def _begin(self, plan: RecoverPlan, facts: RecoverFacts, options: RecoverOptions, typed: str) -> RecoverReport:
@@ -124,12 +120,11 @@ class Conversation:
     def join(self, options: JoinOptions, request: SourceRequest) -> int:
         """Join a running cluster. A new host gets its certificates and manifests from the repository of `request`."""
         with self.here.plan_join(request, options) as (plan, facts):
-            if not show_plan(
-                self.call, self.progress, plan, lambda: texts.join_plan_text(plan, in_full=self._wants_details)
-            ):
+            text = partial(texts.join_plan_text, plan, in_full=wants_details(self.call))
+            if not show_plan(self.call, self.progress, plan, text, has_heading=True):
                 return ExitStatus.OK
             refuse_healthy_member(facts, self._typed_name(facts.cluster_name, is_wanted=bool(facts.why_healthy)))
-            self.call.confirm("Do this now?")
+            self.call.confirm(texts.question("Join", in_full=wants_details(self.call)))
             return self.carry_out(lambda: self.recovery.join(plan, facts.new_files))
 
     def roll_back(self, before: str, answers: Answers) -> None:
@@ -152,7 +147,7 @@ class Conversation:
         if journal is None or journal.report is None:
             return False
         report = from_json(JoinReport if journal.task is Task.JOIN else RecoverReport, journal.report)
-        self.call.show(report, lambda: _text_of(report, in_full=self._wants_details))
+        self.call.show(report, lambda: _text_of(report, in_full=wants_details(self.call)))
         return True
 
     def stand_by(self, leaving: str = "", founder: str = "", answers: Answers = NO_ANSWERS) -> None:
@@ -202,7 +197,7 @@ class Conversation:
                 self._record(began, JOINED if isinstance(report, JoinReport) else OK, report.seconds_to_ready)
             elif isinstance(report, RollbackReport):
                 self._record(began, ROLLED_BACK)
-        text = partial(_text_of, report, in_full=self._wants_details)
+        text = partial(_text_of, report, in_full=wants_details(self.call))
         return show_report(self.call, report, text, problem, suggest(OWN, "sudo backstay doctor"))
 
     def _record(self, began: datetime, result: str, seconds: float | None = None) -> None:
@@ -239,13 +234,18 @@ class Conversation:
         return typed
 
 
-def show_plan(call: Call, progress: Progress, plan: Any, text: Callable[[], str]) -> bool:
-    """Show the plan. Returns whether to carry it out."""
+def wants_details(call: Call) -> bool:
+    """Whether plans and reports are shown in full."""
+    return call.reporting.verbose or call.dry_run
+
+
+def show_plan(call: Call, progress: Progress, plan: Any, text: Callable[[], str], *, has_heading: bool = False) -> bool:
+    """Show the plan, whose `text` may have a heading of its own. Returns whether to carry it out."""
     progress.finish()
     if call.dry_run:
         call.show(plan, lambda: f"Plan (nothing was changed)\n\n{text()}")
     elif not call.yes or not call.reporting.quiet:
-        show_text(lambda: f"Plan\n\n{text()}\n", err=True)
+        show_text(lambda: f"{text()}\n" if has_heading else f"Plan\n\n{text()}\n", err=True)
     return not call.dry_run
 
 
@@ -271,7 +271,7 @@ def _text_of(report: Any, *, in_full: bool) -> str:
     if isinstance(report, RollbackReport):
         return texts.rollback_text(report)
     if isinstance(report, JoinReport):
-        return texts.join_text(report)
+        return texts.join_text(report, in_full=in_full)
     if isinstance(report, LeaveReport):
         return texts.leave_text(report)
     if isinstance(report, StandByReport):

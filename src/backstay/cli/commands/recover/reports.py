@@ -1,6 +1,7 @@
 """The plans and reports of `backstay recover` for people.
 
-A terminal keeps the last lines in view. So a plan ends with the source, the keys and the loss, and a report with its result.
+A plan has one sentence about what is wrong, then its warnings, then the same five rows for every kind of recovery. `in_full` is
+for -v and --plan: it adds steps, ids, routine notices and the other sources above those rows, which a terminal keeps in view.
 """
 
 from __future__ import annotations
@@ -10,7 +11,9 @@ from datetime import datetime, timedelta
 
 from backstay.cli.output.line_wrap import paragraph
 from backstay.cli.output.tables import bullets, columns, pairs, printable
+from backstay.cli.output.times import moment, time_cell
 from backstay.errors.suggest import options
+from backstay.host.control_plane import API_SERVER, CONTROLLERS, ETCD
 from backstay.recover import (
     JoinPlan,
     JoinReport,
@@ -26,59 +29,94 @@ from backstay.recover import (
 from backstay.recover.first_member import VALID_SECONDS
 from backstay.recover.sources.choice import Choice
 from backstay.recover.sources.rows import SourceRow
+from backstay.text.notices import WithNotices, warnings_of
 from backstay.text.plural import counted
 from backstay.text.values import span_text
 
 
 def plan_text(plan: RecoverPlan, *, in_full: bool) -> str:
-    """The plan for a person. `in_full` adds the steps, and the changes in the data."""
-    owner = plan.owner
+    """The plan to create a cluster on this host."""
+    owner, row = plan.owner, plan.sources[0]
+    basis = ", by the last drill" if plan.is_timed_by_drill else ""
+    exact: list[tuple[str, object]] = [
+        ("Cluster", f"{plan.cluster_name} at {plan.client_url}"),
+        ("Reads", plan.source),
+        ("Revision", f"{plan.revision_before}, raised to {plan.revision_after}"),
+        ("Data", f"{plan.data_directory}, owner {owner.uid}:{owner.gid}, mode {owner.mode:04o}"),
+        ("Takes", f"{plan.seconds:.1f} s{basis}"),
+    ]
     details = [
         _steps(plan.steps),
         f"Changed in the data:\n{bullets(plan.changes)}",
-        pairs(
-            [
-                ("Revision", f"{plan.revision_before}, raised to {plan.revision_after}"),
-                ("Data", f"{plan.data_directory}, owner {owner.uid}:{owner.gid}, mode {owner.mode:04o}"),
-            ]
-        ),
+        pairs(exact),
+        *runners_up(plan.sources),
     ]
-    summary = pairs(
-        [
-            ("Cluster", f"{plan.cluster_name} at {plan.client_url}"),
-            *_effects(plan, in_full=in_full),
-            ("Source", plan.source),
-            *([("Time", time_text(plan.sources[0]))] if plan.why_incomplete else []),
-            ("Keys", _keys_in_plan(plan)),
-            ("Loses", _loss_in_plan(plan)),
-        ]
-    )
-    return "\n\n".join([*(details if in_full else ()), *runners_up(plan.sources), *_notes(plan.notices), summary])
+    rows = [
+        ("Source", source_title(row, own=str(plan.data_directory))),
+        ("Keys", keys_text(row, plan.missing_keys)),
+        ("Loses", loss_text(row, plan.why_incomplete if plan.adopts_log else "") if plan.why_incomplete else "nothing"),
+        *_effects(plan),
+    ]
+    if plan.others:
+        rows.append(("Then", f"{', '.join(host.name for host in plan.others)} must join, as the report will say"))
+    return plan_screen(plan, plan.situation, details, [pairs(rows)], in_full=in_full)
 
 
-def _effects(plan: RecoverPlan | JoinPlan, *, in_full: bool) -> list[tuple[str, object]]:
-    more = "" if in_full else "; -v lists the steps"
-    basis = ", by the last drill" if isinstance(plan, RecoverPlan) and plan.is_timed_by_drill else ""
+def plan_screen(
+    plan: WithNotices, situation: str, details: Sequence[str], summary: Sequence[str], *, in_full: bool
+) -> str:
+    """The paragraphs of any plan, in their order. The plans of earlier releases have no `situation`."""
+    heading = [paragraph(printable(f"{_capitalized(situation)}."), indent="")] if situation else []
+    middle = [*details, *notes(plan.notices)] if in_full else notes(warnings_of(plan))
+    return "\n\n".join([*heading, *middle, *summary])
+
+
+def _capitalized(sentence: str) -> str:
+    """The name of etcd has no capital letter. No `situation` begins with another name."""
+    return sentence if sentence.startswith(f"{ETCD} ") else sentence[0].upper() + sentence[1:]
+
+
+def question(verb: str, other_sources: int = 0, *, in_full: bool) -> str:
+    """The question below a plan. It says what -v would add."""
+    others = f", and {counted(other_sources, 'other source')}" if other_sources else ""
+    return f"{verb}?" if in_full else f"{verb}? (-v shows the steps{others})"
+
+
+def _effects(plan: RecoverPlan | JoinPlan) -> list[tuple[str, object]]:
+    names = [component.name for component in plan.components]
+    is_whole = set(names) == {ETCD, API_SERVER, *CONTROLLERS}
+    what = "etcd and the control plane" if is_whole else ", ".join(names)
     return [
-        ("Restarts", ", ".join(component.name for component in plan.components)),
-        ("Takes", f"about {plan.seconds:.0f} seconds{basis}{more}"),
+        ("Restarts", f"{what}, for about {counted(max(1, round(plan.seconds)), 'second')}"),
         ("Old data", f"kept as {', '.join(str(exchange.kept) for exchange in plan.exchanges)}"),
     ]
 
 
-def _notes(notes: Sequence[str]) -> list[str]:
-    return [f"Note:\n{bullets(notes)}"] if notes else []
+def notes(lines: Sequence[str]) -> list[str]:
+    """The paragraph with these lines, if there are any."""
+    return [f"Note:\n{bullets(lines)}"] if lines else []
+
+
+def source_title(row: SourceRow, own: str = "") -> str:
+    """A source as people say it. `own` is the data directory of this host's member."""
+    if not row.repository:
+        return row.name
+    backup = f"the backup of {moment(datetime.fromisoformat(row.backup_time))} ({row.repository})"
+    if not row.added_log:
+        return backup
+    log = "etcd's log" if row.added_log == own else f"the log of {row.added_log}"
+    return f"{backup}, and {log} since then"
 
 
 def runners_up(rows: Sequence[SourceRow]) -> list[str]:
     """The paragraphs about the sources after the first: those that could be used, and those that were left out."""
     usable = [
-        (row.options, time_text(row), _known(row.revision), _known(row.keys), _lost(row))
+        (row.options, _time_cell(row), _known(row.revision), _known(row.keys), _lost(row))
         for row in rows[1:]
         if not row.problem
     ]
     left_out = [f"{row.name}: {row.problem}" for row in rows[1:] if row.problem]
-    table = columns(("OPTIONS", "TIME", "REVISION", "KEYS", "LOSES"), usable)
+    table = columns(("OPTIONS", "TIME", "REVISION", "KEYS", "LOSES"), usable, optional=("REVISION", "KEYS"))
     return [
         *([f"Other sources:\n{table}"] if usable else []),
         *([f"Not used:\n{bullets(left_out)}"] if left_out else []),
@@ -88,26 +126,24 @@ def runners_up(rows: Sequence[SourceRow]) -> list[str]:
 def source_text(choice: Choice) -> str:
     """The chosen source and the runners-up, for a distribution that restores the data itself."""
     lost = _lost(choice.rows[0]) if choice.why_incomplete else "nothing that this member has acknowledged"
-    summary = pairs([("Source", choice.name), ("Keys", _known(choice.rows[0].keys)), ("Loses", lost)])
-    return "\n\n".join([*runners_up(choice.rows), *_notes(choice.notices), summary])
+    row = choice.rows[0]
+    summary = pairs([("Source", source_title(row)), ("Keys", _known(row.keys)), ("Loses", lost)])
+    return "\n\n".join([*runners_up(choice.rows), *notes(choice.notices), summary])
 
 
-def _keys_in_plan(plan: RecoverPlan) -> str:
-    keys = str(_known(plan.sources[0].keys))
-    if plan.missing_keys is None or plan.newest_backup == plan.source:
-        return keys
-    return f"{keys}; missing from those in the newest backup, {plan.newest_backup}: {plan.missing_keys}"
+def keys_text(row: SourceRow, missing: int | None) -> str:
+    """The keys of a source, which lacks `missing` keys of the newest backup."""
+    return f"{_known(row.keys)}" + (f"; it lacks {counted(missing, 'key')} of the newest backup" if missing else "")
 
 
-def _loss_in_plan(plan: RecoverPlan) -> str:
-    if not plan.why_incomplete:
-        return "nothing (0 revisions, 0 seconds): the log of this member is used to its end"
-    row = plan.sources[0]
+def loss_text(row: SourceRow, why_incomplete: str) -> str:
+    """What an incomplete source loses. `why_incomplete` is only for a source with a member's log."""
     if row.lost_revisions is not None:
         return _lost(row)
-    if plan.adopts_log:
-        return f"{_lost(row)}, because {plan.why_incomplete}"
-    return f"{_lost(row)}: everything that was written after {time_text(row) if row.time else 'this state'}"
+    when = moment(datetime.fromisoformat(row.time), seconds=True) if row.time else ""
+    if why_incomplete:
+        return f"{_lost(row)}, because {why_incomplete}" + (f"; the source has the data of {when}" if when else "")
+    return f"everything that was written after {when or 'this state'}"
 
 
 def _lost(row: SourceRow) -> str:
@@ -122,9 +158,8 @@ def _amounts(seconds: int | None, revisions: int | None) -> str:
     return f"{time}, {'an unknown number of revisions' if revisions is None else counted(revisions, 'revision')}"
 
 
-def time_text(row: SourceRow) -> str:
-    """When the cluster had the data of a source."""
-    return f"{datetime.fromisoformat(row.time):%Y-%m-%dT%H:%M:%S}Z" if row.time else "unknown"
+def _time_cell(row: SourceRow) -> object:
+    return time_cell(datetime.fromisoformat(row.time)) if row.time else "unknown"
 
 
 def _known(number: int | None) -> object:
@@ -132,23 +167,32 @@ def _known(number: int | None) -> object:
 
 
 def join_plan_text(plan: JoinPlan, *, in_full: bool) -> str:
-    """The plan of a join for a person. `in_full` adds the steps."""
-    rows: list[tuple[str, object]] = [("Joins as", f"{plan.cluster_name} at {', '.join(plan.peer_urls)}")]
-    if plan.replaced:
-        rows.append(("In place of", f"{plan.replaced_name} (member {plan.replaced})"))
-    rows += [
-        *_effects(plan, in_full=in_full),
-        ("Source", f"{plan.url} (cluster {plan.cluster})"),
-        ("Keys", "all keys of that cluster"),
-        ("Loses", "writes that only this host has, if any; they stay in the old data"),
+    """The plan of a join."""
+    exact = [
+        ("Joins as", f"{plan.cluster_name} at {', '.join(plan.peer_urls)}"),
+        ("Through", f"{plan.url} (cluster {plan.cluster})"),
+        *([("In place of", f"{plan.replaced_name} (member {plan.replaced})")] if plan.replaced else []),
     ]
-    return "\n\n".join([*([_steps(plan.steps)] if in_full else []), *_notes(plan.notices), pairs(rows)])
+    rows = [*join_rows(plan.voters, [plan.cluster_name] if plan.may_lose_writes else []), *_effects(plan)]
+    if plan.replaced_name not in ("", plan.cluster_name):
+        rows.append(("Removes", f"the member {plan.replaced_name}"))
+    return plan_screen(plan, plan.situation, [_steps(plan.steps), pairs(exact)], [pairs(rows)], in_full=in_full)
+
+
+def join_rows(kept: Sequence[str], losing: Sequence[str]) -> list[tuple[str, object]]:
+    """The first rows of a plan in which the `kept` members go on serving. The `losing` ones may have writes of their own."""
+    lost = f"any writes that are only on {', '.join(losing)}" if losing else "nothing that the cluster has acknowledged"
+    return [
+        ("Source", f"the cluster that serves on {', '.join(kept)}"),
+        ("Keys", "all keys of that cluster"),
+        ("Loses", lost),
+    ]
 
 
 def leave_plan_text(plan: LeavePlan) -> str:
     """The plan to remove a member, for people."""
     summary = pairs([("Leaves", f"{plan.name} (member {plan.member})"), ("Remain", ", ".join(plan.remaining))])
-    return "\n\n".join([*_notes(plan.notices), summary])
+    return "\n\n".join([*notes(plan.notices), summary])
 
 
 def leave_text(report: LeaveReport) -> str:
@@ -162,59 +206,87 @@ def stand_by_plan_text(plan: StandByPlan) -> str:
 
 
 def report_text(report: RecoverReport, *, in_full: bool) -> str:
-    """The report for people. `in_full` adds the seconds of each step, and the keys of each resource."""
+    """The report of a new cluster on this host."""
+    rows = [*recovered_rows(report), *backup_rows(report.backups), *_kept_rows(report.kept)]
+    parts = [
+        *(report_details(report) if in_full else ()),
+        *lost_keys(report),
+        *notes(report.notes),
+        f"{pairs(rows)}\n{lost_text(report, in_full=in_full)}",
+        *reminders(report.reminders),
+    ]
+    if report.next_hosts:
+        parts.append(_next(report.next_hosts, report.next_command))
+    return "\n\n".join(parts)
+
+
+def report_details(report: RecoverReport) -> list[str]:
+    """The paragraphs that -v adds: the seconds of each step, the keys of each resource, and the proof."""
     who = "a real etcd" if report.proven_by.startswith("etcd") or not report.proven_by else report.proven_by
     proof = f"a drill with {who}" if report.proof == "quarantine" else "the hashes of the files, without a drill"
-    revision = f"{report.revision_before} in the restored data, {report.revision_after} now"
-    details = [
+    rows = [
+        ("Read", report.snapshot),
+        ("Revision", f"{report.revision_before} in the restored data, {report.revision_after} now"),
+        ("Proven by", proof),
+        ("Ready after", f"{report.seconds_to_ready:.1f} s"),
+        ("Journal", report.journal),
+    ]
+    return [
         columns(("STEP", "SECONDS"), [(name, f"{seconds:.1f}") for name, seconds in report.seconds.items()]),
         *([columns(("RESOURCE", "KEYS"), list(report.resources.items()))] if report.resources else []),
-        pairs([("Revision", revision), ("Journal", report.journal)]),
+        pairs(rows),
     ]
-    result = pairs(
-        [
-            ("Recovered", f"{report.cluster_name} from {report.snapshot}"),
-            ("Ready after", f"{report.seconds_to_ready:.1f} s"),
-            ("Keys", report.keys),
-            ("Proven by", proof),
-            *([("Backed up", ", ".join(report.backups))] if report.backups else []),
-        ]
-    )
-    parts = [
-        *(details if in_full else ()),
-        *lost_keys(report),
-        *_notes(report.notes),
-        f"Now:\n{bullets(report.reminders)}",
-        result,
-        lost_text(report),
-    ]
+
+
+def recovered_rows(report: RecoverReport) -> list[tuple[str, object]]:
+    """The first rows of a report."""
+    return [("Recovered", f"{report.cluster_name} from {_title_in(report)}"), ("Keys", report.keys)]
+
+
+def _title_in(report: RecoverReport) -> str:
+    return source_title(report.source, report.data_directory) if report.source is not None else report.snapshot
+
+
+def backup_rows(backups: Sequence[str]) -> list[tuple[str, object]]:
+    """The row about the new backups, if there are any."""
+    return [("Backed up", ", ".join(backups))] if backups else []
+
+
+def _kept_rows(kept: Sequence[str]) -> list[tuple[str, object]]:
+    return [("Old data", f"{', '.join(kept)} (remove it later)")] if kept else []
+
+
+def reminders(lines: Sequence[str]) -> list[str]:
+    """The paragraph about what a person still has to do, if there is anything."""
+    return [f"Now:\n{bullets(lines)}"] if lines else []
+
+
+def join_text(report: JoinReport, *, in_full: bool) -> str:
+    """The report of a join; the command for the next host comes last."""
+    rows = [("Joined", f"{report.joined}, through {report.url}"), members_row(report), *_kept_rows(report.kept)]
+    parts = [*(join_details(report) if in_full else ()), *notes(report.notes), pairs(rows)]
     if report.next_hosts:
         parts.append(_next(report.next_hosts, report.next_command))
     return "\n\n".join(parts)
 
 
-def join_text(report: JoinReport) -> str:
-    """The report of a join for a person; the command for the next host comes last."""
-    same = "not compared, because etcd requires a user"
-    if report.hash is not None:
-        same = f"{report.hash} at revision {report.revision}, the same on {len(report.members)} members"
-    rows: list[tuple[str, object]] = [
-        ("Joined", f"{report.joined}, through {report.url}"),
+def members_row(report: JoinReport) -> tuple[str, object]:
+    """The members after a join, and whether they were compared."""
+    names = ", ".join(sorted(member["name"] or member["id"] for member in report.members))
+    compared = "with the same data" if report.hash is not None else "not compared, because etcd requires a user"
+    return "Members", f"{names}, {compared}"
+
+
+def join_details(report: JoinReport) -> list[str]:
+    """The paragraphs that -v adds: ids, seconds and the hash."""
+    members = [(member["name"], member["role"], member["id"], member["url"]) for member in report.members]
+    rows = [
         ("Voter after", f"{report.seconds_to_voter:.1f} s"),
         ("Ready after", f"{report.seconds_to_ready:.1f} s"),
-        ("Checksum", same),
+        *([("Checksum", f"{report.hash} at revision {report.revision}")] if report.hash is not None else []),
+        ("Journal", report.journal),
     ]
-    if report.kept:
-        rows.append(("Old data", ", ".join(report.kept)))
-    rows.append(("Journal", report.journal))
-    members = columns(
-        ("MEMBER", "ROLE", "ID", "ENDPOINT"),
-        [(member["name"], member["role"], member["id"], member["url"]) for member in report.members],
-    )
-    parts = [members, *_notes(report.notes), pairs(rows)]
-    if report.next_hosts:
-        parts.append(_next(report.next_hosts, report.next_command))
-    return "\n\n".join(parts)
+    return [columns(("MEMBER", "ROLE", "ID", "ENDPOINT"), members), pairs(rows)]
 
 
 def stand_by_text(report: StandByReport) -> str:
@@ -232,20 +304,23 @@ def stand_by_text(report: StandByReport) -> str:
     return f"{pairs(rows)}\n\n{line}"
 
 
-def lost_text(report: RecoverReport) -> str:
+def lost_text(report: RecoverReport, *, in_full: bool) -> str:
     """How much a recovery has lost."""
     loss = report.loss
     if report.lost_nothing:
-        return paragraph(
-            "Lost: nothing. The log of the member was applied to its end, so every acknowledged write is back."
-        )
-    if not loss.why_unknown:
-        return paragraph(f"Lost: revisions written after the snapshot: {loss.revisions} ({loss.old_directory})")
-    amount = f"unknown. The old data could not be compared with the backup: {printable(loss.why_unknown)}"
-    if report.lost_revisions is not None:
-        amount = f"{_amounts(report.lost_seconds, report.lost_revisions)}, as the log of the member shows"
-    where = f"\n  the old data is {loss.old_directory}" if loss.old_directory else ""
-    return paragraph(f"Lost: {amount}") + where
+        lost = "nothing. Every acknowledged write is back."
+    elif not loss.why_unknown:
+        lost = f"{counted(loss.revisions, 'revision')}, as the old data shows"
+    elif report.lost_revisions is not None:
+        lost = f"{_amounts(report.lost_seconds, report.lost_revisions)}, as the log of the member shows"
+    elif report.why_incomplete:
+        lost = f"unknown, because {report.why_incomplete}"
+    elif not loss.old_directory:
+        lost = f"unknown, because {loss.why_unknown}"
+    else:
+        why = f": {loss.why_unknown}" if in_full else ""
+        lost = f"unknown. The old data could not be compared with {_title_in(report)}{why}"
+    return paragraph(f"Lost: {printable(lost)}")
 
 
 def lost_keys(report: RecoverReport) -> list[str]:
@@ -253,7 +328,7 @@ def lost_keys(report: RecoverReport) -> list[str]:
     loss = report.loss
     if report.lost_nothing or loss.why_unknown:
         return []
-    lines = ["Since the snapshot:"]
+    lines = [paragraph(f"Since {printable(_title_in(report))}:")]
     kinds = (
         ("created, now gone", loss.created),
         ("changed, now older", loss.changed),
@@ -273,7 +348,7 @@ def rollback_text(report: RollbackReport) -> str:
     if report.kept:
         rows.append(("Kept", f"the data of the recovery, in {', '.join(report.kept)}"))
     rows += [("Started", ", ".join(report.started) or "nothing"), ("Journal", report.journal)]
-    return "\n\n".join([*_notes(report.notes), pairs(rows)])
+    return "\n\n".join([*notes(report.notes), pairs(rows)])
 
 
 def _steps(steps: Iterable[PlannedStep]) -> str:
