@@ -9,6 +9,7 @@ import pytest
 from tests.support.real_cluster import Boot, Host, Scenario, assert_three_equal_voters
 
 GUIDE = "docs/guide/three-members.md"
+VOTES = "docs/guide/votes-by-hand.md"
 
 
 @pytest.fixture
@@ -42,8 +43,8 @@ def test_the_last_disk_of_three_brings_the_quorum_back(hosts: list[Host], scenar
             host.guest.power_off()
         scenario.begin_repair()
         first.until_cause("quorum-lost")
-        first.type(GUIDE, "sudo backstay recover --stand-by --for cp1 --yes")
-        report = first.type(GUIDE, "sudo backstay recover --from /var/lib/etcd", "--gone cp2 --gone cp3 --yes")
+        first.type(VOTES, "sudo backstay recover --stand-by --for cp1 --yes")
+        report = first.type(VOTES, "sudo backstay recover --from /var/lib/etcd", "--gone cp2 --gone cp3 --yes -v")
     assert written in scenario.after
     assert scenario.lost == set()
 

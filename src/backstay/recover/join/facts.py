@@ -188,7 +188,7 @@ def _no_answer_error(options: JoinOptions, problem: BackstayError) -> BackstayEr
             next_step=advice(
                 "start the stopped members. If too many members are lost for good, create a new cluster. To begin, run "
                 "`sudo backstay recover --look` on each remaining host. The host that prints the highest `last=` then creates "
-                "the new cluster. For all steps, see docs/guide/three-members.md"
+                "the new cluster. For all steps, see docs/guide/votes-by-hand.md"
             ),
         )
     return problem
