@@ -131,8 +131,7 @@ def test_the_empty_cluster_and_its_backup_are_replaced_by_the_directory_that_was
                 client.kv.put(b"/registry/leases/kube-system/kube-scheduler", os.urandom(8))
         assert host.run("backup", "near") == 3, host.err
 
-        assert host.run("recover", "--yes") == errors.CLUSTER_HEALTHY.exit_status
-        report = host.json("recover", "--yes", "--cluster-name", MEMBER_NAME)
+        report = host.json("recover", "--yes")  # a proven break has left nothing of users, so no name is needed
         assert served(plane) == acknowledged
         assert len(report["backups"]) == 1
         assert host.json("hold", "list", "near") == []
@@ -147,7 +146,7 @@ def test_the_empty_cluster_and_its_backup_are_replaced_by_the_directory_that_was
         assert {row["name"]: row["problem"] for row in host.plan()["sources"]}[str(undone)].endswith("was rolled back")
 
 
-def test_an_etcd_that_runs_without_serving_is_stopped_before_its_log_is_read(
+def test_an_etcd_that_refuses_writes_is_stopped_before_its_log_is_read(
     newest_peer: Peer, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     with ControlPlane(tmp_path / "host", newest_peer, starts=False) as plane:
@@ -157,7 +156,10 @@ def test_an_etcd_that_runs_without_serving_is_stopped_before_its_log_is_read(
         acknowledged = write(plane, "before", 10)
         with plane.client() as client, pytest.raises(errors.BackstayError, match="space"):
             list(map(client.kv.put, [b"/registry/events/default/large"] * 9, [b"x" * 1_000_000] * 9))
-        report = ProtectedHost(plane, tmp_path / "keys", capsys).json("recover", "--yes")
+        host = ProtectedHost(plane, tmp_path / "keys", capsys)
+        assert host.run("recover", "--yes") == errors.CLUSTER_HEALTHY.exit_status, "it is full, but still serves"
+        assert "NOSPACE" in host.err
+        report = host.json("recover", "--yes", "--cluster-name", MEMBER_NAME)
         assert report["lost_nothing"]
         assert served(plane) == acknowledged
 

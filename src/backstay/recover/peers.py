@@ -19,7 +19,7 @@ from backstay.cluster.start_timeouts import lasts
 from backstay.errors import BackstayError
 from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions, Credentials, Endpoint
-from backstay.etcd.health import check_health, serves_reads
+from backstay.etcd.health import EndpointHealth, check_health, serves_reads
 from backstay.etcd.member_addresses import own_urls_first
 from backstay.etcd.messages.results import AlarmType
 from backstay.etcd.peer_api import ask_peer, hash_of_peer
@@ -85,11 +85,10 @@ def ask_client_port(member: MemberState, credentials: Credentials, clock: Clock)
     if health.status is None and not is_refused:
         return None
     serves = serves_reads(options, clock=clock) is True if is_refused else health.problem is None
-    alarms = ", ".join(sorted({AlarmType(alarm.alarm).name for alarm in health.alarms}))
     member = replace(
         member,
         status=Status.SERVES if serves else Status.RUNS,
-        refusal=f"etcd refuses writes, because it has the alarm {alarms}" if alarms else "",
+        refusal=refusal_of(health),
     )
     if (status := health.status) is not None:
         member = replace(
@@ -105,6 +104,12 @@ def ask_client_port(member: MemberState, credentials: Credentials, clock: Clock)
         listed = (Member(m.member_id, m.peer_urls, m.name, m.client_urls, m.is_learner) for m in answer.members)
         return replace(member, lists=tuple(listed), id=answer.header.member_id, cluster_id=answer.header.cluster_id)
     return member
+
+
+def refusal_of(health: EndpointHealth) -> str:
+    """Why a member that answers reads refuses writes; empty if it has no alarm."""
+    alarms = ", ".join(sorted({AlarmType(alarm.alarm).name for alarm in health.alarms}))
+    return f"etcd refuses writes, because it has the alarm {alarms}" if alarms else ""
 
 
 def hash_at(revision: int, member: MemberState, etcd: Installation, clock: Clock) -> DataHash | None:

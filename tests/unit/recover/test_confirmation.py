@@ -44,6 +44,7 @@ def facts(**changed: Any) -> Any:
         "cluster_name": "cp1",
         "is_healthy": False,
         "why_healthy": "",
+        "has_alarm": False,
         "running": (),
         "seen": (),
         "disagreeing": (),

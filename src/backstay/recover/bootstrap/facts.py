@@ -18,7 +18,7 @@ from backstay.errors import BackstayError
 from backstay.errors.suggest import OWN, advice, fragment, suggest
 from backstay.errors.unknown import Maybe, Unknown
 from backstay.etcd.connection_options import NO_CREDENTIALS, Credentials
-from backstay.etcd.health import check_health, serves_reads
+from backstay.etcd.health import EndpointHealth, check_health, serves_reads
 from backstay.formats.membership import Member
 from backstay.host import Host
 from backstay.host.control_plane import is_locked
@@ -32,7 +32,7 @@ from backstay.recover.host.facts import HostFacts, gather_host
 from backstay.recover.host.new_host import FilesOfNewHost
 from backstay.recover.host.plan import HostPlan
 from backstay.recover.host.reachability import PeerSettings, find_obstacles, read_peer_settings, refuse_unreachable
-from backstay.recover.peers import accepts, with_short_deadline
+from backstay.recover.peers import accepts, refusal_of, with_short_deadline
 from backstay.recover.sources.candidate import LocalSource, MemberFiles
 from backstay.recover.sources.choice import Choice, choice_of, why_not_all
 from backstay.recover.sources.reader import reopened
@@ -109,6 +109,7 @@ class RecoverFacts(HostFacts):
     why_healthy: str
     other_directories: tuple[Path, ...]
     is_source_in_use: bool = False
+    has_alarm: bool = False
     voter: Voter
     votes: tuple[Vote, ...]
     now: int
@@ -170,12 +171,13 @@ def gather_facts(
     progress.begin("asking the members", None)
     with ThreadPoolExecutor(1, thread_name_prefix="backstay-own-member") as pool:
         # An etcd that is starting delays this answer, so the other members are asked meanwhile.
-        asked = None if options.is_stopped_first else pool.submit(_why_healthy, found.etcd, found.data_directory, clock)
+        asked = None if options.is_stopped_first else pool.submit(_health, found.etcd, found.data_directory, clock)
         old = find_old_cluster(
             found, source.members, options.seen, clock, source.revision, is_new=choice.replaces_new_cluster
         )
         old = with_remembered(old, options.remembered_members, options.former_members, options.seen, found.etcd, clock)
-        why_healthy = asked.result() if asked is not None else ""
+        health = asked.result() if asked is not None else None
+    why_healthy = _describe_health(health)
     if why_healthy and old.was_emptied:
         why_healthy += (
             "; but this cluster has less history than the snapshot: etcd created it after the disk had been emptied"
@@ -196,6 +198,7 @@ def gather_facts(
         running=_running(replace(old, others=staying), found.etcd, clock),
         seen=options.seen,
         why_healthy=why_healthy,
+        has_alarm=isinstance(health, EndpointHealth) and bool(health.alarms),
         other_directories=_other_directories(found.data_directory, host),
         is_source_in_use=local.is_within(own),
         voter=voter_of(host, found.cluster_name, found.data_directory),
@@ -233,7 +236,7 @@ def _refuse_serving(found: HostFacts, clock: Clock, choice: Choice) -> None:
                 "give credentials that etcd accepts (--cacert, --cert and --key, or --user), or run `sudo backstay doctor`"
             ),
         )
-    if health:
+    if health is not None and not health.alarms:  # a recovery ends an alarm, if the guard allows it
         data = "this data already" if choice.is_named or choice.why_not_newest else "the newest data"
         raise errors.CLUSTER_HEALTHY.error(
             f"there is nothing to recover: the cluster of `{found.cluster_name}` is healthy, and has {data}",
@@ -284,14 +287,16 @@ def _why_healthy(etcd: Installation, data_directory: Path, clock: Clock) -> str:
     return _describe_health(_health(etcd, data_directory, clock))
 
 
-def _describe_health(health: Maybe[bool]) -> str:
+def _describe_health(health: Maybe[EndpointHealth | None]) -> str:
     if isinstance(health, Unknown):
         return f"etcd runs, but its health cannot be checked: {health.why}"
-    return "etcd answers reads" if health else ""
+    if health is None:
+        return ""
+    return refusal_of(health) or "etcd answers reads"
 
 
-def _health(etcd: Installation, data_directory: Path, clock: Clock) -> Maybe[bool]:
-    """Whether the etcd of this host answers reads. Unknown if it may serve, but refuses our credentials.
+def _health(etcd: Installation, data_directory: Path, clock: Clock) -> Maybe[EndpointHealth | None]:
+    """None unless the etcd of this host answers reads. Unknown if it may serve, but refuses our credentials.
 
     An etcd that does not answer may still be starting, which takes minutes with much data. This function waits
     only for the single member of a cluster: in a larger cluster, etcd may be silent because the other members are down.
@@ -308,12 +313,12 @@ def _health(etcd: Installation, data_directory: Path, clock: Clock) -> Maybe[boo
         except BackstayError as own:
             problem = own
         if problem is None:
-            return True
+            return health
         if isinstance(problem, REFUSED_AND_ALIVE) and serves_reads(options, clock=clock) is False:
             continue  # it refuses our user, but has no quorum either
         if isinstance(problem, _REFUSALS) and lasts(lambda: is_locked(database), clock):
             return Unknown(what="whether etcd is healthy", why=str(problem))
-    return False
+    return None
 
 
 def _running(old: OldCluster, etcd: Installation, clock: Clock) -> tuple[MemberState, ...]:
@@ -353,9 +358,10 @@ def refuse_healthy(facts: RecoverFacts, cluster_name: str) -> None:
     if not facts.is_healthy or cluster_name == facts.cluster_name:
         return
     typed = f"`{cluster_name}` is not the --name of the etcd on this host; " if cluster_name else ""
+    repair = advice("`sudo backstay doctor` repairs that, or says how; ") if facts.has_alarm else ""
     raise errors.CLUSTER_HEALTHY.error(
-        f"the cluster of `{facts.cluster_name}` is healthy",
+        f"the cluster of `{facts.cluster_name}` {'still serves' if facts.has_alarm else 'is healthy'}",
         where=facts.etcd.endpoint,
         why=f"{typed}{facts.why_healthy}",
-        next_step=f"to replace its data anyway, add {fragment('--cluster-name {}', facts.cluster_name)}",
+        next_step=f"{repair}to replace its data anyway, add {fragment('--cluster-name {}', facts.cluster_name)}",
     )
