@@ -769,6 +769,16 @@ def test_a_child_that_the_garbage_collector_takes_after_the_plan_is_restored_or_
     assert ((server.find("secret", "order-password", "shop") or {})["data"] == PASSWORD["data"]) is (status == 0)
 
 
+def test_an_orphan_whose_owner_cannot_be_read_is_named(
+    server: SmallApiServer, etcd: EtcdProcess, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    put_all(etcd, SHOP, DEFINITION, made("Secret", "order-password", data=PASSWORD["data"]))
+    server.refuse = lambda method, path, body: (500, {"message": "broken"}) if "/shop/orders" in path else None
+    source = backup(tmp_path, ROOT, SHOP, DEFINITION, ORDER, PASSWORD)
+    assert restore(server, source, "-n", "shop", "-y", "-o", "json") == 75
+    assert outcomes(capsys)["secrets/order-password"] == "failed"
+
+
 def test_an_excluded_object_is_neither_restored_nor_pruned_and_what_needs_it_is_named(
     server: SmallApiServer, etcd: EtcdProcess, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -141,9 +141,9 @@ class Verification:
         return [step for step in lacking if step.creator is Creator.CONTROLLER]
 
     def _link(self, step: Step) -> str:
-        """Connect the object with its owners or its claim; returns why that failed."""
+        """Connect the object with its owners or its claim; returns why that failed. Raises `TypeUnavailable`."""
         try:
-            if patch := link_patch(step, step.living or {}, self._living.referred):
+            if patch := link_patch(step, step.living or {}, self._living.read):
                 self._writer.patch(step, patch)
                 self._has_linked = True
         except WriteFailure as problem:
