@@ -155,7 +155,8 @@ class Site:
     def repository(self, dataset: Dataset) -> AbstractContextManager[Repository]:
         """The repository of a dataset. Raises the errors of opening it."""
         found = find_repository(dataset.source, self._sources_of(dataset).access)
-        assert found is not None, "only a dataset of a repository asks for one"
+        if found is None:  # such as an empty mount point
+            raise errors.REPOSITORY_MISSING.error("there is no repository at this location", where=dataset.source)
         location, _, access = found
         return opened_repository(location, access, SilentReporter(), read_only=True)
 
