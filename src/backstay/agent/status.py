@@ -423,9 +423,9 @@ def _host_findings(cluster: str, host: HostState, entries: Sequence[Entry]) -> d
     """What this host knows, and what each other host has recorded with its last verdict."""
     findings = {finding: Cause(finding.code) for finding in host.lacking}
     for problem in host.problems:
-        findings[TROUBLE_OPEN.at(problem.copy or cluster, problem.evidence, remedy=problem.remedy)] = Cause(
-            problem.code
-        )
+        # The run has worded the remedy for its own shell. A `{}` in it would be taken for a placeholder.
+        remedy = problem.remedy if "{}" in problem.remedy else advice(problem.remedy)
+        findings[TROUBLE_OPEN.at(problem.copy or cluster, problem.evidence, remedy=remedy)] = Cause(problem.code)
     seen = {(problem.copy, problem.code) for problem in host.problems} | {
         ("", finding.code) for finding in host.lacking
     }
