@@ -84,6 +84,8 @@ metricsDir: ""
 # The memory limit of a container, and the size of its temporary volume, which needs three times the size of etcd's database for a drill.
 memory: 1Gi
 scratch: 16Gi
+# A CPU limit, such as 1 or 500m, if a quota of the namespace demands one. It slows backups down.
+cpu: ""
 
 # For Prometheus and Grafana in the same cluster.
 monitoring:

@@ -118,8 +118,9 @@ CASES: dict[str, tuple[str, list[str], dict[str, Any]]] = {
     ),
     "service": (
         SERVICE,
-        [*SERVICE_WORDS, "--etcd-image", "etcd:3.6", "--identity-secret", "operator", "--storage-class", "fast", "--run-as", "7"],
-        {"secrets": SERVICE_SECRETS | {"identity": "operator"},
+        [*SERVICE_WORDS, "--etcd-image", "etcd:3.6", "--identity-secret", "operator", "--storage-class", "fast", "--run-as", "7",
+         "--cpu", "500m"],
+        {"cpu": "500m", "secrets": SERVICE_SECRETS | {"identity": "operator"},
          "service": {"backupsClaim": "nfs", "etcdImage": "etcd:3.6", "storageClass": "fast", "runAs": 7}},
     ),
     "service on openshift": (

@@ -51,8 +51,8 @@ containers:
       - secretRef: {name: {{ $values.secrets.credentials | default .description.name }}, optional: true}
     resources:
       requests: {cpu: 100m, memory: 256Mi, ephemeral-storage: 64Mi}
-      # No limit on processor time: a throttled backup would take longer than the RPO allows.
-      limits: {memory: {{ $values.memory }}}
+      # By default no limit on processor time: a throttled backup would take longer than the RPO allows.
+      limits: {memory: {{ $values.memory }}{{ with $values.cpu }}, cpu: {{ quote . }}{{ end }}}
     # Root with one capability, because etcd's keys and the directory of metrics may belong to another user. With SELinux,
     # containers of the usual type cannot read the files of the host.
     securityContext:

@@ -70,7 +70,7 @@ initContainers:
     imagePullPolicy: IfNotPresent
     command: [etcd, gateway, start, "--listen-addr=127.0.0.1:0", "--endpoints=127.0.0.1:1"]
     restartPolicy: Always
-    resources: {requests: {cpu: 1m, memory: 16Mi}, limits: {memory: 128Mi}}
+    resources: {requests: {cpu: 1m, memory: 16Mi}, limits: {memory: 128Mi{{ if $values.cpu }}, cpu: 100m{{ end }}}}
     securityContext: {{ toJson $restricted }}
 {{- end }}
 {{- end -}}

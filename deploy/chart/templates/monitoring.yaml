@@ -33,7 +33,7 @@ spec:
             - {name: metrics, containerPort: 9100}
           resources:
             requests: {cpu: 10m, memory: 24Mi}
-            limits: {memory: 64Mi}
+            limits: {memory: 64Mi{{ if $.Values.cpu }}, cpu: 100m{{ end }}}
           securityContext:
             runAsUser: 65534
             runAsGroup: 65534

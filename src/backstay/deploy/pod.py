@@ -80,6 +80,7 @@ class PodOptions:
     pull_secret: str = ""
     scratch: str = "16Gi"
     memory: str = "1Gi"
+    cpu: str = ""
     taints: tuple[str, ...] = ()
     identity_secret: str = ""
     openshift: bool = False
@@ -165,8 +166,8 @@ def pod_spec(
         "volumeMounts": mounts,
         "resources": {
             "requests": {"cpu": "100m", "memory": "256Mi", "ephemeral-storage": "64Mi"},
-            # No limit on processor time: a throttled backup would take longer than the RPO allows.
-            "limits": {"memory": options.memory},
+            # By default no limit on processor time: a throttled backup would take longer than the RPO allows.
+            "limits": {"memory": options.memory} | ({"cpu": options.cpu} if options.cpu else {}),
         },
         "securityContext": {
             "runAsUser": 0,

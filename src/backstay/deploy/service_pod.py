@@ -40,19 +40,22 @@ def without_node(
     if options.taints:
         ordinary["tolerations"] = [{"key": key, "operator": "Exists"} for key in options.taints]
     if drills and service.etcd_image:
-        ordinary |= etcd_sidecar(service.etcd_image, RESTRICTED)
+        ordinary |= etcd_sidecar(service.etcd_image, RESTRICTED, limits_cpu=bool(options.cpu))
     return ordinary
 
 
-def etcd_sidecar(image: str, security_context: KubernetesObject, program: str = "etcd") -> KubernetesObject:
+def etcd_sidecar(
+    image: str, security_context: KubernetesObject, program: str = "etcd", *, limits_cpu: bool
+) -> KubernetesObject:
     """The part of a pod's spec that lends the etcd of `image` to backstay. The gateway has no data, and leads nowhere."""
+    limits = {"memory": "128Mi"} | ({"cpu": "100m"} if limits_cpu else {})
     sidecar = {
         "name": "etcd",
         "image": image,
         "imagePullPolicy": "IfNotPresent",
         "command": [program, "gateway", "start", "--listen-addr=127.0.0.1:0", "--endpoints=127.0.0.1:1"],
         "restartPolicy": "Always",
-        "resources": {"requests": {"cpu": "1m", "memory": "16Mi"}, "limits": {"memory": "128Mi"}},
+        "resources": {"requests": {"cpu": "1m", "memory": "16Mi"}, "limits": limits},
         "securityContext": security_context,
     }
     return {"shareProcessNamespace": True, "initContainers": [sidecar]}

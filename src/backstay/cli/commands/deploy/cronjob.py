@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import replace
 from pathlib import Path
 
@@ -124,6 +125,9 @@ IMAGE = "backstay:latest"
 )
 @click.option("--memory", default="1Gi", show_default=True, metavar="SIZE", help="The memory limit of the container.")
 @click.option(
+    "--cpu", default="", metavar="CPUS", help="A CPU limit, such as 1 or 500m, if a quota of the namespace demands one."
+)
+@click.option(
     "--scratch-size",
     default="16Gi",
     show_default=True,
@@ -180,6 +184,7 @@ def cronjob(
     openshift: bool,
     pull_secret: str,
     memory: str,
+    cpu: str,
     scratch_size: str,
     password_secret: str,
     cacert_secret: str,
@@ -228,6 +233,7 @@ def cronjob(
         pull_secret=pull_secret,
         scratch=_quantity(scratch_size, "--scratch-size"),
         memory=_quantity(memory, "--memory"),
+        cpu=_cpu_limit(cpu),
         taints=tolerate,
         identity_secret=identity_secret,
         openshift=openshift,
@@ -299,6 +305,15 @@ def _tell_schedule(schedule: str, deployment: Deployment, reporting: Reporting) 
             f"with the schedule `{schedule}`, {span_text(pause)} can pass between two backups, but backstay.toml allows the "
             f"loss of at most {span_text(deployment.rpo)} of changes; without --schedule, the CronJob starts often enough"
         )
+
+
+def _cpu_limit(text: str) -> str:
+    """Kubernetes refuses a limit below the request, which is 100m."""
+    if text and not re.fullmatch(r"[1-9]\d{2,}m|[1-9]\d*(\.\d{1,3})?|0\.[1-9]\d{0,2}", text, re.ASCII):
+        raise errors.USAGE.error(
+            f"`{text}` is not a CPU limit of at least 100m", where="--cpu", next_step="write it like 1, 0.5 or 500m"
+        )
+    return text
 
 
 def _quantity(text: str, option: str) -> str:
