@@ -32,6 +32,24 @@ def test_the_encryption_configuration_is_found_by_its_flag(tmp_path: Path, words
     assert {each.listed.path: each.listed.kind for each in found.files}.get(PLACE) == ENCRYPTION
 
 
+def test_the_files_that_configurations_of_the_api_server_name_are_stored(tmp_path: Path) -> None:
+    flags = "--admission-control-config-file=/srv/admission.yaml, --authorization-webhook-config-file=/srv/broken.yaml"
+    contents = {
+        "/srv/admission.yaml": "plugins: [{path: rate.yaml}, {path: admission.yaml}, {configuration: {kubeConfigFile: /opt/hook}}]",
+        "/srv/rate.yaml": "limits: []",
+        "/srv/broken.yaml": "{",
+        "/opt/hook": "users: [{user: {client-key: keys/hook.key, tokenFile: /opt/token}}]",
+        "/opt/keys/hook.key": "key",
+        "/opt/token": "token",
+        "/etc/kubernetes/manifests/api.yaml": f"kind: Pod\nspec: {{containers: [{{command: [kube-apiserver, {flags}]}}]}}",
+    }
+    for path, text in contents.items():
+        (tmp_path / path.lstrip("/")).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / path.lstrip("/")).write_text(text)
+    found, _ = collect(tmp_path, ("kubeadm",), ())
+    assert {each.listed.path for each in found.files} == contents.keys()
+
+
 def endpoints(root: Path) -> tuple[str, ...]:
     chosen = discover(root).chosen
     assert chosen is not None

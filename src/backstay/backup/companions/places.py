@@ -1,7 +1,7 @@
 """Finds the places of a layout's files on one host.
 
 Wherever a flag, a mount or a setting says where a file is, the place comes from there; fixed paths only add the files that nothing
-names. If several places match a file, the first decides its kind. This module reads settings, but not the files themselves.
+names. If several places match a file, the first decides its kind. This module reads settings, but no keys and no certificates.
 """
 
 from __future__ import annotations
@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from backstay.backup.companions.paths import CONFIGURATION, ENCRYPTION, KUBECONFIG, LAYOUTS, MANIFEST, PKI, TOKEN
+from backstay.formats.go_yaml import load_yaml
 from backstay.host.discovery import (
     EtcdHost,
     HostFiles,
@@ -35,6 +36,11 @@ _ENCRYPTION_FLAG = "encryption-provider-config"
 _ENCRYPTION_SETTING = re.compile(rf"""^[^#\n]*?{_ENCRYPTION_FLAG}["']?(?:=|:?\s+)["']?(/[^\s"',\]}}]+)""", re.MULTILINE)
 _FILE_FLAG = re.compile(r"(?!log-|encryption-(?!provider)).*(?:file|config|-key|-certificate|-authority)")
 """The flags that name a file to store. Backups never contain the key with which `backstay serve` encrypts their values."""
+_FILE_FIELDS = frozenset((
+    "path", "kubeConfigFile", "kubeconfig", "certificate-authority", "client-certificate", "client-key", "tokenFile", "caBundle",
+    "clientCert", "clientKey",
+))  # fmt: skip
+"""The fields that name a file in a kubeconfig, and in the configurations of admission, authorization, egress and the scheduler."""
 _PKI_ENDINGS = (".crt", ".key", ".pem", ".pub")
 _ETCD_ENVIRONMENT, _ETCD_CERTIFICATES = "/etc/etcd.env", "/etc/ssl/etcd/ssl"
 """Only kubespray has both."""
@@ -195,7 +201,7 @@ def _of_control_plane(files: HostFiles, found: EtcdHost) -> Iterator[Place]:
             for container in read_pod(files.read(manifest)).containers:
                 program = next((name for name in CONTROL_PLANE if container.arguments_of(name) is not None), "")
                 words = container.arguments_of(program) if program else container.words
-                yield from _of_flags(program, words or (), container.on_host)
+                yield from _of_flags(files, program, words or (), container.on_host)
         except (OSError, ValueError):  # discovery reports it; the backup must still have the key of its Secrets
             yield from _encryption_in(files, [manifest])
     for program in CONTROL_PLANE:
@@ -209,12 +215,12 @@ def _of_unit(files: HostFiles, program: str) -> Iterator[Place]:
     if unit is not None:
         with contextlib.suppress(OSError, ValueError):
             service = systemd_unit.read_service(files, unit)
-            yield from _of_flags(program, service.arguments_of(program) or ())
+            yield from _of_flags(files, program, service.arguments_of(program) or ())
             yield from (Place(path, CONFIGURATION) for path in service.files if path.startswith("/etc/"))
 
 
 def _of_flags(
-    program: str, words: Sequence[str], on_host: Callable[[str], str | None] = lambda path: path
+    files: HostFiles, program: str, words: Sequence[str], on_host: Callable[[str], str | None] = lambda path: path
 ) -> Iterator[Place]:
     """The files that flags name. Keys and certificates of the control plane's own programs must exist."""
     for flag, value in etcd_flags.of_words(words).items():
@@ -228,6 +234,40 @@ def _of_flags(
             kind = KUBECONFIG if flag.endswith("kubeconfig") else CONFIGURATION
         is_needed = program in CONTROL_PLANE and kind in (ENCRYPTION, PKI)
         yield Place(on_host(value) or value, kind, f"--{flag} of {program}" if is_needed else "")
+        if program in CONTROL_PLANE and flag.endswith(("config", "config-file")) and kind != ENCRYPTION:
+            yield from _of_configuration(files, value, on_host)
+
+
+def _of_configuration(files: HostFiles, first: str, on_host: Callable[[str], str | None]) -> Iterator[Place]:
+    """The files that a configuration file names, and those that these name. A relative path begins beside its file."""
+    paths = [first]
+    for path in paths:  # the list grows
+        try:
+            fields = list(_file_fields(load_yaml(_text(files, on_host(path) or path))))
+        except ValueError:
+            continue  # the program does not start with this file either
+        for field, value in fields:
+            named = posixpath.normpath(posixpath.join(posixpath.dirname(path), value))
+            if field == "tokenFile":
+                kind = TOKEN
+            elif field in ("path", "kubeConfigFile", "kubeconfig"):
+                kind = CONFIGURATION if field == "path" else KUBECONFIG
+                paths += [] if named in paths else [named]
+            else:
+                kind = PKI
+            yield Place(on_host(named) or named, kind)
+
+
+def _file_fields(node: object) -> Iterator[tuple[str, str]]:
+    if isinstance(node, list):
+        for item in node:
+            yield from _file_fields(item)
+    elif isinstance(node, dict):
+        for field, value in node.items():
+            if field in _FILE_FIELDS and isinstance(value, str) and value:
+                yield field, value
+            else:
+                yield from _file_fields(value)
 
 
 def _of_etcds(files: HostFiles, found: EtcdHost) -> Iterator[Place]:
