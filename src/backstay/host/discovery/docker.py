@@ -17,12 +17,15 @@ from backstay.host.discovery.host_files import HostFiles
 from backstay.host.discovery.installation import Installation, InstallationKind
 from backstay.host.discovery.pod_manifest import Container, Mount, list_of, mapping_of, version_of
 
-DIRECTORY = "/var/lib/docker/containers"
 _SETTINGS = "config.v2.json"
 _OF_KUBELET = "k8s_"
 """The kubelet's containers have names with this prefix."""
 _COMPOSE = "com.docker.compose.project."
-_DAEMON_SETTINGS = "/etc/docker/daemon.json"
+_DAEMONS = {
+    "/etc/docker/daemon.json": "/var/lib/docker",
+    "/var/snap/docker/current/config/daemon.json": "/var/snap/docker/common/var-lib-docker",
+}
+"""The settings and the usual directory of docker from a package, and of the snap."""
 _OF_SWARM = "com.docker.swarm.task.id"
 
 
@@ -106,7 +109,8 @@ def _volume_options(files: HostFiles, mount: Mapping[str, object]) -> Mapping[st
 
 
 def _data_root(files: HostFiles) -> str:
-    return str(_read_if_present(files, _DAEMON_SETTINGS).get("data-root") or posixpath.dirname(DIRECTORY))
+    roots = [str(_read_if_present(files, settings).get("data-root") or usual) for settings, usual in _DAEMONS.items()]
+    return next((root for root in roots if files.names(f"{root}/containers")), roots[0])
 
 
 def _read_if_present(files: HostFiles, path: str) -> Mapping[str, object]:

@@ -115,3 +115,12 @@ def test_a_container_is_not_taken_for_the_etcd_of_a_control_plane_without_its_ma
     with pytest.raises(errors.InstallationUnclear):
         choose_etcd(discover(tmp_path), None)
     assert choose_etcd(discover(tmp_path), tmp_path / "srv/apisix/data/data").container == "app"
+
+
+def test_a_container_of_dockers_snap_is_found(tmp_path: Path) -> None:
+    container(tmp_path, "/etcd", "bitnami/etcd:3.5.9")
+    (tmp_path / "var/snap/docker/common").mkdir(parents=True)
+    (tmp_path / "var/lib/docker").rename(tmp_path / "var/snap/docker/common/var-lib-docker")
+    found = discover(tmp_path).chosen
+    assert found is not None
+    assert found.container == "etcd"
