@@ -73,3 +73,8 @@ def test_the_golden_journal_opens() -> None:
     journal = ClusterJournal.open(Path(__file__).parents[1] / "data/hosts/journal.jsonl", LocalDisk(), SystemClock())
     assert (journal.own.member, journal.state.name) == ("cp1", "FINISHED")
     assert sorted(host.action for host in journal.plan.hosts) == ["bootstrap", "join", "join"]
+
+
+def test_a_refused_login_shows_what_the_host_has_printed(laptop: Laptop) -> None:
+    laptop.install("ssh", "echo 'Please login as the user ubuntu rather than root.'; exit 142")
+    assert "login as the user ubuntu" in laptop.error("recover")["why"]

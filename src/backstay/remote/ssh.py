@@ -83,6 +83,7 @@ class RemoteHost(Closing):
         self._caller = caller
         self._messages: queue.SimpleQueue[dict[str, Any] | None] = queue.SimpleQueue()
         self._stderr = b""
+        self._greeting = b""  # what the host prints before the session; a forced command may explain a refusal there
         self._writing = threading.Lock()
         self._closed = threading.Event()
         self._process = subprocess.Popen(
@@ -152,6 +153,7 @@ class RemoteHost(Closing):
         problem = self._unreachable(f"cannot start a session on {self.name}")
         if b"No such option" in self._stderr:  # a release without --hosts says nothing else
             raise self._other_version("an earlier release of backstay")
+        problem.why = " ".join([*self._greeting.decode(errors="replace").split(), *problem.why.split()])
         raise problem
 
     def _answer_sudo(self, failures: int) -> None:
@@ -179,9 +181,11 @@ class RemoteHost(Closing):
         assert self._process.stdout is not None
         with self._process.stdout as lines:
             for line in lines:
-                with contextlib.suppress(ValueError):  # a login script may print anything
+                try:
                     if isinstance(message := json.loads(line), dict):
                         self._messages.put(message)
+                except ValueError:  # a login script may print anything
+                    self._greeting = self._greeting[-_KEPT_BYTES:] + line[:_KEPT_BYTES]
         self._messages.put(None)
 
     def _read_stderr(self) -> None:
