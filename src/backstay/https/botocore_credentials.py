@@ -7,7 +7,13 @@ import os
 import sys
 from pathlib import Path
 
+import botocore.exceptions
 import botocore.session
+
+_NEEDS_AWS = (
+    "backstay cannot read this kind of credentials, such as those of `aws login`. Let `aws` provide them: use another profile, "
+    "with `credential_process = aws configure export-credentials --profile NAME`"
+)
 
 
 def find_credentials() -> dict[str, str]:
@@ -34,6 +40,8 @@ def find_credentials() -> dict[str, str]:
 if __name__ == "__main__":
     try:
         answer = find_credentials()
+    except botocore.exceptions.MissingDependencyException:  # its own text advises pip, which cannot add to backstay
+        answer = {"error": _NEEDS_AWS}
     except Exception as problem:  # botocore also passes on the errors of files, of JSON and of helper programs
         answer = {"error": " ".join(str(problem).split())[:500] or type(problem).__name__}
     json.dump(answer, sys.stdout)
