@@ -16,7 +16,7 @@ from backstay.formats.bbolt import build
 from backstay.formats.mvcc import KeyValue, RevisionKey
 from backstay.formats.schema import Lease
 from backstay.snapshot.restore import Changes, LeaseTreatment
-from backstay.snapshot.restore.plan import MISSING_LEASE_SECONDS
+from backstay.snapshot.restore.leases import MISSING_LEASE_SECONDS
 from backstay.testing import Etcd
 from backstay.text.values import LeaseId
 from tests.support.etcd_process import StartEtcd
@@ -40,11 +40,16 @@ KEYS = {
 LEASED = {key: lease for key, lease in KEYS.items() if lease}
 
 
-def source(directory: Path) -> Path:
-    """A database; the last record frees a key that was attached before."""
+def source(directory: Path, prefix: bytes = b"") -> Path:
+    """A database; the last record frees a key that was attached before. With a `prefix`, the keys are not those of Kubernetes."""
     records = []
     for main, (key, lease) in enumerate([*KEYS.items(), (b"freed", LONG)], 2):
-        records.append((RevisionKey(main, 0), KeyValue(key, main, main, 1, b"v", lease)))
+        records.append(
+            (
+                RevisionKey(main, 0),
+                KeyValue(key.replace(b"/registry", prefix or b"/registry"), main, main, 1, b"v", lease),
+            )
+        )
     last = len(records) + 2
     records.append((RevisionKey(last, 0), KeyValue(b"freed", last - 1, last, 2, b"v", 0)))
     items = {
@@ -120,3 +125,32 @@ def test_the_plan_names_what_happens_to_leases(tmp_path: Path) -> None:
         own = tmp_path / treatment.value
         own.mkdir()
         assert any(words in change for change in restored(own, treatment, 0).plan.changes), treatment
+
+
+@pytest.mark.parametrize(("ttl", "leases"), [(60, {LONG, PARTLY, LOST}), (3600, set())])
+def test_only_the_leases_up_to_a_ttl_are_dropped_with_their_keys(
+    ttl: int, leases: set[int], newest_peer: Peer, start_etcd: StartEtcd, tmp_path: Path
+) -> None:
+    changes = Changes(bump=7, dropped_ttl=ttl)
+    made = restore_one(source(tmp_path, b"/shop"), tmp_path / "data", changes, skip_hash_check=True)
+    with Client(ConnectionOptions.of([start_etcd(newest_peer, tmp_path / "data").endpoint])) as client:
+        answer = client.maintenance.hash_kv()
+        assert (answer.hash, answer.revision) == (made.result.hash, made.plan.revision_before + 7)
+        assert set(client.lease.leases()) == leases
+        assert sorted(item.lease for item in client.kv.range(b"\0", range_end=b"\0").items) == [0, 0, *sorted(leases)]
+
+
+@pytest.mark.parametrize(
+    ("prefix", "treatment", "warns"),
+    [
+        (b"/shop", LeaseTreatment.KEEP, True),
+        (b"/shop", LeaseTreatment.DROP_KEYS, False),
+        (b"", LeaseTreatment.KEEP, False),
+    ],
+)
+def test_a_restore_warns_of_the_locks_that_it_brings_back(
+    prefix: bytes, treatment: LeaseTreatment, warns: bool, tmp_path: Path
+) -> None:
+    made = restore_one(source(tmp_path, prefix), tmp_path / "data", Changes(leases=treatment), skip_hash_check=True)
+    warnings = [notice for notice in made.plan.notices if "--lease drop-keys" in notice]
+    assert ["/shop/masterleases/10.0.0.1" in text and "freed" not in text for text in warnings] == [True] * warns

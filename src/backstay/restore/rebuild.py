@@ -34,7 +34,7 @@ from backstay.repository.repository import Entropy
 from backstay.runtime import native
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.snapshot.canonical import CanonicalFile, Element, SnapshotFile, build_canonical
-from backstay.snapshot.restore.plan import MISSING_LEASE_SECONDS
+from backstay.snapshot.restore.leases import MISSING_LEASE_SECONDS
 from backstay.telemetry import Progress, SilentProgress
 from backstay.text.values import LeaseId, Revision
 

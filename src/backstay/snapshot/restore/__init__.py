@@ -1,6 +1,7 @@
 """Restores a backup: writes the data directories of a new cluster from the records of the backup, and reads them back.
 
 source_check  reads the source, and refuses it if it is damaged
+leases        the leases of the source, and their keys
 members       the new cluster from `--initial-cluster`
 plan          all steps and changes, which can be printed before anything is written
 records       the buckets of the new database

@@ -16,6 +16,7 @@ from backstay.runtime.quick_dataclass import dataclass
 from backstay.snapshot.consistency import SALVAGED
 from backstay.snapshot.inspect import Trailer
 from backstay.snapshot.opened.store import LOG_BEYOND_COMMIT
+from backstay.snapshot.restore.leases import MISSING_LEASE_SECONDS, describe_leases
 from backstay.snapshot.restore.members import NewCluster
 from backstay.snapshot.restore.source_check import SourceFacts
 from backstay.text.notices import Routine
@@ -27,9 +28,6 @@ DEFAULT_BUMP = 1_000_000_000
 
 ROOM_TO_WRITE = 1 << 48
 """How many revisions must remain after a bump: enough for 89 years with 100,000 writes per second."""
-
-MISSING_LEASE_SECONDS = 3600
-"""The TTL for a lease that is missing in the source. It is the longest TTL in Kubernetes, which uses it for Events."""
 
 
 class LeaseTreatment(Enum):
@@ -54,6 +52,8 @@ class Changes:
     keep_revision: bool = False
     clear_alarms: bool = False
     leases: LeaseTreatment = LeaseTreatment.KEEP
+    dropped_ttl: int = 0
+    """With `keep`: leases with at most this TTL end all the same. Their keys are deleted within the bump, so one is needed."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -103,6 +103,8 @@ class RestorePlan:
     """The minimum size of each new database."""
     encrypted_with: tuple[str, ...] = ()
     """The names of the keys with which `backstay serve` has encrypted the values."""
+    dropped_ttl: int = 0
+    """See `Changes`."""
 
 
 def make_plan(
@@ -118,6 +120,7 @@ def make_plan(
     Raises `USAGE` for a bump after which the new cluster would run out of revisions.
     """
     bump = _bump(facts, changes)
+    assert bump > 1 or not changes.dropped_ttl
     # etcd's tool adds the bump to the revision of the newest record, even if the compact revision is higher: docs/decisions/0002.
     after = Revision(facts.revision + bump + _deletions(facts, changes))
     if after > mvcc.MAX_REVISION - (ROOM_TO_WRITE if bump else 0):
@@ -150,8 +153,9 @@ def make_plan(
         compact_revision_after=after if bump else facts.compact_revision,
         bump=bump,
         leases=changes.leases,
+        dropped_ttl=changes.dropped_ttl,
         clear_alarms=changes.clear_alarms,
-        missing_leases=facts.missing_leases if changes.leases in _WITH_LEASES else (),
+        missing_leases=_recreated(facts, changes),
         cluster_id=hex_id(cluster.id),
         cluster_token=cluster.token,
         members=members,
@@ -170,6 +174,11 @@ _WITH_LEASES = (LeaseTreatment.KEEP, LeaseTreatment.REFRESH)
 def _deletions(facts: SourceFacts, changes: Changes) -> int:
     """How many revisions are needed to delete the keys of all leases: one, or none if no key is attached to a lease."""
     return 1 if changes.leases is LeaseTreatment.DROP_KEYS and facts.attached_lease_count else 0
+
+
+def _recreated(facts: SourceFacts, changes: Changes) -> tuple[int, ...]:
+    are_kept = changes.leases in _WITH_LEASES and changes.dropped_ttl < MISSING_LEASE_SECONDS
+    return facts.missing_leases if are_kept else ()
 
 
 def _bump(facts: SourceFacts, changes: Changes) -> int:
@@ -203,7 +212,10 @@ def _changes(facts: SourceFacts, changes: Changes, cluster: NewCluster, bump: in
         )
     if changes.leases is LeaseTreatment.REFRESH and facts.lease_count:
         done.append(f"{counted(facts.lease_count, 'lease')} refreshed: each starts with its full TTL")
-    if facts.missing_leases and changes.leases in _WITH_LEASES:
+    if changes.dropped_ttl:
+        dropped = [group for group in facts.lease_groups if group.ttl <= changes.dropped_ttl]
+        done.append(f"dropped, as if they had expired: {describe_leases(dropped)}")
+    if _recreated(facts, changes):
         done.append(
             f"{counted(len(facts.missing_leases), 'lease')} missing in the source: created again with a TTL of "
             f"{MISSING_LEASE_SECONDS} seconds, because the attached keys would never expire otherwise"
@@ -239,13 +251,19 @@ def _notices(
             f"alarms are kept ({', '.join(facts.alarms)}): writes are refused until `backstay ctl alarm disarm`; "
             "--clear-alarms restores without them"
         )
-    if facts.lease_count and changes.leases in _WITH_LEASES:
+    if facts.lease_count and changes.leases in _WITH_LEASES and not changes.dropped_ttl:
         leases, option = (
             counted(facts.lease_count, "lease"),
             " (--lease drop keeps them forever)" if offers_options else "",
         )
         ending = f"when it ends, the attached keys are deleted{option}"
         notices.append(Routine(f"the TTL of {leases} runs again as soon as etcd starts; {ending}"))
+    with_keys = [group for group in facts.lease_groups if group.key_count]
+    if with_keys and offers_options and changes.leases is not LeaseTreatment.DROP_KEYS:
+        notices.append(
+            f"a lock or a leader key returns to its owner at the time of the source, even if another has taken it since: the "
+            f"source has {describe_leases(with_keys)}. --lease drop-keys deletes these keys"
+        )
     if facts.trailer is Trailer.NOT_COMPARED:
         notices.append("the SHA-256 of the snapshot was not compared (--skip-hash-check)")
     elif facts.trailer is Trailer.MISSING and not facts.is_directory:

@@ -9,7 +9,8 @@ Unknown buckets and entries are kept, as in etcd.
                         leases are deleted at the next revision. With a bump, there is one more record, with the new revision
                         and an empty value
     lease               empty with `drop` and `drop-keys`. Otherwise the leases of the source, and a new lease for each missing
-                        lease that keys are attached to. `refresh` removes the remaining times of the leases
+                        lease that keys are attached to. `refresh` removes the remaining times of the leases. The leases up to
+                        `dropped_ttl` and their keys are treated as with `drop-keys`
     members             the new members
     members_removed     the old members, if there is a fence; otherwise empty
     meta                consistent_index and term of the new log, confState of the new members, no storageVersion. With a bump,
@@ -21,7 +22,7 @@ Unknown buckets and entries are kept, as in etcd.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Container, Iterable, Iterator
 from dataclasses import replace
 from itertools import chain
 
@@ -29,8 +30,9 @@ from backstay.formats import membership, mvcc, schema
 from backstay.formats.mvcc import KeyValue, RevisionKey
 from backstay.formats.schema import Lease
 from backstay.snapshot.opened import OpenedStore
+from backstay.snapshot.restore.leases import MISSING_LEASE_SECONDS, note_lease
 from backstay.snapshot.restore.members import NewCluster
-from backstay.snapshot.restore.plan import MISSING_LEASE_SECONDS, LeaseTreatment, RestorePlan
+from backstay.snapshot.restore.plan import LeaseTreatment, RestorePlan
 from backstay.text.values import LeaseId
 
 Item = tuple[bytes, bytes]
@@ -53,7 +55,7 @@ def restored_buckets(
 
 def keeps_records(plan: RestorePlan) -> bool:
     """Whether the restored database has every record of the source unchanged, followed only by `bump_record`."""
-    return plan.leases not in _WITHOUT_LEASES
+    return plan.leases not in _WITHOUT_LEASES and not plan.dropped_ttl
 
 
 def bump_record(plan: RestorePlan) -> list[Item]:
@@ -77,48 +79,46 @@ def _items(name: bytes, store: OpenedStore, plan: RestorePlan, cluster: NewClust
         case schema.ALARM if plan.clear_alarms:
             return ()
         case schema.LEASE:
-            return () if plan.leases in _WITHOUT_LEASES else _leases(store, plan)
+            return _leases(store, plan)
     return store.bucket_items(name)
 
 
 def _records(store: OpenedStore, plan: RestorePlan) -> Iterable[Item]:
     items = store.all_elements()
     if not keeps_records(plan):
-        return chain(_changed(items, plan), bump_record(plan))
+        kept = {schema.decode_lease(*item).id for item in _leases(store, plan)}
+        return chain(_changed(items, plan, kept), bump_record(plan))
     items.more = chain(items.more, bump_record(plan))
     return items
 
 
-def _changed(items: Iterable[Item], plan: RestorePlan) -> Iterator[Item]:
-    """For `drop`, the records without their leases. For `drop-keys`, all records, and then a deletion of each key with a lease."""
-    treatment, leased = plan.leases, dict[bytes, None]()
+def _changed(items: Iterable[Item], plan: RestorePlan, kept: Container[int]) -> Iterator[Item]:
+    """For `drop`, the records without their leases. Otherwise all records, and then a deletion of each key whose lease ends."""
+    if plan.leases is LeaseTreatment.DROP:
+        yield from map(_without_lease, items)
+        return
+    leased: dict[bytes, int] = {}
     for item in items:
-        if treatment is LeaseTreatment.DROP_KEYS:
-            _note_lease(leased, item)
-        yield _without_lease(item) if treatment is LeaseTreatment.DROP else item
-    for sub, key in enumerate(sorted(leased)):
+        note_lease(leased, *item)
+        yield item
+    for sub, key in enumerate(sorted(key for key, lease in leased.items() if lease not in kept)):
         yield (
             mvcc.encode_revision(RevisionKey(plan.revision_before + 1, sub, True)),
             mvcc.encode_key_value(KeyValue(key)),
         )
 
 
-def _note_lease(leased: dict[bytes, None], item: Item) -> None:
-    """Add the key of the record `item` to `leased` if the record has a lease; otherwise remove the key from `leased`."""
-    decoded = mvcc.decode_key_value(item[1])
-    if decoded.lease and not mvcc.decode_revision(item[0]).tombstone:
-        leased[decoded.key] = None
-    else:
-        leased.pop(decoded.key, None)
-
-
 def _leases(store: OpenedStore, plan: RestorePlan) -> Iterator[Item]:
-    """The leases of the source, and a new lease for each missing lease, in the order of their encoded ids."""
+    """The leases of the source that stay, and a new lease for each missing lease, in the order of their encoded ids."""
+    if plan.leases in _WITHOUT_LEASES:
+        return
     found = dict(store.bucket_items(schema.LEASE))
     found |= dict(
         schema.encode_lease(Lease(LeaseId(lease_id), MISSING_LEASE_SECONDS)) for lease_id in plan.missing_leases
     )
     for key, value in sorted(found.items()):
+        if plan.dropped_ttl and schema.decode_lease(key, value).ttl <= plan.dropped_ttl:
+            continue
         lease = schema.decode_lease(key, value) if plan.leases is LeaseTreatment.REFRESH else None
         yield schema.encode_lease(replace(lease, remaining_ttl=0)) if lease and lease.remaining_ttl else (key, value)
 

@@ -27,6 +27,7 @@ from backstay.snapshot.inspect import Trailer, inspect
 from backstay.snapshot.opened import OpenedStore, Unpacking, open_store
 from backstay.snapshot.opened.downloads import shown
 from backstay.snapshot.opened.file_type import is_unfinished, last_resort, other_copy
+from backstay.snapshot.restore.leases import LeaseGroup, group_leases
 from backstay.snapshot.verify import Level, judge
 from backstay.telemetry import Progress
 from backstay.text.values import Revision
@@ -68,6 +69,8 @@ class SourceFacts:
     """`OpenedStore.state` of the examined store. The facts apply to every store with the same state."""
     encrypted_with: tuple[str, ...] = ()
     """The names of the keys with which `backstay serve` has encrypted the values."""
+    lease_groups: tuple[LeaseGroup, ...] = ()
+    """Empty for the data of Kubernetes, whose leases are not locks."""
 
 
 def open_source(
@@ -181,12 +184,15 @@ def examine(
         revision=store.revision,
         compact_revision=store.compact_revision,
     )
+    prefix = find_kubernetes_prefix(store.pages())
+    records = store.all_elements() if inspection.attached_leases else ()
     return replace(
         facts,
         is_directory=is_directory,
         trailer=inspection.trailer,
         needed_bytes=inspection.element_bytes,
-        kubernetes_prefix=find_kubernetes_prefix(store.pages()),
+        kubernetes_prefix=prefix,
+        lease_groups=() if prefix else group_leases(contents.leases, records),
         attached_lease_count=len(inspection.attached_leases),
         missing_leases=tuple(sorted(inspection.attached_leases - contents.leases.keys())),
         findings=found,

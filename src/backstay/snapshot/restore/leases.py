@@ -1,0 +1,65 @@
+"""The leases of a source with their keys, for a plan. Locks and leader elections are made of such keys."""
+
+from __future__ import annotations
+
+import heapq
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Mapping, Sequence
+
+from backstay.formats import mvcc
+from backstay.formats.schema import Lease
+from backstay.runtime.quick_dataclass import dataclass
+from backstay.text.plural import counted
+
+MISSING_LEASE_SECONDS = 3600
+"""The TTL for a lease that is missing in the source. It is the longest TTL in Kubernetes, which uses it for Events."""
+
+_LISTED = 10
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class LeaseGroup:
+    """All leases with one TTL, in seconds. `first_keys` are some of their keys."""
+
+    ttl: int
+    lease_count: int
+    key_count: int
+    first_keys: tuple[str, ...]
+
+
+def note_lease(leased: dict[bytes, int], revision: bytes, record: bytes) -> None:
+    """Update `leased`, which has the lease of each key that has one, with the next record of the bucket `key`."""
+    decoded = mvcc.decode_key_value(record)
+    if decoded.lease and not mvcc.decode_revision(revision).tombstone:
+        leased[decoded.key] = decoded.lease
+    else:
+        leased.pop(decoded.key, None)
+
+
+def group_leases(leases: Mapping[int, Lease], records: Iterable[tuple[bytes, bytes]]) -> tuple[LeaseGroup, ...]:
+    """The groups, by rising TTL. They include the missing leases that keys are attached to."""
+    leased: dict[bytes, int] = {}
+    for revision, record in records:
+        note_lease(leased, revision, record)
+    ttls = dict.fromkeys(leased.values(), MISSING_LEASE_SECONDS) | {one: lease.ttl for one, lease in leases.items()}
+    keys = defaultdict[int, list[bytes]](list)
+    for key, lease in leased.items():
+        keys[ttls[lease]].append(key)
+    return tuple(
+        LeaseGroup(
+            ttl=ttl,
+            lease_count=count,
+            key_count=len(keys[ttl]),
+            first_keys=tuple(key.decode("utf-8", "backslashreplace") for key in heapq.nsmallest(_LISTED, keys[ttl])),
+        )
+        for ttl, count in sorted(Counter(ttls.values()).items())
+    )
+
+
+def describe_leases(groups: Sequence[LeaseGroup]) -> str:
+    """Such as `2 leases with 3 keys (a, b, c)`."""
+    leases = counted(sum(group.lease_count for group in groups), "lease")
+    count = sum(group.key_count for group in groups)
+    listed = sorted(key for group in groups for key in group.first_keys)[:_LISTED]
+    more = f", and {count - len(listed):,} more" if count > len(listed) else ""
+    return f"{leases} with {counted(count, 'key')} ({', '.join(listed)}{more})" if count else f"{leases} without keys"
