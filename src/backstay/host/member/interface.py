@@ -14,7 +14,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import NamedTuple
+from typing import ClassVar, NamedTuple
 
 from backstay import errors
 from backstay.durable import Disk
@@ -62,6 +62,9 @@ class HostMember(ABC):
     clock: Clock
     program: str = ETCD
     data_directories: tuple[str, ...] = ()
+
+    may_hide_from_clients: ClassVar[bool] = False
+    """Whether a start script may run etcd on other client URLs for a while."""
 
     # Inspecting
 

@@ -19,15 +19,16 @@ from backstay import errors
 from backstay.cluster.hash_check import REFUSED_AND_ALIVE, agreed
 from backstay.cluster.learner_directory import write_joining_directory
 from backstay.cluster.membership import Membership
-from backstay.cluster.start_timeouts import newest_write, seconds_to_start
+from backstay.cluster.start_timeouts import lasts, newest_write, seconds_to_start
 from backstay.errors.suggest import advice
 from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions
 from backstay.etcd.member_addresses import locate_members
 from backstay.etcd.messages.results import AlarmType, Member
-from backstay.host.control_plane import API_SERVER, ETCD
+from backstay.host.control_plane import API_SERVER, ETCD, is_locked
 from backstay.host.member.data_dir_swap import remove_tree
 from backstay.recover.bootstrap import verify
+from backstay.recover.bootstrap.old_cluster import accepts
 from backstay.recover.host import control_plane
 from backstay.recover.host.bootstrap_guard import install_guard, update_guard
 from backstay.recover.host.new_host_steps import install_files, restart_kubelet, uninstall_files
@@ -266,12 +267,20 @@ def _describe(member: Member) -> dict[str, str]:
 
 
 def _wait_copied(work: Work[JoinPlan], membership: Membership) -> None:
-    """Wait until the learner has applied what the cluster had when the wait began."""
+    """Wait until the learner has applied what the cluster had when the wait began.
+
+    A start script may keep clients away from etcd until it is a voter. Then the leader decides: it refuses an early promotion.
+    """
     plan = work.plan
     work.progress.begin("waiting until etcd has copied everything", None)
     wanted = membership.ask(membership.client.maintenance.status).raft_applied_index
 
+    def runs_without_clients() -> bool:
+        return is_locked(plan.data_directory / "member/snap/db") and not accepts(plan.client_url)
+
     def has_copied() -> bool:
+        if work.etcd.may_hide_from_clients and lasts(runs_without_clients, work.clock):
+            return True
         try:
             with Client(_learner_options(work), clock=work.clock) as client:
                 return client.maintenance.status().raft_applied_index >= wanted
