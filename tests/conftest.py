@@ -28,7 +28,13 @@ from tests.support.sampling import Sample
 from tests.support.suite_selection import selected_suite
 from tools.suites import SOAK
 
-KEPT_SETTINGS = ("BACKSTAY_NATIVE", "BACKSTAY_PEERS", "BACKSTAY_OPERATOR_MANIFESTS")
+KEPT_SETTINGS = (
+    "BACKSTAY_NATIVE",
+    "BACKSTAY_PEERS",
+    "BACKSTAY_OPERATOR_MANIFESTS",
+    "BACKSTAY_BITNAMI",
+    "BACKSTAY_MILVUS_ETCD",
+)
 FOREIGN_SETTINGS = ("BACKSTAY_", "ETCD_", "ETCDCTL_", "ETCDUTL_")
 
 LAST_WORDS_SECONDS = 60.0

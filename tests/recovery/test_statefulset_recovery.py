@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 import shutil
 import signal
 from collections.abc import Iterator
@@ -19,6 +20,8 @@ from backstay.kube.api_server.kubeconfig import read_access
 from backstay.remote.diagnosis import DOWN, SERVES, HostDiagnosis
 from backstay.remote.statefulset.diagnosis import with_removal
 from backstay.remote.statefulset.workload import StatefulSet
+from backstay.runtime.clock import SystemClock
+from backstay.runtime.wait import wait_until
 from tests.support import peers
 from tests.support.simulated_statefulset import SimulatedStatefulSet
 
@@ -77,6 +80,7 @@ def test_a_single_pod_is_recovered_once_nothing_interferes(pods: SimulatedStatef
     assert all(
         word in error["why"] for word in ("Milvus", "Argo CD", "ETCD_DISASTER_RECOVERY", "delete the claims", "preStop")
     )
+    assert "Do not switch off the chart's disasterRecovery.enabled" in error["next"]
     assert (pods.changes, pods.jobs) == ([], set())
 
     del pods.spec["persistentVolumeClaimRetentionPolicy"], pods.container["env"][-1], pods.container["lifecycle"]
@@ -208,3 +212,60 @@ def test_a_join_that_fills_the_quota_again_clears_its_alarm(tmp_path: Path) -> N
         assert "NOSPACE" not in str(pods.run("recover", "--yes")[1]["joined"][0]["notes"])
         pods.write("last")
         assert not client.maintenance.alarms()
+
+
+def claims_in_jobs(pods: SimulatedStatefulSet) -> list[str]:
+    volumes = (volume for job in pods.created_jobs for volume in job["spec"]["template"]["spec"]["volumes"])
+    return [volume["persistentVolumeClaim"]["claimName"] for volume in volumes if "persistentVolumeClaim" in volume]
+
+
+@pytest.mark.parametrize("pods", [{"replicas": 1}], indirect=True)
+def test_no_job_mounts_a_volume_that_selinux_would_relabel(pods: SimulatedStatefulSet) -> None:
+    label = pods.place / "etcd-0/proc/self/attr/current"
+    label.parent.mkdir(parents=True)
+    label.write_text("system_u:system_r:container_t:s0:c12,c345\0")
+    for words in (["doctor"], ["recover", "--plan"]):
+        assert "seLinuxOptions.level" in pods.run(*words)[1]["next"]
+    assert (claims_in_jobs(pods), pods.jobs) == ([], set())
+
+    running = copy.deepcopy(pods.pods["etcd-0"]["spec"])
+    pods.pods["etcd-0"]["spec"] = running
+    pods.container["securityContext"] = {"seLinuxOptions": {"level": "s0:c1,c2"}}
+    assert pods.run("doctor")[1]["code"] == "layout-unsupported", "the running pod is older than the template"
+
+    running["securityContext"] = {"seLinuxOptions": {"level": "s0:c3,c4"}}
+    assert pods.run("doctor")[1]["cause"] == "none"
+    (container,) = pods.created_jobs[-1]["spec"]["template"]["spec"]["containers"]
+    assert container["securityContext"]["seLinuxOptions"] == {"level": "s0:c3,c4"}
+
+    del running["securityContext"]
+    pods.others["persistentvolumes"] = {"spec": {"hostPath": {"path": "/volume"}}}
+    assert pods.run("doctor")[1]["cause"] == "none"
+
+
+@pytest.mark.parametrize("pods", [{"replicas": 1}], indirect=True)
+def test_a_job_starts_in_a_namespace_with_a_service_mesh_and_a_cpu_quota(pods: SimulatedStatefulSet) -> None:
+    pods.job_pod["status"]["initContainerStatuses"] = [{"name": "istio-init", "state": {"terminated": {"exitCode": 0}}}]
+    pods.container["resources"] = {"limits": {"cpu": "375m"}}
+    pods.others["version"] = {"gitVersion": "v1.34.3"}
+    assert pods.run("recover", "--plan", "--from", "backup.db")[0] == 0
+    specs = [job["spec"]["template"]["spec"] for job in pods.created_jobs]
+    limits = [
+        one["resources"]["limits"] for spec in specs for one in (*spec["containers"], *spec.get("initContainers", ()))
+    ]
+    assert [each["cpu"] for each in limits] == ["375m", "375m", "100m"]
+
+
+@pytest.mark.parametrize("pods", [{"replicas": 1}], indirect=True)
+@pytest.mark.parametrize("may_read_nodes", [True, False])
+def test_a_lost_node_is_named_at_once(pods: SimulatedStatefulSet, may_read_nodes: bool) -> None:
+    pods.spec["template"]["spec"]["nodeName"] = "worker-1"
+    if may_read_nodes:
+        pods.others["nodes"] = {"status": {"conditions": [{"type": "Ready", "status": "Unknown"}]}}
+    else:
+        pods.pods["etcd-0"]["metadata"]["deletionTimestamp"] = "2026-01-01T00:00:00Z"
+        pods.conditions.append({"type": "DisruptionTarget", "status": "True", "reason": "DeletionByTaintManager"})
+        assert wait_until(lambda: len(pods.pods["etcd-0"]["status"]["conditions"]) == 2, SystemClock(), timeout=60)
+    _, error = pods.run("recover", "--yes")
+    assert (error["where"], pods.created_jobs) == ("worker-1", [])
+    assert "out-of-service" in error["next"]

@@ -1,5 +1,7 @@
 """Stands in for `kubectl exec JOB -- backstay --remote-session`, with the variables in $JOBS/JOB.json.
 
+The variable WRAPPER in that file names a program that starts the session.
+
 KILL=POD:TEXT kills the command and all its sessions when a line with that text passes.
 """
 
@@ -28,7 +30,7 @@ def main() -> None:
             target.flush()
         target.close()
 
-    command = [sys.executable, "-m", "backstay", "--remote-session"]
+    command = [*filter(None, [variables.get("WRAPPER")]), sys.executable, "-m", "backstay", "--remote-session"]
     session = subprocess.Popen(command, env=variables, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
     threading.Thread(target=forward, args=(sys.stdin.buffer, session.stdin), daemon=True).start()
     forward(session.stdout, sys.stdout.buffer)

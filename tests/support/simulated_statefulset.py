@@ -18,11 +18,11 @@ import time
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from pathlib import Path
-from typing import Any, Self
+from typing import IO, Any, Self
 
 from backstay.errors import BackstayError
 from backstay.etcd.client import Client
-from backstay.etcd.connection_options import ConnectionOptions
+from backstay.etcd.connection_options import ConnectionOptions, Credentials
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.wait import wait_until
 from tests.support import kubectl_stand_in
@@ -62,8 +62,13 @@ class SimulatedStatefulSet:
             "template": {"spec": {"containers": [self.container]}},
             "volumeClaimTemplates": [{"metadata": {"name": "data"}}],
         }
+        self.credentials = Credentials()
         self.metadata: Any = {"annotations": {}}
         self.others: dict[str, Any] = {}  # the answer for each further resource
+        self.job_variables: dict[str, str] = {}
+        self.job_pod: Any = {"status": {"containerStatuses": [{"state": {"running": {}}}]}}
+        self.conditions: list[Any] = []  # of each pod, besides Ready
+        self.created_jobs: list[Any] = []
         self.changes: list[str] = []
         self.moved: set[str] = set()
         self.jobs: set[str] = set()
@@ -109,10 +114,10 @@ class SimulatedStatefulSet:
         self._cleanup.close()
 
     def data(self, index: int) -> Path:
-        return self.place / f"etcd-{index}/volume/data"
+        return self.place / f"etcd-{index}{self.container['volumeMounts'][0]['mountPath']}/data"
 
     def client(self, index: int) -> Client:
-        options = ConnectionOptions.of([self.url(index)])
+        options = ConnectionOptions.of([self.url(index)], self.credentials)
         return Client(replace(options, dial_timeout_seconds=2.0))
 
     def url(self, index: int) -> str:
@@ -172,7 +177,7 @@ class SimulatedStatefulSet:
         ) if done.returncode >= 0 else None
 
     def _answer(self, method: str, path: str, body: Any) -> Any:
-        resource, _, name = path.partition("/namespaces/shop/")[2].partition("?")[0].partition("/")
+        resource, _, name = re.sub(r"^(.*?/v1)?/(namespaces/shop/)?", "", path).partition("?")[0].partition("/")
         if "dryRun" in path or "dryRun" in body:
             return {}
         if method != "GET" and resource != "jobs":
@@ -185,14 +190,14 @@ class SimulatedStatefulSet:
                 annotations = self.metadata["annotations"] | body["metadata"]["annotations"]
                 self.metadata["annotations"] = {key: value for key, value in annotations.items() if value}
             case "GET", "persistentvolumeclaims":
-                return {"spec": {"accessModes": ["ReadWriteOnce"]}} if int(name[-1]) < self.size else None
+                claim = {"spec": {"accessModes": ["ReadWriteOnce"], "volumeName": name}}
+                return claim if int(name[-1]) < self.size else None
             case "POST", "jobs":
                 return {"metadata": {"name": self._create_job(body)}}
             case "DELETE", "jobs":
                 self.jobs.remove(name)
             case "GET", "pods" if not name:
-                status = {"containerStatuses": [{"state": {"running": {}}}]}
-                return {"items": [{"metadata": {"name": path.rpartition("%3D")[2]}, "status": status}]}
+                return {"items": [{"metadata": {"name": path.rpartition("%3D")[2]}, **self.job_pod}]}
             case "GET", "pods":
                 return self.pods.get(name)
             case "POST", "pods":
@@ -206,13 +211,14 @@ class SimulatedStatefulSet:
 
     def _create_job(self, job: Any) -> str:
         name = f"{job['metadata']['generateName']}{next(self._numbers)}"
-        variables = _variables(job["spec"]["template"]["spec"]["containers"][0], "")
+        variables = variables_of(job["spec"]["template"]["spec"]["containers"][0], "")
         root = self.place / variables["ETCD_NAME"]
         scratch = root / "var/lib/backstay"
         shutil.rmtree(scratch, ignore_errors=True)
         scratch.mkdir(parents=True)
         variables |= dict.fromkeys(("TMPDIR", "BACKSTAY_STATE_DIR"), str(scratch))
-        variables |= {"BACKSTAY_HOST_ROOT": str(root), "PATH": str(self._peer.etcd.parent)}
+        variables |= {"BACKSTAY_HOST_ROOT": str(root), "PATH": str(self._peer.etcd.parent)} | self.job_variables
+        self.created_jobs.append(job)
         (self.place / f"{name}.json").write_text(json.dumps(variables))
         self.jobs.add(name)
         return name
@@ -236,23 +242,28 @@ class SimulatedStatefulSet:
     def _run_container(self, name: str, index: int) -> bool:
         """Returns whether the pod is ready: here, whether etcd has opened its database."""
         if self.pods[name]["spec"]["containers"][0]["image"] != self._image:
-            self._kill(name)
+            self._stop(name)
         elif name not in self._processes or (
             self._processes[name].poll() is not None and time.monotonic() > self._started[name] + 10
         ):
             self.data(index).parent.mkdir(parents=True, exist_ok=True)
-            variables = _variables(self.container, str(index)) | {"ETCD_DATA_DIR": str(self.data(index))}
             with (self.place / f"{name}.log").open("ab") as log:
-                self._processes[name] = subprocess.Popen([self._peer.etcd], env=variables, stderr=log)
+                self._processes[name] = self._start(index, variables_of(self.container, str(index)), log)
             self._started[name] = time.monotonic()
         is_running = name in self._processes and self._processes[name].poll() is None
         databases = _open_databases(self._processes[name].pid) if is_running else set()
         self.moved |= databases - {f"{self.data(index)}/member/snap/db"}
         self.pods[name]["status"] = {
             "containerStatuses": [{"name": "etcd", "state": {"running" if is_running else "terminated": {}}}],
-            "conditions": [{"type": "Ready", "status": str(bool(databases))}],
+            "conditions": [{"type": "Ready", "status": str(bool(databases))}, *self.conditions],
         }
         return bool(databases)
+
+    def _start(self, index: int, variables: dict[str, str], log: IO[bytes]) -> subprocess.Popen[bytes]:
+        return subprocess.Popen([self._peer.etcd], env=variables | {"ETCD_DATA_DIR": str(self.data(index))}, stderr=log)
+
+    def _stop(self, name: str) -> None:
+        self._kill(name)
 
     def _kill(self, name: str) -> None:
         if process := self._processes.pop(name, None):
@@ -260,15 +271,16 @@ class SimulatedStatefulSet:
             process.wait()
 
     def _delete(self, name: str) -> None:
-        self._kill(name)
+        self._stop(name)
         self.pods.pop(name, None)
 
     def _delete_all(self) -> None:
         for name in list(self.pods):
+            self._kill(name)
             self._delete(name)
 
 
-def _variables(container: Any, index: str) -> dict[str, str]:
+def variables_of(container: Any, index: str) -> dict[str, str]:
     variables: dict[str, str] = {}
     for entry in container["env"]:
         variables[entry["name"]] = re.sub(r"\$\((\w+)\)", lambda found: variables[found[1]], entry.get("value", index))

@@ -10,13 +10,13 @@ from backstay.cli.invocation import Invocation
 from backstay.remote import deployment, diagnosis, lock, repairs
 from backstay.remote.recovery import inspection, journal, preview, steps
 from backstay.remote.session import Session, serve
-from backstay.remote.statefulset import volume
+from backstay.remote.statefulset import selinux, volume
 from backstay.resolve.clusters import host_root
 from backstay.resolve.repositories import SYSTEM_STATE
 
 FUNCTIONS = (
     *(diagnosis.examine_host, repairs.plan_repair, repairs.make_repair),
-    *(volume.enter_pod, volume.append_to_upload),
+    *(volume.enter_pod, volume.append_to_upload, selinux.read_label),
     deployment.read_setup,
     *(deployment.plan_host, deployment.create_key, deployment.store_trust, deployment.start_backups),
     *(lock.lock_host, lock.announce),

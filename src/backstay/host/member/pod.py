@@ -11,7 +11,7 @@ from backstay.errors.unknown import Maybe
 from backstay.host import Process
 from backstay.host.control_plane import is_locked
 from backstay.host.discovery import Installation
-from backstay.host.member import hold_file
+from backstay.host.member import hold_file, removal_note
 from backstay.host.member.data_dir_swap import DirectoryExchange
 from backstay.host.member.interface import HostMember, LogTail, Obstacle
 from backstay.host.pod import PodHost, PodRequest
@@ -22,6 +22,8 @@ class PodMember(HostMember):
     """Its processes and its log are in another pod, and cannot be read here."""
 
     host: PodHost
+
+    may_hide_from_clients = True
 
     def owns(self, process: Process) -> Maybe[bool]:
         return False
@@ -35,7 +37,7 @@ class PodMember(HostMember):
 
     def stop(self) -> None:
         self.hold()
-        self.host.request(PodRequest.STOP)
+        self._stop_pod()
 
     def hold(self) -> None:
         with translated(self._directory):
@@ -43,6 +45,7 @@ class PodMember(HostMember):
         hold_file.create(self._directory, self.disk)
 
     def release(self) -> None:
+        removal_note.put_beside(self._directory, self.disk)
         hold_file.remove(self._directory, self.disk)
 
     def start(self) -> None:
@@ -57,9 +60,14 @@ class PodMember(HostMember):
         self.start()
 
     def exchange_data(self, data_directory: Path, exchanges: Sequence[DirectoryExchange]) -> None:
-        self.host.request(PodRequest.STOP)  # the start script of a new pod might work on the files
+        self._stop_pod()  # the start script of a new pod might work on the files
         with hold_file.carried_over(data_directory, exchanges, self.disk):
             super().exchange_data(data_directory, exchanges)
+
+    def _stop_pod(self) -> None:
+        self.host.request(PodRequest.STOP)
+        if self._directory.is_dir():  # an interrupted exchange may have moved it
+            removal_note.put_inside(self._directory, self.disk)
 
     def _supervises(self, process: Process) -> Maybe[bool]:
         return False

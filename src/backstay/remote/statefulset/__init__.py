@@ -5,6 +5,7 @@ On the administrator's machine:
     backups       the CronJob that backs it up
     job           the Job that mounts one volume; pure
     connection    starts the Jobs, and a session in each
+    selinux       whether a Job may mount a volume
     pod_control   stops and starts single pods
     interference  what would undo a recovery
     driver        what a recovery of pods adds to one of hosts

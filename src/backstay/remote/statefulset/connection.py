@@ -25,16 +25,23 @@ from backstay.kube.values import JsonObject
 from backstay.remote.hosts import Hosts
 from backstay.remote.ssh import Caller, RemoteHost
 from backstay.remote.statefulset.backups import BackupCronJob, find_cronjob
-from backstay.remote.statefulset.job import CONTAINER, JobOptions, volume_job
+from backstay.remote.statefulset.job import CONTAINER, JobOptions, probe_job, volume_job
 from backstay.remote.statefulset.pod_control import POD_SECONDS, POLL_SECONDS, PodControl
+from backstay.remote.statefulset.selinux import may_be_relabelled, read_label, refuse_random_level
 from backstay.remote.statefulset.volume import PodDescription, VolumeState, enter_pod
-from backstay.remote.statefulset.workload import DRY_RUN, StatefulSet, parse_reference, words_of
+from backstay.remote.statefulset.workload import DRY_RUN, StatefulSet, is_on_lost_node, parse_reference, words_of
 from backstay.runtime.wait import poll
 from backstay.runtime.workers import ThreadedWorkers
 
 _SIDECARS_SINCE = (1, 29)
 _SELECTED_NODE = "volume.kubernetes.io/selected-node"
 _HOPELESS = ("ImagePullBackOff", "InvalidImageName", "CrashLoopBackOff")
+_OF_A_START = (errors.COMPONENT_STUCK, errors.ENDPOINT_UNREACHABLE, errors.MEMBERSHIP_STUCK)
+_IF_NODE_IS_LOST = (
+    "start the node if you can. If it is switched off for good, delete its Node, or give that the taint "
+    "node.kubernetes.io/out-of-service: the pod then moves to another node, and a network volume moves with it. Only if the "
+    "volume was lost with the node, delete its claim and its pod too"
+)
 _USE_A_FILE = "To use one, restore it to a file on this machine, and name that file with --from"
 
 
@@ -74,8 +81,8 @@ class Volumes:
 
 
 class _JobSession(RemoteHost):
-    def __init__(self, name: str, command: Sequence[str], caller: Caller, control: PodControl) -> None:
-        self._control = control
+    def __init__(self, name: str, command: Sequence[str], caller: Caller, control: PodControl, log: Command) -> None:
+        self._control, self._log = control, log
         super().__init__(name, command, caller)
 
     def _carry_out(self, request: str) -> None:
@@ -83,7 +90,8 @@ class _JobSession(RemoteHost):
         actions[PodRequest(request)](self.name)
 
     def _located(self, kind: errors.ErrorKind, step: str) -> str:
-        return step  # the commands of a pod are typed on this machine
+        """The commands of a pod are typed on this machine."""
+        return f"`{self._log}` shows what etcd and its start script do; {step}" if kind in _OF_A_START else step
 
     def _unreachable(self, what: str) -> BackstayError:
         problem = super()._unreachable(what)
@@ -136,7 +144,7 @@ class _Connector:
             self._caller.warn(
                 f"the backups in the claim {claim} cannot be read: it is not ReadWriteMany. {_USE_A_FILE}"
             )
-        answers = ThreadedWorkers().work({name: partial(self._open, name) for name in names}, 3 * POD_SECONDS)
+        answers = ThreadedWorkers().work({name: partial(self._open, name) for name in names}, 4 * POD_SECONDS)
         unreachable = {name: answer for name in names if isinstance(answer := answers[name], BackstayError)}
         connected = {name: answer for name in names if isinstance(answer := answers[name], RemoteHost)}
         for problem in unreachable.values():
@@ -160,7 +168,23 @@ class _Connector:
 
     def _open(self, name: str) -> RemoteHost:
         self._require_claims(name)
-        pod = self._wait_for_pod(name, self._create_job(name))
+        self._require_node(name)
+        if may_be_relabelled(self._set, name, self._pods[name]):
+            with ExitStack() as probing:
+                probe, _ = self._start(name, probe_job(self._set, name, self._pods[name], self._job), probing)
+                refuse_random_level(probe.call(read_label), name)
+        job = volume_job(self._set, name, self._pods[name], self._job, mounts_backups=self._can_mount_backups(name))
+        session, self._control.nodes[name] = self._start(name, job, self._cleanup)
+        self._states[name] = session.call(enter_pod, self._describe(name))
+        if self._states[name].is_held:
+            self._control.held.add(name)
+        return session
+
+    def _start(self, name: str, job: JsonObject, cleanup: ExitStack) -> tuple[RemoteHost, str]:
+        """A session in `job`, and the node of its pod. Both end with `cleanup`."""
+        created = self._create_job(job)
+        cleanup.callback(self._delete_job, created)
+        pod = self._wait_for_pod(name, created)
         command = ["kubectl", f"--context={self._set.api.access.context}", f"--namespace={self._set.namespace}"]
         command += [f"--kubeconfig={self._target.kubeconfig}"] if self._target.kubeconfig else []
         command += [
@@ -172,12 +196,18 @@ class _Connector:
             "backstay",
             "--remote-session",
         ]
-        session = self._cleanup.enter_context(_JobSession(name, command, self._caller, self._control))
-        self._states[name] = session.call(enter_pod, self._describe(name))
-        self._control.nodes[name] = text(pod, "spec", "nodeName")
-        if self._states[name].is_held:
-            self._control.held.add(name)
-        return session
+        where = (self._set.namespace, name, self._set.container["name"], self._target.cluster_options)
+        log = suggest(READ_ONLY, "kubectl -n {} logs {} -c {} --tail 50{}", *where)
+        session = cleanup.enter_context(_JobSession(name, command, self._caller, self._control, log))
+        return session, text(pod, "spec", "nodeName")
+
+    def _require_node(self, name: str) -> None:
+        """A pod stays on a lost node until a person says that the node is gone. Its etcd may still run there."""
+        node = text(self._pods[name], "spec", "nodeName")
+        if is_on_lost_node(self._pods[name], self._set.cluster_object("nodes", node)):
+            raise errors.HOST_UNREACHABLE.error(
+                f"the node of {name} does not answer", where=node, next_step=_IF_NODE_IS_LOST
+            )
 
     def _require_claims(self, name: str) -> None:
         for claim in self._set.claims_of(name).values():
@@ -193,16 +223,13 @@ class _Connector:
                     f"the claim {claim} does not exist", next_step="create an empty claim with this name"
                 )
 
-    def _create_job(self, name: str) -> str:
-        job = volume_job(self._set, name, self._pods[name], self._job, mounts_backups=self._can_mount_backups(name))
+    def _create_job(self, job: JsonObject) -> str:
         # A Job whose pod is not admitted would only wait.
         template = job["spec"]["template"]
         self._set.send(
             "POST", self._set.path("pods") + DRY_RUN, template | {"metadata": job["metadata"] | template["metadata"]}
         )
-        created = text(self._set.send("POST", self._set.path("jobs", group="batch"), job), "metadata", "name")
-        self._cleanup.callback(self._delete_job, created)
-        return created
+        return text(self._set.send("POST", self._set.path("jobs", group="batch"), job), "metadata", "name")
 
     def _delete_job(self, job: str) -> None:
         with contextlib.suppress(BackstayError):  # it also ends by itself
@@ -232,17 +259,20 @@ class _Connector:
         path, why = f"{self._set.path('pods')}?labelSelector=job-name%3D{job}", "it has no pod"
         for _ in poll(self._caller.clock, timeout=POD_SECONDS, interval=POLL_SECONDS):
             pod = next(iter(mappings(self._set.send("GET", path), "items")), {})
-            statuses = [
-                *mappings(pod, "status", "initContainerStatuses"),
-                *mappings(pod, "status", "containerStatuses"),
-            ]
-            if statuses and all("running" in mapping(status, "state") for status in statuses):
+            # Containers start only after the init containers, which a service mesh may have added, have done their work.
+            containers = mappings(pod, "status", "containerStatuses")
+            if containers and all("running" in mapping(status, "state") for status in containers):
                 return pod
+            statuses = [*mappings(pod, "status", "initContainerStatuses"), *containers]
             states = [state for status in statuses for state in mapping(status, "state").values()]
             reports = (*states, mapping(pod, "status"), *mappings(pod, "status", "conditions"))
             why = next(filter(None, (text(report, "message") for report in reports)), why)
             if text(pod, "status", "phase") == "Failed" or any(text(state, "reason") in _HOPELESS for state in states):
                 break
+        if (node := text(pod, "spec", "nodeName")) and not statuses and text(pod, "status", "phase") == "Pending":
+            raise errors.HOST_UNREACHABLE.error(
+                f"the node of {name} has not reported on backstay's Job", where=node, next_step=_IF_NODE_IS_LOST
+            )
         events = suggest(READ_ONLY, "kubectl -n {} get events{}", self._set.namespace, self._target.cluster_options)
         raise errors.HOST_UNREACHABLE.error(
             f"the Job for the volume of {name} does not start",

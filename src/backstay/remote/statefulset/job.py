@@ -7,12 +7,13 @@ from __future__ import annotations
 
 import posixpath
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from backstay.deploy.service_pod import BACKUPS, etcd_sidecar
 from backstay.kube.safe_access import mapping, mappings, text
 from backstay.kube.values import JsonObject
 from backstay.remote.statefulset.backups import BackupCronJob
+from backstay.remote.statefulset.selinux import fixed_options
 from backstay.remote.statefulset.workload import POD_NAME, StatefulSet, words_of
 from backstay.resolve.repositories import SYSTEM_STATE
 
@@ -25,6 +26,7 @@ _INHERITED = (
 _NODE = "kubernetes.io/hostname"
 _SCRATCH = "backstay-scratch"
 _MEMORY = "2Gi"
+_PROBE_MEMORY = "256Mi"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -44,6 +46,10 @@ def volume_job(
     mounts = mappings(etcd, "volumeMounts")
     volumes = [one for one in pod["spec"]["volumes"] if any(mount["name"] == one["name"] for mount in mounts)]
     security = _security_context(pod, etcd, statefulset.status_in(running))
+    if selinux := fixed_options(running, etcd["name"]):  # the template may be newer, or lack what admission adds
+        security = security | {"seLinuxOptions": selinux}
+    # A quota may demand a limit on processor time. Then etcd has one too, unless a LimitRange gives one to every pod.
+    limits = {key: value for key, value in mapping(etcd, "resources", "limits").items() if key == "cpu"}
     own = {"app.kubernetes.io/name": "backstay", "app.kubernetes.io/component": "volume"}
     labels = own | {f"{statefulset.name}-client": "true"}  # the NetworkPolicy of Bitnami's chart admits such pods
     container = {
@@ -57,7 +63,7 @@ def volume_job(
         ],
         "envFrom": mappings(etcd, "envFrom"),
         "volumeMounts": [*mounts, {"name": _SCRATCH, "mountPath": SYSTEM_STATE}],
-        "resources": {"requests": {"cpu": "10m", "memory": "128Mi"}, "limits": {"memory": _MEMORY}},
+        "resources": {"requests": {"cpu": "10m", "memory": "128Mi"}, "limits": limits | {"memory": _MEMORY}},
         "securityContext": security,
         "terminationMessagePolicy": "FallbackToLogsOnError",
     }
@@ -74,13 +80,13 @@ def volume_job(
         "containers": [container],
         "volumes": [*volumes, {"name": _SCRATCH, "emptyDir": {}}],
     }
-    if options.lends_etcd:
-        program = next((word for word in words_of(etcd)[:1] if posixpath.basename(word) == "etcd"), "etcd")
-        spec |= etcd_sidecar(etcd["image"], security, program)
     if options.cronjob is not None:
         _add_backups(spec, options.cronjob, mounts_backups=mounts_backups)
         of_cronjob = mapping(options.cronjob.template, "metadata", "labels")
         labels |= {key: value for key, value in of_cronjob.items() if not key.startswith("app.kubernetes.io/")}
+    if options.lends_etcd:
+        program = next((word for word in words_of(etcd)[:1] if posixpath.basename(word) == "etcd"), "etcd")
+        spec |= etcd_sidecar(etcd["image"], security, program, limits_cpu="cpu" in container["resources"]["limits"])
     return {
         "apiVersion": "batch/v1",
         "kind": "Job",
@@ -91,6 +97,17 @@ def volume_job(
             "template": {"metadata": {"labels": labels}, "spec": spec},
         },
     }
+
+
+def probe_job(statefulset: StatefulSet, name: str, running: JsonObject | None, options: JobOptions) -> JsonObject:
+    """Like the Job for the pod `name`, but without its volumes. It shows which SELinux label such a pod gets."""
+    job = volume_job(statefulset, name, running, replace(options, lends_etcd=False), mounts_backups=False)
+    spec = job["spec"]["template"]["spec"]
+    (container,) = spec["containers"]
+    spec["volumes"] = [volume for volume in spec["volumes"] if volume["name"] == _SCRATCH]
+    container["volumeMounts"] = [mount for mount in container["volumeMounts"] if mount["name"] == _SCRATCH]
+    container["resources"]["limits"]["memory"] = _PROBE_MEMORY
+    return job
 
 
 def _security_context(pod: JsonObject, etcd: JsonObject, status: JsonObject) -> JsonObject:

@@ -104,6 +104,13 @@ class StatefulSet:
         """Empty if the claim does not exist."""
         return list(mapping(self.api.get(self.path("persistentvolumeclaims", claim)), "spec").get("accessModes", ()))
 
+    def cluster_object(self, resource: str, name: str) -> JsonObject | None:
+        """A Node or a PersistentVolume. None if it is unknown: the rights of one namespace do not include these."""
+        if not name:
+            return None
+        answer = self.api.call("GET", path := f"/api/v1/{resource}/{name}")
+        return None if answer.status in (403, 404) else self.api.require(answer, "GET", path)
+
     def pod(self, name: str) -> JsonObject | None:
         """None if the pod does not exist."""
         return self.api.get(self.path("pods", name))
@@ -155,6 +162,14 @@ class StatefulSet:
 def words_of(container: JsonObject) -> tuple[str, ...]:
     """The command line, without the entry point of the image."""
     return (*container.get("command", ()), *container.get("args", ()))
+
+
+def is_on_lost_node(pod: JsonObject | None, node: JsonObject | None) -> bool:
+    """Whether the kubelet of `pod` has stopped reporting. Without the `node`, only an eviction that does not end shows that."""
+    if conditions := mappings(node, "status", "conditions"):
+        return any((one["type"], one["status"]) == ("Ready", "Unknown") for one in conditions)
+    reasons = (text(one, "reason") for one in mappings(pod, "status", "conditions"))
+    return bool(text(pod, "metadata", "deletionTimestamp")) and "DeletionByTaintManager" in reasons
 
 
 def _starts_etcd(container: JsonObject) -> bool:
