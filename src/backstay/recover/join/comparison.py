@@ -21,6 +21,10 @@ _LEARNER_SECONDS = 10.0
 """A learner that takes no clients for this long can only be compared as a voter."""
 
 
+class _LearnerLeft(Exception):
+    """A start script has ended its trial of etcd. It may let no client in again before the promotion."""
+
+
 def compare_learner(cluster: Membership, learner: ConnectionOptions) -> str:
     """A learner serves no linearizable reads, so its applied index must prove that it does not lag."""
     for _ in poll(cluster.clock, timeout=_LEARNER_SECONDS):
@@ -33,6 +37,8 @@ def compare_learner(cluster: Membership, learner: ConnectionOptions) -> str:
                 if own.maintenance.status().header.cluster_id == status.header.cluster_id:
                     _wait_applied(cluster, own, status.raft_index)
                     return _find_difference(wanted, own, serializable=True)
+        except _LearnerLeft:
+            continue
         except errors.BackstayError as problem:
             if problem.kind is cluster.refusal:
                 raise
@@ -59,7 +65,13 @@ def _wait_applied(cluster: Membership, learner: Client, index: int) -> None:
     def complain() -> None:
         raise errors.CLUSTER_UNAVAILABLE.error("the learner has not applied the whole log yet")
 
-    cluster.until(lambda: learner.maintenance.status().raft_applied_index >= index, complain, "comparing the learner")
+    def has_applied() -> bool:
+        try:
+            return learner.maintenance.status().raft_applied_index >= index
+        except errors.EndpointUnreachable as problem:
+            raise _LearnerLeft from problem
+
+    cluster.until(has_applied, complain, "comparing the learner")
 
 
 def _find_difference(wanted: RangeResult, own: Client, *, serializable: bool) -> str:

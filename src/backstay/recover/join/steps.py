@@ -28,13 +28,12 @@ from backstay.etcd.messages.results import AlarmType, Member
 from backstay.host.control_plane import API_SERVER, ETCD, is_locked
 from backstay.host.member.data_dir_swap import remove_tree
 from backstay.recover.bootstrap import verify
-from backstay.recover.bootstrap.old_cluster import accepts
 from backstay.recover.host import control_plane
 from backstay.recover.host.bootstrap_guard import install_guard, update_guard
 from backstay.recover.host.new_host_steps import install_files, restart_kubelet, uninstall_files
 from backstay.recover.join.comparison import compare_learner, compare_voter
 from backstay.recover.join.plan import JoinPlan
-from backstay.recover.peers import ASK_SECONDS
+from backstay.recover.peers import ASK_SECONDS, accepts
 from backstay.recover.step_context import Act, Result, Work
 from backstay.sources.live import LiveSource
 from backstay.text.values import ClusterId, MemberId, hex_id
