@@ -38,11 +38,13 @@ mount --bind "$programs" "$root{_HOME}/real"
 exec unshare --map-user=1001 --map-group=0 --root="$root" --wd={_HOME} "$@"
 """
 _PROGRAM = f"""#!/bin/bash
-# All pods share this machine's network, so each has an address of its own in the place of 127.0.0.1.
+# All pods share this machine's network, so each has addresses of its own in the place of 127.0.0.1 and 0.0.0.0.
 [ "${{0##*/}}" = etcdctl ] && [[ $* != *--endpoints* ]] && set -- --endpoints=127.0.0.1:2379 "$@"
 # The etcd in the older images lists its members without a login. The releases of our tests do not.
 [[ $* == *"member list" && $* != *--user* && $MEMBER_LIST_USER ]] && export ETCDCTL_USER=$MEMBER_LIST_USER
 export ETCD_LISTEN_CLIENT_URLS=${{ETCD_LISTEN_CLIENT_URLS//127.0.0.1:/$OWN_LOOPBACK:}}
+ETCD_LISTEN_CLIENT_URLS=${{ETCD_LISTEN_CLIENT_URLS//0.0.0.0/$OWN_ADDRESS}}
+export ETCD_LISTEN_PEER_URLS=${{ETCD_LISTEN_PEER_URLS//0.0.0.0/$OWN_ADDRESS}}
 exec -a "${{0##*/}}" "{_HOME}/real/${{0##*/}}" "${{@//127.0.0.1:/$OWN_LOOPBACK:}}"
 """
 
@@ -109,9 +111,9 @@ class BitnamiChart(SimulatedStatefulSet):
             "ETCD_DATA_DIR": "/bitnami/etcd/data",
             "ALLOW_NONE_AUTHENTICATION": "no" if variant.has_password else "yes",
             "ETCD_ADVERTISE_CLIENT_URLS": f"{own}:23790,http://etcd.shop.svc.cluster.local:23790",
-            "ETCD_LISTEN_CLIENT_URLS": f"{self._network}$(INDEX):23790",
+            "ETCD_LISTEN_CLIENT_URLS": "http://0.0.0.0:23790",
             "ETCD_INITIAL_ADVERTISE_PEER_URLS": f"{own}:23800",
-            "ETCD_LISTEN_PEER_URLS": f"{self._network}$(INDEX):23800",
+            "ETCD_LISTEN_PEER_URLS": "http://0.0.0.0:23800",
             "ETCD_INITIAL_CLUSTER_TOKEN": "etcd-cluster-k8s",
             "ETCD_INITIAL_CLUSTER": ",".join(f"etcd-{n}=http://etcd-{n}.{_DOMAIN}:23800" for n in range(self.size)),
             "ETCD_CLUSTER_DOMAIN": _DOMAIN,
@@ -220,6 +222,7 @@ class BitnamiChart(SimulatedStatefulSet):
             "PATH": f"{_HOME}/bin:/usr/bin:/usr/sbin",
             "BITNAMI_APP_NAME": "etcd",
             "MEMBER_LIST_USER": f"root:{PASSWORD}" if self.variant in (CHART_10, CHARTS_11_12) else "",
+            "OWN_ADDRESS": f"{self._address}{index}",
             "OWN_LOOPBACK": f"{self._address}0{index}",
         }
         places = (self.place / f"etcd-{index}", self._peer.etcd.parent)

@@ -52,7 +52,7 @@ def volume_job(
     limits = {key: value for key, value in mapping(etcd, "resources", "limits").items() if key == "cpu"}
     own = {"app.kubernetes.io/name": "backstay", "app.kubernetes.io/component": "volume"}
     labels = own | {f"{statefulset.name}-client": "true"}  # the NetworkPolicy of Bitnami's chart admits such pods
-    container = {
+    container: JsonObject = {
         "name": CONTAINER,
         "image": options.image,
         "imagePullPolicy": "IfNotPresent",

@@ -13,7 +13,7 @@ from backstay.formats.mvcc import RevisionKey
 from backstay.formats.schema import Lease
 from backstay.snapshot.canonical import BucketElement, Element, SnapshotFile, build_canonical
 from backstay.snapshot.opened import open_file
-from backstay.snapshot.restore.plan import MISSING_LEASE_SECONDS
+from backstay.snapshot.restore.leases import MISSING_LEASE_SECONDS
 from backstay.snapshot.salvage.salvage import Salvage
 from backstay.snapshot.verify import Level, verify
 from backstay.telemetry import Progress
