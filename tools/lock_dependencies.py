@@ -41,6 +41,7 @@ LOCKS: dict[str, tuple[str, tuple[str, ...]]] = {
         " Clients that others wrote, for tests: in an environment of their own.",
         ("--group=pyproject.toml:foreign-clients",),
     ),
+    "patroni.lock": (" Patroni, for tests: in an environment of its own.", ("--group=pyproject.toml:patroni",)),
 }
 
 

@@ -42,7 +42,7 @@ def provide(release: PeerRelease, scratch: Path) -> tuple[dict[str, Path], list[
     for name, path in programs.items():
         if not path.is_file():
             raise Unavailable(f"`{name}` is not in what was delivered")
-    libraries = sorted({path for pattern in release.libraries for path in root.glob(pattern)})
+    libraries = list(dict.fromkeys(path for pattern in release.libraries for path in sorted(root.glob(pattern))))
     return programs, libraries
 
 
