@@ -269,3 +269,23 @@ def test_a_lost_node_is_named_at_once(pods: SimulatedStatefulSet, may_read_nodes
     _, error = pods.run("recover", "--yes")
     assert (error["where"], pods.created_jobs) == ("worker-1", [])
     assert "out-of-service" in error["next"]
+
+
+@pytest.mark.parametrize("pods", [{"replicas": 1}], indirect=True)
+@pytest.mark.parametrize("words", [(), ("--lease", "keep")], ids=["default", "keep"])
+def test_a_resumed_recovery_treats_the_leases_as_its_plan_said(
+    pods: SimulatedStatefulSet, words: tuple[str, ...]
+) -> None:
+    with pods.client(0) as client:
+        for key, ttl in ((b"lock", 600), (b"cached", 86400)):
+            client.kv.put(key, b"", lease=client.lease.grant(ttl).lease_id)
+    assert run(["snapshot", "save", str(pods.place / "leases.db"), "--endpoints", pods.url(0)], {}) == 0
+    with pods.crashed():
+        damage(pods, 0)
+        shutil.rmtree(pods.data(0) / "member/wal")
+    plan = str(pods.run("recover", "--plan", "--from", "leases.db", *words)[1])
+    assert f"{'keeps' if words else 'drops'} 1 lease with 1 key (lock)" in plan
+    assert "keeps 1 lease with 1 key (cached)" in plan
+    assert pods.run("recover", "--yes", "--from", "leases.db", *words, kill='etcd-0:steps.bootstrap"')[0] < 0
+    assert pods.run("recover", "--yes", "--resume")[0] == 0
+    assert_whole(pods, "saved", "later", "cached", *(["lock"] if words else []))

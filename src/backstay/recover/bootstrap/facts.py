@@ -84,6 +84,7 @@ class RecoverOptions:
     remembered_members: tuple[Member, ...] = ()
     """The members that the backups of this host have listed."""
     drill_times: DrillTimes | None = None
+    keeps_leases: bool = False
     is_stopped_first: bool = False
     """For a preview by `recover --hosts`, which stops this host and those in `seen` before it makes the real plan."""
     former_members: frozenset[str] = frozenset()

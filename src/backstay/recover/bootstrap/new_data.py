@@ -121,7 +121,7 @@ def _restore_source(work: Work[RecoverPlan]) -> Result:
 
 
 def _changes(plan: RecoverPlan) -> Changes:
-    return replace(CHANGES, bump=plan.revision_after - plan.revision_before)
+    return replace(CHANGES, bump=plan.revision_after - plan.revision_before, dropped_ttl=plan.dropped_ttl)
 
 
 def _cluster(plan: RecoverPlan, recoveries: Sequence[RecoveryRecord]) -> NewCluster:

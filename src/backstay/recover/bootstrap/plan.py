@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
-from datetime import datetime
+from datetime import datetime, timedelta
 from pathlib import Path
 
 from backstay import errors
@@ -20,6 +20,7 @@ from backstay.recover.bootstrap.cluster_state import source_of, state_of
 from backstay.recover.bootstrap.confirmation import replaces_served_data
 from backstay.recover.bootstrap.facts import RecoverFacts, RecoverOptions
 from backstay.recover.bootstrap.old_cluster import ignores_strangers
+from backstay.recover.bootstrap.stale_leases import lease_notices, longest_stale_ttl
 from backstay.recover.host import new_host
 from backstay.recover.host.facts import HostFacts, of_host, stop_title
 from backstay.recover.host.plan import (
@@ -117,6 +118,8 @@ class RecoverPlan(new_host.InstallingPlan):
     is_built: bool = False
     """Whether `snapshot` is the new data directory itself, which `new_data.build` writes before the journal begins."""
     is_timed_by_drill: bool = False
+    dropped_ttl: int = 0
+    """The leases with at most this TTL, in seconds, are dropped with their keys."""
 
     @property
     def local(self) -> LocalSource:
@@ -151,6 +154,10 @@ def make_plan(facts: RecoverFacts, options: RecoverOptions, began: datetime, hos
     identifier = began.strftime(ID_FORMAT)
     data_target, log_target, exchanges = target_directories(facts, identifier)
     changes = replace(CHANGES, bump=bump_after(facts.served_revision, facts.source.revision))
+    why_others_unknown = why_loss_unknown(state_of(facts), source_of(facts)) or facts.choice.why_not_newest
+    why_incomplete = facts.choice.why_incomplete or why_others_unknown
+    stale_ttl = longest_stale_ttl(facts.source, _age(facts.choice, began), is_complete=not why_incomplete)
+    changes = replace(changes, dropped_ttl=0 if options.keeps_leases else stale_ttl)
     restore = snapshot_restore.make_plan(
         facts.source,
         changes,
@@ -167,11 +174,11 @@ def make_plan(facts: RecoverFacts, options: RecoverOptions, began: datetime, hos
     snapshot = local.path.absolute()
     if local.fetched is not None and snapshot.is_relative_to(local.fetched):
         snapshot = staging / snapshot.relative_to(local.fetched)
-    why_others_unknown = why_loss_unknown(state_of(facts), source_of(facts)) or choice.why_not_newest
     files = options.new_files.to_install() if options.new_files is not None else ()
     times = (options.drill_times or WITHOUT_A_DRILL).scaled_to(facts.source.file_size)
     steps = _steps(facts, restore, program, exchanges, host["aside"], times)
     notices = _notices(facts, restore, why_offline, is_by_hand=not options.is_stopped_first)
+    notices += lease_notices(facts.source, stale_ttl, is_complete=not why_incomplete, keeps_all=options.keeps_leases)
     if options.new_files is not None:
         steps = new_host.with_installation(steps, files, before="stop")
         notices += new_host.notices(options.new_files, facts.etcd, began)
@@ -181,7 +188,8 @@ def make_plan(facts: RecoverFacts, options: RecoverOptions, began: datetime, hos
         sources=_rows(choice, why_others_unknown),
         staging=staging if local.fetched is not None else None,
         rolled_with=rolled_with.directory if rolled_with is not None else None,
-        why_incomplete=choice.why_incomplete or why_others_unknown,
+        why_incomplete=why_incomplete,
+        dropped_ttl=changes.dropped_ttl,
         why_others_unknown=why_others_unknown,
         files=files,
         reminders=options.new_files.reminders if options.new_files is not None else (),
@@ -225,6 +233,11 @@ def make_plan(facts: RecoverFacts, options: RecoverOptions, began: datetime, hos
 def bump_after(served_revision: int, source_revision: int) -> int:
     """By how much to raise the revision. The source may be from before earlier recoveries, each of which has raised it."""
     return DEFAULT_BUMP * (1 + max(0, round((served_revision - source_revision) / DEFAULT_BUMP)))
+
+
+def _age(choice: Choice, now: datetime) -> timedelta | None:
+    time = choice.rows[0].time
+    return now - datetime.fromisoformat(time) if time else None
 
 
 def _rows(choice: Choice, why_others_unknown: str) -> tuple[SourceRow, ...]:

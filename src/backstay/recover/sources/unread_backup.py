@@ -70,6 +70,8 @@ def open_unread(repository: Repository, manifest: Manifest) -> UnreadBackup | No
         compact_revision=Revision(recorded.compact_revision),
     )
     facts = replace(facts, kubernetes_prefix=_kubernetes_prefix(PointView(point)))
+    if facts.lease_count and not facts.kubernetes_prefix:
+        return None  # the plan must name the keys of the leases that it drops
     authority = mvcc.decode_key_value(published.value).value if published is not None else b""
     return UnreadBackup(
         repository=repository, manifest=manifest, facts=facts, authority=authority, spilled_bytes=spilled_bytes(point)

@@ -283,7 +283,9 @@ class Driver:
 
     def _assign_parts(self, plan: ClusterPlan) -> None:
         """Find each host of the plan. Another machine may know it by another name, so its own journal decides."""
-        self._request = replace(self._request, data_dir=plan.data_dir, skip_hash_check=plan.skip_hash_check)
+        self._request = replace(
+            self._request, data_dir=plan.data_dir, skip_hash_check=plan.skip_hash_check, keeps_leases=plan.keeps_leases
+        )
         names = {name: name for name in self._hosts.connected if name not in self._progress}
         names |= {progress.own.host: name for name, progress in self._progress.items()}
         if missing := [part.host for part in plan.hosts if part.host not in names and not self._is_gone(part)]:

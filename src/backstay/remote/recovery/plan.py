@@ -85,6 +85,8 @@ class ClusterPlan:
     """What is wrong, in one sentence without its full stop."""
     scaled: str = ""
     """The StatefulSet that is scaled to 0."""
+    keeps_leases: bool = True
+    """Earlier releases kept all leases, and their plans lack this field."""
 
     def doing(self, *actions: Action) -> list[PlannedHost]:
         """The hosts with one of these actions."""

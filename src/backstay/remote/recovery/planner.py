@@ -220,6 +220,7 @@ class Planner:
             gone=self._gone,
             data_dir=request.data_dir,
             skip_hash_check=request.skip_hash_check,
+            keeps_leases=request.keeps_leases,
         )
 
     def _notices(self, preview: RecoverPlan, founder: str) -> tuple[str, ...]:

@@ -82,7 +82,11 @@ def bootstrap_options(
 ) -> RecoverOptions:
     """As `recover --from SOURCE --seen LINE` has them."""
     return RecoverOptions(
-        Path(source.text), skip_hash_check=request.skip_hash_check, seen=seen, is_stopped_first=is_preview
+        Path(source.text),
+        skip_hash_check=request.skip_hash_check,
+        seen=seen,
+        is_stopped_first=is_preview,
+        keeps_leases=request.keeps_leases,
     )
 
 

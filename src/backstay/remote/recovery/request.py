@@ -30,6 +30,7 @@ class Request:
     data_dir: Path | None = None
     skip_hash_check: bool = False
     skip_preflight: bool = False
+    keeps_leases: bool = False
     is_dry_run: bool = False
     identities: tuple[str, ...] = field(default=(), repr=False)
     variables: Mapping[str, str] = field(default_factory=dict, repr=False)

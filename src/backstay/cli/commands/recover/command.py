@@ -159,6 +159,12 @@ _PATH = click.Path(path_type=Path, readable=False)
     help="Allow the recovery to replace a healthy cluster, or --rollback to give up the writes of more than a day. NAME is the "
     "--name of the etcd on this host (kubeadm: the name of the node), not the cluster in backstay.toml.",
 )
+@click.option(
+    "--lease",
+    type=click.Choice(["drop-stale", "keep"]),
+    help="drop-stale (default): if later writes may be missing, and the data is not that of Kubernetes, drop short leases with "
+    "their keys, so that no lock returns to an earlier owner; keep: keep all leases.",
+)
 @switch_option("--skip-hash-check", help="Do not compare the SHA-256; needed for a bare `member/snap/db`.")
 @switch_option(
     "--skip-preflight",
@@ -189,6 +195,7 @@ def command(
     etcd: Path | None,
     data_dir: Path | None,
     cluster_name: str,
+    lease: str | None,
     skip_hash_check: bool,
     skip_preflight: bool,
     sources: Sources,
@@ -223,7 +230,7 @@ def command(
     _refuse_contradictions({"--from": source and not join, **others})
     founds = not any(others.values())
     _refuse_strays("--from", source, {"--roll-forward": roll_forward})
-    _refuse_strays("--from, or alone", founds, {"--at": sources.at, "--cluster": sources.cluster})
+    _refuse_strays("--from, or alone", founds, {"--at": sources.at, "--cluster": sources.cluster, "--lease": lease})
     _refuse_strays("--join", join, {"--founder": founder, "--replaces": replaces})
     has_others = founds or stand_by or rollback or resume
     _refuse_strays("--from, --stand-by, --resume, --rollback, or alone", has_others, {"--gone": gone, "--seen": seen})
@@ -242,6 +249,7 @@ def command(
             data_dir=data_dir,
             skip_hash_check=skip_hash_check,
             skip_preflight=skip_preflight,
+            keeps_leases=lease == "keep",
         )
         return recover_hosts(call, asked, resume=resume, rollback=rollback)
     environment = call.environment
@@ -263,7 +271,9 @@ def command(
     survivors = tuple(map(parse_survivor, seen))
     answers = Answers(survivors, gone)
     request = SourceRequest(source or "", here.sources, roll_forward)
-    options = RecoverOptions(Path(source or ""), skip_hash_check=skip_hash_check, gone=gone, seen=survivors)
+    options = RecoverOptions(
+        Path(source or ""), skip_hash_check=skip_hash_check, gone=gone, seen=survivors, keeps_leases=lease == "keep"
+    )
     with ExitStack() as ending:
         ending.callback(progress.finish)
         ending.enter_context(selecting(found.selector if found.is_selected else ""))

@@ -49,6 +49,7 @@ _OPTIONS = (
         "--user",
         "--password",
         "--data-dir",
+        "--lease",
     ),
     *("--plan", "--resume", "--rollback", "--gone", "--cluster-name", "--skip-hash-check", "--skip-preflight"),
 )
@@ -66,6 +67,7 @@ class ClusterOptions:
     data_dir: Path | None
     skip_hash_check: bool
     skip_preflight: bool
+    keeps_leases: bool
 
 
 def recover_hosts(call: Call, options: ClusterOptions, *, resume: bool, rollback: bool) -> int:
@@ -152,6 +154,7 @@ def _request_of(call: Call, options: ClusterOptions) -> Request:
         data_dir=options.data_dir,
         skip_hash_check=options.skip_hash_check,
         skip_preflight=options.skip_preflight,
+        keeps_leases=options.keeps_leases,
         is_dry_run=call.dry_run,
         identities=(*identities, *([IDENTITY_WORD] if access.asks_services else [])),
         variables=storage_variables(scheme, access.environment)
