@@ -391,7 +391,7 @@ def _notices(facts: RecoverFacts, restore: RestorePlan, why_offline: str, *, is_
     notices = [*facts.choice.notices, *facts.warnings]
     if is_by_hand and replaces_served_data(facts):
         notices.append(
-            f"the cluster of `{facts.cluster_name}` is healthy ({facts.why_healthy}); to replace its data, you have to "
+            f"the cluster of `{facts.cluster_name}` serves ({facts.why_healthy}); to replace its data, you have to "
             "type the name of this host's etcd member"
         )
     if why_offline:
