@@ -137,11 +137,16 @@ def _follow(
             renewal.note_problem(status.problem or daily.problem)
             report(replace(status, problem=status.problem or daily.problem))
 
-        follower.run(
-            # `daily.close` waits for a running backup, and meanwhile nobody would follow the cluster.
-            lambda: (is_stopped() or not daily.is_working) and renewal.is_due(),
-            report_status,
-        )
+        try:
+            follower.run(
+                # `daily.close` waits for a running backup, and meanwhile nobody would follow the cluster.
+                lambda: (is_stopped() or not daily.is_working) and renewal.is_due(),
+                report_status,
+            )
+        except errors.BackstayError as problem:
+            # The follower ends with the old credentials. What it could not send stays in the spool, for the next one.
+            if not errors.is_refusal(problem):
+                raise
 
 
 class _Renewal:
