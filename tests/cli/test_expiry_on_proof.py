@@ -15,6 +15,8 @@ from backstay.backup import create
 from backstay.backup.comparison import Comparer
 from backstay.blobs.local import LocalStore
 from backstay.history.last_backups import LastBackups
+from backstay.repository.archive.history import Archived
+from backstay.repository.points import new_runs
 from backstay.runtime.clock import SystemClock
 from backstay.testing import Etcd
 from tests.support.repository_cli import RepositoryCli
@@ -199,6 +201,27 @@ def test_a_break_that_one_host_has_accepted_is_not_reported_by_the_others(cli: R
     for cli.state in hosts:
         last.append(back_up(cli, cluster))
     assert (holds(cli), unproven(cli)) == ([], last[:-1])
+
+
+@pytest.mark.parametrize("is_accepted", [False, True])
+def test_a_second_loss_is_a_break_also_if_the_backup_before_it_was_held_for_its_archive(
+    cli: RepositoryCli, monkeypatch: pytest.MonkeyPatch, is_accepted: bool
+) -> None:
+    cluster = filled(20)
+    first = back_up(cli, cluster)
+    cluster.delete(*list(cluster.live())[:15])
+    with monkeypatch.context() as patch:
+        patch.setattr(create, "SpooledHistory", lambda *_: lambda *_: Archived(()))
+        patch.setattr(new_runs, "is_same_history", lambda *_: True)
+        second = back_up(cli, cluster, status=3)
+    (hold,) = cli.json("hold", "list", cli.place)
+    assert hold["points"] == [first, second]
+    if is_accepted:
+        cli.json("hold", "remove", cli.place, hold["id"], "--reason", "intended")
+    cluster.delete(*cluster.live())
+    back_up(cli, cluster, status=3)
+    assert [second] in holds(cli)
+    assert second in unproven(cli)
 
 
 @pytest.mark.parametrize("lags", [False, True])

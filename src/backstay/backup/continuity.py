@@ -19,7 +19,13 @@ from backstay.history.fingerprint import Fingerprint
 from backstay.history.last_backups import LastBackup, Memory
 from backstay.history.proof import StoredBackup, before_breaks
 from backstay.history.relation import Relation, compare, may_continue
-from backstay.history.retained import released_backups, stored_backup, stored_backups, uncompared_points
+from backstay.history.retained import (
+    held_before_breaks,
+    released_backups,
+    stored_backup,
+    stored_backups,
+    uncompared_points,
+)
 from backstay.repository import object_names
 from backstay.repository.archive.reader import has_taken_over
 from backstay.repository.lineage.catalogue import DAMAGE, Catalogue, read_catalogue, read_manifest
@@ -179,7 +185,7 @@ def unheld_break(repository: Repository, state: WriterState, cluster: str) -> st
 
 def _reported(repository: Repository, catalogue: Catalogue, *, is_reverted: bool) -> set[str]:
     """The backups after which a break is known already, whether or not a person has decided. Raises as `read_holds` does."""
-    held = {point for hold in read_break_holds(repository) for point in hold.points}
+    held = held_before_breaks(read_break_holds(repository), catalogue)
     decided = {point for release in read_releases(repository) if not release.compared_with for point in release.points}
     # The other hosts have not seen what a reverted host has forgotten.
     return decided | (held if is_reverted else before_breaks(stored_backups(catalogue), held))
@@ -199,7 +205,7 @@ def hold_before_break(
     is_accepted_already = False
     with contextlib.suppress(*DAMAGE):
         holds = read_break_holds(repository)
-        held = {point for hold in holds if hold.release is None for point in hold.points}
+        held = held_before_breaks((hold for hold in holds if hold.release is None), catalogue)
         again = {point for hold in holds if recovery_that_released(hold) in continuity.undone for point in hold.points}
         reported = _reported(repository, catalogue, is_reverted=continuity.broken.kind is BreakKind.REVERTED)
         if continuity.previous in reported or any(point.id in held for point in points):

@@ -8,6 +8,7 @@ from datetime import datetime
 
 from backstay.formats.comparison import Outcome
 from backstay.history.proof import Releases, StoredBackup, before_breaks, uncompared
+from backstay.repository.archive.reader import has_taken_over
 from backstay.repository.lineage.catalogue import DAMAGE, Catalogue, read_catalogue
 from backstay.repository.lineage.manifest import BACKUP, Manifest
 from backstay.repository.notes.releases import read_releases
@@ -27,7 +28,7 @@ def uncompared_points(repository: Repository, catalogue: Catalogue, *, at: datet
     released = {point for release in read_releases(repository) if counts(release.time) for point in release.points}
     backups = [backup for backup in stored_backups(catalogue) if counts(backup.time)]
     lost = lost_points(repository, (*catalogue.expired, *catalogue.swept))
-    return uncompared(backups, Releases(breaks=_points_of(ended), backups=released), lost)
+    return uncompared(backups, Releases(breaks=held_before_breaks(ended, catalogue), backups=released), lost)
 
 
 def released_backups(
@@ -40,13 +41,35 @@ def released_backups(
     """
     holds = _break_holds(repository)
     in_force = [hold for hold in holds if hold.release is None or recovery_that_released(hold) in rolled_back]
-    accepted = _points_of(hold for hold in holds if hold not in in_force)
-    if accepted:
-        accepted = before_breaks(stored_backups(catalogue or read_catalogue(repository)), accepted)
+    accepted = set[str]()
+    if ended := [hold for hold in holds if hold not in in_force]:
+        catalogue = catalogue or read_catalogue(repository)
+        accepted = before_breaks(stored_backups(catalogue), held_before_breaks(ended, catalogue))
     accepted.update(
         point for release in read_releases(repository) if not release.compared_with for point in release.points
     )
     return frozenset(accepted - _points_of(in_force))
+
+
+def held_before_breaks(holds: Iterable[Hold], catalogue: Catalogue) -> set[str]:
+    """The ids of the backups whose loss `holds` report.
+
+    A hold ends with the first backup after its break if that one has the archive up to the break. Whoever accepts the break has not
+    given up that backup, unless a recovery has replaced its data.
+    """
+    found: set[str] = set()
+    for hold in holds:
+        ends_after_break = len(hold.points) > 1 and _has_archive_of_break(hold.points[-1], catalogue)
+        found.update(hold.points[:-1] if ends_after_break and not recovery_that_released(hold) else hold.points)
+    return found
+
+
+def _has_archive_of_break(name: str, catalogue: Catalogue) -> bool:
+    manifests = (manifest for lineage in catalogue.lineages for manifest in lineage.manifests)
+    point = next((manifest for manifest in manifests if manifest.id == name), None)
+    if point is None or not has_taken_over(point):
+        return False
+    return point.comparison is None or point.comparison.outcome is not Outcome.CONTINUES
 
 
 def left_behind(repository: Repository, catalogue: Catalogue) -> dict[str, str]:
