@@ -214,4 +214,6 @@ def test_the_metrics_are_a_setting_of_the_configuration(host: Host) -> None:
     file.write_text(f'metrics_dir = "{metrics}"\n{file.read_text()}')
     host.run("deploy", "systemd", "--start")
     assert "backstay_last_success_timestamp_seconds" in (metrics / "backstay-etcd.prom").read_text()
-    assert str(metrics) in (host.units / "backstay-etcd.service").read_text(), "the sandbox lets the run write there"
+    file.write_text(file.read_text().replace(str(metrics), "/srv/exporter"))
+    assert run(["deploy", "systemd"], host.environment) == 0
+    assert "ReadWritePaths=-/srv/exporter" in host.printed()

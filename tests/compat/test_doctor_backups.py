@@ -27,6 +27,7 @@ def test_a_failed_backup_is_reported_until_one_succeeds(
         unmounted.rename(host.near)
         assert host.run("run", "--now") == 0, host.err
         host.run("doctor", "--only", "backups", "-o", "json")
-        assert [found["code"] for found in json.loads(host.out)["findings"]] == ["rto-unmeasured"], (
-            "nobody makes drills here"
-        )
+        assert [found["code"] for found in json.loads(host.out)["findings"]] == [
+            "rto-unmeasured",
+            "companions-not-configured",
+        ], "this configuration has no drills and no companions"
