@@ -209,7 +209,10 @@ def hold_before_break(
         again = {point for hold in holds if recovery_that_released(hold) in continuity.undone for point in hold.points}
         reported = _reported(repository, catalogue, is_reverted=continuity.broken.kind is BreakKind.REVERTED)
         if continuity.previous in reported or any(point.id in held for point in points):
-            points = []  # another host, or an interrupted run, has found this break
+            # Another host, or an interrupted run, has found a break. Keys that were lost then do not explain another history now.
+            is_another = continuity.broken.has_left_history and continuity.previous in reported
+            later = (point for point in points if _follows(point, continuity.previous) and point.id not in reported)
+            points = list(later) if is_another else []
             is_accepted_already = continuity.previous in released_backups(repository, catalogue)
         points = [*(point for point in existing if point.id in again - held), *points]
     if points and has_taken_over(new):
@@ -310,6 +313,10 @@ def _why_left(state: Fingerprint, before: Fingerprint) -> str:
 def _lineage_after_recovery(state: Fingerprint, scope: str, cluster_id: str) -> str:
     """All hosts of a recovered cluster compute the same id, so that they go on sharing one lineage."""
     return lineage_id(f"{scope} {state.recoveries[-1].member}".encode(), cluster_id)
+
+
+def _follows(point: Manifest, backup: str) -> bool:
+    return point.lineage == _lineage_of(backup) and point.sequence > _sequence_of(backup)
 
 
 def _lineage_of(backup: str) -> str:

@@ -160,10 +160,13 @@ def _hold_before_break(
     if broken is None:
         return previous, None, ()
     names = _names_of_undone(memory.remembered, state)
-    if previous not in _reported(destination, _by_name(parcel.cluster), is_reverted=broken.kind is BreakKind.REVERTED):
+    reported = _reported(destination, _by_name(parcel.cluster), is_reverted=broken.kind is BreakKind.REVERTED)
+    if previous not in reported:
         names |= {previous, *(record.file for record in earlier[-1:])}
     else:
         names |= {previous}.intersection(_held_backups(destination))  # a killed run may have stored this hold
+        if broken.has_left_history:  # the known break does not explain that etcd is behind a backup made since
+            names |= {record.file for record in earlier[-1:] if record.revision > state.revision} - reported
     held = tuple(record.file for record in earlier if record.file in names)
     for name in held:
         with contextlib.suppress(errors.BlobExists):
