@@ -13,7 +13,7 @@ from functools import partial
 from backstay import errors
 from backstay.backup.host_state import WriterState
 from backstay.crypto.signatures import SigningKey
-from backstay.formats.comparison import Outcome
+from backstay.formats.comparison import NOT_COMPARED, Outcome
 from backstay.history.breaks import Break, BreakKind, find_break, has_lost_keys, is_accepted, revert_break
 from backstay.history.fingerprint import Fingerprint
 from backstay.history.last_backups import LastBackup, Memory
@@ -231,10 +231,12 @@ def _before_break(
     if continuity.previous_time is not None and not any(point in earlier for point in own):
         own = _replacement(catalogue.points, own, lineage, continuity.previous_time, new) or own
     # Other hosts may have made later backups, of which this host cannot tell whether they come before the break.
-    waiting, first = uncompared_points(repository, catalogue), _sequence_of(continuity.previous)
     last = new.sequence if new.lineage == lineage else math.inf
-    later = [point for point in earlier if first < point.sequence < last and point.id in waiting]
-    return [*own, *later] or earlier[-1:]
+    later = [point for point in earlier if _follows(point, continuity.previous) and point.sequence < last]
+    # So may this host, while it could not write its state. The new backup makes the last of these count as compared.
+    unremembered = [point.id for point in later if (point.writer, point.comparison) == (new.writer, NOT_COMPARED)]
+    waiting = uncompared_points(repository, catalogue).union(unremembered[-1:])
+    return [*own, *(point for point in later if point.id in waiting)] or earlier[-1:]
 
 
 def _replacement(
