@@ -85,8 +85,9 @@ def _counted_as_compared(backups: Sequence[StoredBackup]) -> Iterable[str]:
     continued = {(signer, own.series) for signer, own in comparisons if own.number > 1}
     last: dict[tuple[str, str], str] = {}
     for name, lineage, signer, _, own in backups:
-        is_stateless = own is None or (own.outcome is Outcome.NOT_COMPARED and (signer, own.series) not in continued)
-        if is_stateless and name not in followed:
-            if (lineage, signer) in last:
-                yield last[lineage, signer]
+        if own is None or (
+            own.outcome is Outcome.NOT_COMPARED and (signer, own.series) not in continued and name not in followed
+        ):
+            if (before := last.get((lineage, signer))) and before not in followed:
+                yield before
             last[lineage, signer] = name
