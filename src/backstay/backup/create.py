@@ -27,6 +27,7 @@ from backstay.backup.comparison import BACKUP_NOT_REMEMBERED, Comparer
 from backstay.backup.continuity import first_lineage
 from backstay.backup.host_state import WriterState
 from backstay.backup.recovery_entries import recovery_entries
+from backstay.blobs.capability_probe import require_writable
 from backstay.crypto.object_encryption import ObjectClass
 from backstay.crypto.signatures import SigningKey
 from backstay.durable import LocalDisk, require_room
@@ -309,13 +310,14 @@ def trusted_key(repository: Repository, state: WriterState) -> SigningKey:
 
 
 def require_ready(repository: Repository, state: WriterState, cluster: str) -> None:
-    """Make the checks of `run` that need no snapshot. Raises the error with which the next backup of this host would fail."""
+    """Make the checks of `run` that need no snapshot, and try to write. Raises the error with which the next backup would fail."""
     state.see_trust(repository)
     trusted_key(repository, state)
     if (memory := state.memory(cluster)) is None:
         newest_lineage(repository, cluster, "")
     else:
         require_seen(repository, memory.lineage, memory.sequence, memory.head)
+    require_writable(repository.store)
 
 
 def _missing_slots(repository: Repository, manifest: Manifest) -> list[Finding]:

@@ -6,6 +6,7 @@ For example, three of five tested servers with the S3 API overwrote an existing 
 
 from __future__ import annotations
 
+import os
 import random
 from collections.abc import Callable
 from contextlib import closing
@@ -131,6 +132,13 @@ def probe(store: BlobStore, clock: Clock, random_source: random.Random) -> Probe
         clock_offset_seconds=offset,
     )
     return Probe(features, tuple(found))
+
+
+def require_writable(store: BlobStore) -> None:
+    """Write one object, and delete it if that is allowed. Raises the error of the store if writing fails."""
+    name = f"{NAME_PREFIX}{os.urandom(8).hex()}"
+    store.put(name, name.encode())
+    _attempt(lambda: store.delete(name))
 
 
 def lifecycle_findings(store: BlobStore) -> list[Finding]:
