@@ -11,10 +11,13 @@ from pathlib import Path
 
 import pytest
 
+from backstay import errors
 from backstay.backup import create
 from backstay.backup.comparison import Comparer
 from backstay.blobs.local import LocalStore
+from backstay.formats.comparison import Comparison, Outcome
 from backstay.history.last_backups import LastBackups
+from backstay.history.proof import Releases, StoredBackup, uncompared
 from backstay.repository.archive.history import Archived
 from backstay.repository.points import new_runs
 from backstay.runtime.clock import SystemClock
@@ -224,6 +227,60 @@ def test_a_second_loss_is_a_break_also_if_the_backup_before_it_was_held_for_its_
     assert second in unproven(cli)
 
 
+def test_an_accepted_cleanup_does_not_hide_from_another_host_that_etcd_was_emptied(cli: RepositoryCli) -> None:
+    cluster, hosts = filled(20), [cli.state]
+    for name in ("second", "third"):
+        new_host(cli, name)
+        hosts.append(cli.state)
+    for cli.state in (*hosts, hosts[0]):
+        back_up(cli, cluster)
+    cluster.delete(*list(cluster.live())[:15])
+    good = back_up(cli, cluster, status=3)
+    for standby, status in zip(hosts[1:], (3, 0), strict=True):
+        cli.state = hosts[0]
+        (hold,) = cli.json("hold", "list", cli.place)
+        cli.json("hold", "remove", cli.place, hold["id"], "--reason", "intended")
+        cli.state = standby
+        back_up(cli, Cluster(), status=status)
+        assert holds(cli) == ([[good]] if status else [])
+
+
+def test_the_last_backup_before_a_loss_is_held_although_the_host_could_not_remember_it(
+    cli: RepositoryCli, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def refuse(*_: object) -> None:
+        raise errors.STATE_UNUSABLE.error("the disk is full")
+
+    remembered = back_up(cli, filled(20))
+    monkeypatch.setattr(LastBackups, "begin", refuse)
+    cluster = filled(30)
+    good = back_up(cli, cluster, status=3)
+    cluster.delete(*cluster.live())
+    back_up(cli, cluster, status=3)
+    assert holds(cli) == [[remembered, good]]
+
+
+def test_an_upgrade_leaves_no_backup_of_the_earlier_release_behind() -> None:
+    comparisons = (None, None, None, Comparison(Outcome.CONTINUES, "a-3", "0c5be1", 1))
+    backups = [
+        StoredBackup(f"a-{number}", "a", "host", datetime(2030, 1, number, tzinfo=UTC), comparison)
+        for number, comparison in enumerate(comparisons, 1)
+    ]
+    assert uncompared(backups, Releases()) == {"a-4"}
+
+
+def test_repair_does_not_end_with_0_if_the_storage_takes_no_files(
+    cli: RepositoryCli, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def refuse(*_: object, **__: object) -> None:
+        raise errors.STORAGE_DENIED.error("the file system is read-only")
+
+    back_up(cli, filled(5))
+    monkeypatch.setattr(LocalStore, "put", refuse)
+    assert cli.run("repair", cli.place) == 3
+    assert "would fail" in cli.err
+
+
 @pytest.mark.parametrize("lags", [False, True])
 def test_a_copy_takes_over_and_its_original_goes_on(cli: RepositoryCli, lags: bool) -> None:
     back_up(cli, filled(5))
@@ -297,7 +354,8 @@ class Files:
     def __init__(self, cli: RepositoryCli, etcd: Etcd) -> None:
         self.directory = cli.directory / "files"
         self.directory.mkdir()
-        self._cli, self._etcd = cli, etcd
+        self._cli, self.etcd = cli, etcd
+        self.keep_last = 1
         self._time = datetime.now(UTC) - timedelta(minutes=30)
         with etcd.client() as client:
             client.kv.put(b"/shop", b"value")
@@ -309,11 +367,11 @@ class Files:
             "rotate",
             self.directory,
             "--endpoints",
-            self._etcd.endpoint,
+            self.etcd.endpoint,
             "--keep",
             "0s",
             "--keep-last",
-            "1",
+            str(self.keep_last),
         )
         with pytest.MonkeyPatch.context() as patch:
             patch.setattr(SystemClock, "now", lambda _: self._time)
@@ -335,6 +393,26 @@ def test_plain_files_of_a_reverted_host_stay_until_the_hold_is_deleted(cli: Repo
     assert files.names() >= {good, f"{good}.hold", newest}
     (files.directory / f"{good}.hold").unlink()
     assert {files.rotate()} == files.names()
+
+
+def test_an_accepted_cleanup_does_not_hide_from_another_host_that_etcd_is_behind_the_plain_files(
+    cli: RepositoryCli, etcd: Etcd
+) -> None:
+    files, (first, standby) = Files(cli, etcd), (cli.state, cli.directory / "standby")
+    files.keep_last = 9
+    for cli.state in (first, standby, first):
+        held = files.rotate()
+    with etcd.client() as client:
+        client.kv.delete_range(b"/shop")
+    files.rotate(status=3)
+    (files.directory / f"{held}.hold").unlink()
+    with etcd.client() as client:
+        client.kv.put(b"/new", b"value")
+    good = files.rotate()
+    cli.state = standby
+    with Etcd(in_process=True) as files.etcd:
+        files.rotate(status=3)
+    assert f"{good}.hold" in files.names()
 
 
 def test_the_last_plain_file_before_a_lost_state_stays_and_a_killed_run_leaves_none(
