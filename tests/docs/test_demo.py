@@ -51,6 +51,7 @@ def test_in_a_terminal_the_link_leads_to_the_deleted_namespace(tmp_path: Path, e
                 seen += screen.readline()
                 assert "code: " not in seen, seen
             assert "OK: the last backup" in seen
+            assert "history-break" in seen
             assert "objects restored" in seen
             (link,) = re.findall(r"http://127\S+", seen)
             browser = urllib.request.build_opener(urllib.request.ProxyHandler({}), urllib.request.HTTPCookieProcessor())

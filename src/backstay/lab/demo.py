@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from backstay import errors
+from backstay.errors import ExitStatus
 from backstay.errors.suggest import OWN, suggest
 from backstay.lab.cluster import control_plane
 from backstay.lab.cluster.launcher import start_supervisor, stop_supervisor
@@ -33,6 +34,8 @@ class Chapter(NamedTuple):
 
     title: str
     lines: tuple[str, ...]
+    has_loss: bool = False
+    """Whether its commands may report that etcd has lost data."""
 
 
 STORY = (
@@ -41,8 +44,9 @@ STORY = (
         ("backstay config init --cluster shop --to backups --to nas", "backstay run --now", "backstay status"),
     ),
     Chapter(
-        "Somebody deletes a namespace, and the backups go on",
-        ("kubectl delete namespace production", "backstay run --now"),
+        "Somebody deletes a namespace, and the next backup notices",
+        ("kubectl delete namespace production", "backstay run --now", "backstay status"),
+        has_loss=True,
     ),
     Chapter(
         "Bring it back, while the cluster keeps running",
@@ -71,7 +75,7 @@ class SampleCluster:
             "KUBECONFIG": str(scene.place.behind / "kubeconfig"),
         }
 
-    def run(self, line: str) -> str:
+    def run(self, chapter: Chapter, line: str) -> str:
         """Run a line of the story without the user's variables, and return its result. Raises `LAB_FAILED`."""
         home = str(self.directory)
         done = subprocess.run(
@@ -83,7 +87,7 @@ class SampleCluster:
             text=True,
             check=False,
         )
-        if done.returncode != 0:
+        if done.returncode != ExitStatus.OK and not (chapter.has_loss and done.returncode == ExitStatus.WARNINGS):
             raise errors.LAB_FAILED.error(
                 f"the demo has failed: `{line}` ended with status {done.returncode}",
                 why=done.stdout + done.stderr,

@@ -45,7 +45,7 @@ def command(call: Call, *, no_console: bool) -> int:
                 status = _open_console(call, cluster)
         else:
             call.show(
-                [{"command": line, "output": cluster.run(line)} for chapter in STORY for line in chapter.lines], str
+                [{"command": line, "output": cluster.run(chapter, line)} for chapter in STORY for line in chapter.lines], str
             )
     if is_text:
         _say(_ENDING)
@@ -58,7 +58,7 @@ def _tell(cluster: SampleCluster) -> None:
         click.echo(painted(f"\n=== {number}. {chapter.title}", "yellow", wants_colours()))
         for line in chapter.lines:
             click.echo(painted(f"\n$ {line}", "cyan", wants_colours()))
-            first_paragraph, _, _ = cluster.run(line).partition("\n\n")
+            first_paragraph, _, _ = cluster.run(chapter, line).partition("\n\n")
             _say(first_paragraph.partition("\n  ")[0])  # a pipe gets indented details, which a terminal would not show
 
 
