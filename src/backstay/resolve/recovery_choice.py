@@ -122,8 +122,6 @@ class SourceChooser(Closing):
         options = replace(options, unpacking=unpacking)
         found = discover(host.root)
         member = local_member(found.chosen, found, HostFiles(host.root))
-        if self._is_plain_path():
-            return options
         _, choice = self._choose(found, member, found.chosen, self._request.sources.access.scratch(), options)
         local = choice.local
         if member.files is not None and local.is_within(member.files) and is_locked(member.files.database):
