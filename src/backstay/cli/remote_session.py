@@ -8,7 +8,7 @@ from functools import partial
 
 from backstay.cli.invocation import Invocation
 from backstay.remote import deployment, diagnosis, lock, repairs
-from backstay.remote.recovery import inspection, journal, preview, steps
+from backstay.remote.recovery import inspection, journal, preview, steps, tunnels
 from backstay.remote.session import Session, serve
 from backstay.remote.statefulset import selinux, volume
 from backstay.resolve.clusters import host_root
@@ -25,6 +25,7 @@ FUNCTIONS = (
     *(preview.preview_bootstrap, preview.preview_host, preview.read_files),
     *(journal.read_progress, journal.store_plan, journal.record_event),
     *(steps.stop_api_server, steps.stand_by, steps.bootstrap, steps.remove_members, steps.join, steps.start_api_server),
+    tunnels.offer_etcd,
     *(steps.back_up, steps.check_rollback, steps.stop_new_member, steps.restore_old_state),
 )
 """Everything that can be called on a host."""

@@ -4,6 +4,7 @@
     caller:  {"call": NAME, "arguments": [...]}             and an empty line every few seconds
     host:    {"phase": TEXT} and {"warning": TEXT}, then {"result": ...} or {"error": {...}}
     host:    {"request": TEXT}, during a call                 caller:  {"done": true or false}
+    both:    {"stream": ...}, at any time: see `tunnel`
 
 Both sides have the same version, so these lines are not a stable format. Names and secrets travel only in them, and never on a
 command line. If the caller disappears, the running call is finished, and no other one begins.
@@ -30,6 +31,7 @@ from backstay import errors
 from backstay.durable import LocalDisk
 from backstay.errors import BackstayError
 from backstay.host import LocalHost
+from backstay.remote.tunnel import FRAME, Tunnel
 from backstay.resolve.clusters import host_root
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.workers import outcome
@@ -59,6 +61,7 @@ class Session:
         self.while_connected = ExitStack()
         self.until_exit = ExitStack()
         self.lines: queue.SimpleQueue[bytes | None] = queue.SimpleQueue()
+        self.tunnel = Tunnel(self.send)
         self._output = output
         self._sending = threading.Lock()
 
@@ -107,7 +110,10 @@ def serve(session: Session, functions: Iterable[Callable[..., object]], calls: i
     def receive() -> None:
         with session.while_connected, contextlib.suppress(OSError):
             for line in filter(None, _lines(calls)):
-                requests.put(line)
+                if line.startswith(FRAME):
+                    session.tunnel.receive(json.loads(line))
+                else:
+                    requests.put(line)
         requests.put(None)
 
     threading.Thread(target=receive, name="backstay-session", daemon=True).start()

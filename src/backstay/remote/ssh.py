@@ -82,6 +82,7 @@ class RemoteHost(Closing):
         self.name = name
         self._caller = caller
         self._messages: queue.SimpleQueue[dict[str, Any] | None] = queue.SimpleQueue()
+        self._linked: Mapping[str, RemoteHost] = {}
         self._stderr = b""
         self._greeting = b""  # what the host prints before the session; a forced command may explain a refusal there
         self._writing = threading.Lock()
@@ -122,6 +123,11 @@ class RemoteHost(Closing):
                     self._caller.warn(f"{self.name}: {warning}")
         self._messages.put(None)
         raise self._unreachable(f"the connection to {self.name} has ended")
+
+    def link(self, other: RemoteHost) -> None:
+        """From now on, pass the streams of a `Tunnel` between these two hosts."""
+        self._linked = {**self._linked, other.name: other}
+        other._linked = {**other._linked, self.name: self}
 
     def close(self) -> None:
         """End the session. The host finishes a call that still runs."""
@@ -183,10 +189,16 @@ class RemoteHost(Closing):
             for line in lines:
                 try:
                     if isinstance(message := json.loads(line), dict):
-                        self._messages.put(message)
+                        self._deliver(message)
                 except ValueError:  # a login script may print anything
                     self._greeting = self._greeting[-_KEPT_BYTES:] + line[:_KEPT_BYTES]
         self._messages.put(None)
+
+    def _deliver(self, message: dict[str, Any]) -> None:
+        if "stream" not in message:
+            self._messages.put(message)
+        elif (receiver := self._linked.get(message["host"])) is not None:
+            receiver._write(json.dumps({**message, "host": self.name}))
 
     def _read_stderr(self) -> None:
         assert self._process.stderr is not None

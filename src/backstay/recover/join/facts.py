@@ -64,6 +64,8 @@ class JoinOptions:
     new_files: FilesOfNewHost | None = None
     is_guarded: bool = True
     """False if a command for all hosts has asked the guard, which then saw all members."""
+    endpoints: tuple[str, ...] = ()
+    """More addresses of members, for those that this host cannot reach at the addresses which they advertise."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -131,7 +133,7 @@ def gather_join(
             ),
         )
     _refuse_halving(replaced, others)
-    healths = _refuse_at_risk(others, options.url, credentials, clock)
+    healths = _refuse_at_risk(others, (options.url, *options.endpoints), credentials, clock)
     cluster = [
         PeerSettings(name=other.name, urls=other.peer_urls, version=health.status.version if health.status else "")
         for other, health in zip(others, healths, strict=True)
@@ -276,9 +278,11 @@ def _refuse_halving(replaced: Member | None, others: Sequence[Member]) -> None:
         )
 
 
-def _refuse_at_risk(others: Sequence[Member], url: str, credentials: Credentials, clock: Clock) -> list[EndpointHealth]:
+def _refuse_at_risk(
+    others: Sequence[Member], urls: Sequence[str], credentials: Credentials, clock: Clock
+) -> list[EndpointHealth]:
     """Raise an error unless all other members are voters that serve equal data. Returns the answers of these members."""
-    located = locate_members(others, with_short_deadline([url], credentials), clock)
+    located = locate_members(others, with_short_deadline(urls, credentials), clock)
     unstarted = [other for other in others if other.member_id not in located]
     learners = [other for other in others if other.is_learner]
     if unstarted or learners:

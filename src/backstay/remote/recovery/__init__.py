@@ -11,5 +11,6 @@ On each host:
     inspection  the state of the member, and its sources
     preview     the host's part of the plan, before anything is stopped
     steps       stop, bootstrap, join and undo; each may be repeated
+    tunnels     for a join, if the members accept clients only on loopback addresses
     journal     the copy of the plan
 """

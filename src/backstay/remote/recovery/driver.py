@@ -38,6 +38,8 @@ from backstay.remote.recovery.observer import observe_members
 from backstay.remote.recovery.plan import BEST_SOURCE, Action, ClusterPlan, PlannedHost
 from backstay.remote.recovery.preview import read_files
 from backstay.remote.recovery.request import Request
+from backstay.remote.recovery.tunnels import link_hosts
+from backstay.remote.tunnel import needs_tunnel
 from backstay.runtime.clock import SystemClock
 from backstay.verdict.description import describe
 from backstay.verdict.source_options import SourceOptions
@@ -225,7 +227,13 @@ class Driver:
         request = self._request.public
         self._announce(f"{name} joins")
         files = self._hosts[first].call(read_files, request, BEST_SOURCE) if self._parts[name].is_new else ()
-        return self._hosts[name].call(steps.join, request, url, member, files)
+        linked: tuple[str, ...] = ()
+        if needs_tunnel(url, self._parts[name].peer_urls):
+            joining = self._doing(Action.JOIN)
+            members = [*self._doing(Action.BOOTSTRAP, Action.KEEP), *joining[: joining.index(name)]]
+            linked = tuple(other for other in members if self._parts[other].member)
+            link_hosts(self._hosts, name, linked, request)
+        return self._hosts[name].call(steps.join, request, url, member, files, linked)
 
     def _finish(self) -> tuple[tuple[str, ...], tuple[str, ...]]:
         """Returns the new backups, and a note for each one that failed."""

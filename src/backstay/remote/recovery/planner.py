@@ -30,6 +30,7 @@ from backstay.remote.recovery.preview import Preview, preview_bootstrap, preview
 from backstay.remote.recovery.refusals import Refusals
 from backstay.remote.recovery.request import Request
 from backstay.remote.ssh import RemoteHost
+from backstay.remote.tunnel import needs_tunnel
 from backstay.runtime.clock import Clock
 from backstay.text.notices import notice_fields, notices_of
 from backstay.text.values import MemberId, hex_id
@@ -141,6 +142,12 @@ class Planner:
         kept = next(member for member in verdict.kept if member.is_examined)
         # etcd adds no member while a voter is down. A join removes its own old member.
         first = joining[0].peer_urls if joining else ()
+        absent = [member.name for member in verdict.kept if not member.is_examined]
+        if absent and needs_tunnel(kept.url, first):
+            raise errors.MEMBERS_UNACCOUNTED.error(
+                f"a join must reach all members, but etcd on {', '.join(absent)} accepts only clients on its own host",
+                next_step="add all hosts of the cluster to --hosts",
+            )
         leaving = [entry for entry in kept.lists if any(is_entry_of(entry, one) for one in (*joining, *verdict.gone))]
         plan = replace(
             self._plan_of({member.host: Action.JOIN for member in joining}),
@@ -282,6 +289,8 @@ class Planner:
         has_new = any(host.is_new for host in others.values())
         files = self._hosts[first].call(read_files, self._request_for(first), source) if has_new else ()
         url = plan.join_url if len(others) == 1 and not plan.removed else ""
+        if url and needs_tunnel(url, next(iter(others.values())).peer_urls):
+            url = ""  # the join asks the cluster before it stops anything
 
         def preview(host: RemoteHost) -> tuple[str, ...]:
             return host.call(

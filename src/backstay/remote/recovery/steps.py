@@ -30,6 +30,7 @@ from backstay.remote.recovery.journal import current_journal
 from backstay.remote.recovery.plan import Action, PlannedHost, PlannedSource
 from backstay.remote.recovery.preview import bootstrap_options, refuse_missing_members
 from backstay.remote.recovery.request import Request, source_request, this_host
+from backstay.remote.recovery.tunnels import tunnels_to
 from backstay.remote.session import Session
 from backstay.repository.points.companions import CompanionFile
 from backstay.repository.record.entries import JOINED, OK, Entry, Kind
@@ -97,13 +98,26 @@ def remove_members(session: Session, request: Request) -> None:
         remove(member.id, member.name, (etcd.endpoint,), etcd.credentials, session.clock)
 
 
-def join(session: Session, request: Request, url: str, founder: str, files: tuple[CompanionFile, ...]) -> JoinReport:
-    """Join the cluster. A new host gets these `files` first. Raises as `recover --join` does."""
+def join(
+    session: Session,
+    request: Request,
+    url: str,
+    founder: str,
+    files: tuple[CompanionFile, ...],
+    linked: tuple[str, ...],
+) -> JoinReport:
+    """Join the cluster, through tunnels if hosts are `linked`. A new host gets `files` first. Raises as `recover --join` does."""
+    begun = [own.plan for own in current_journal(session).recoveries(session) if isinstance(own.plan, JoinPlan)]
+    with tunnels_to(linked, session, url, begun[-1] if begun else None) as urls:
+        return _join(session, request, JoinOptions(urls[0], founder, endpoints=urls[1:], is_guarded=False), files)
+
+
+def _join(session: Session, request: Request, options: JoinOptions, files: tuple[CompanionFile, ...]) -> JoinReport:
     here, journal = this_host(session, request), current_journal(session)
     if not journal.recoveries(session):
         if (recovery := here.recovery).has_failed_for_good():  # standing by ends that join
             recovery.stand_by(plan_stand_by(here.facts(), recovery.moment(), session.host.root, recovery.aside()))
-        with here.plan_join(source_request(here), JoinOptions(url, founder, is_guarded=False), files) as (plan, facts):
+        with here.plan_join(source_request(here), options, files) as (plan, facts):
             here.recovery.join(plan, facts.new_files)
     own = journal.recoveries(session)[-1]
     if not isinstance(own.plan, JoinPlan):
