@@ -22,6 +22,7 @@ import yaml
 
 from backstay.backup.companions.collect import collect
 from backstay.cli.app import run
+from backstay.cli.commands.recover.prompts import Conversation
 from backstay.durable import LocalDisk
 from backstay.errors import ExitStatus
 from backstay.history.breaks import is_accepted
@@ -521,3 +522,36 @@ def test_microk8s_is_told_that_it_has_dqlite(
     said = " ".join(capsys.readouterr().err.split())
     assert "dqlite is not etcd" in said
     assert "microk8s dbctl backup" in said
+
+
+@pytest.mark.parametrize("name", ["k3s", "k0s"])
+def test_a_host_that_backstay_cannot_stop_and_start_refuses_to_apply(
+    name: str, tmp_path: Path, snapshot: Path, capsys: Capture
+) -> None:
+    root = HOSTS[name]().write(tmp_path / "host")
+    (root / "srv/k0s/pki/etcd/ca.crt").unlink(missing_ok=True)
+    assert recover(root, "--from", snapshot, "--apply", "--yes") not in (0, ExitStatus.WARNINGS)
+    assert "leave out --apply" in " ".join(capsys.readouterr().err.split())
+    assert [path.name for path in (root / "var/lib/backstay").iterdir()] == ["log"]
+
+
+@pytest.mark.parametrize(
+    ("is_terminal", "words", "prints_steps"),
+    [(True, (), False), (False, ("--apply",), False), (False, (), True)]
+    + [(True, words, True) for words in (("--yes",), ("-o", "json"), ("--for", "k0s"))],
+)
+def test_only_a_person_or_apply_makes_recover_stop_k0s(
+    is_terminal: bool,
+    words: tuple[str, ...],
+    prints_steps: bool,
+    tmp_path: Path,
+    snapshot: Path,
+    capsys: Capture,
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    """Scripts for earlier releases type the printed steps."""
+    for stream in ("stdin", "stdout"):
+        monkeypatch.setattr(f"sys.{stream}.isatty", lambda: is_terminal)
+    monkeypatch.setattr(Conversation, "bootstrap", lambda *_: ExitStatus.OK)
+    status = recover(HOSTS["k0s"]().write(tmp_path / "host"), "--from", snapshot, *words)
+    assert (status == ExitStatus.WARNINGS, "k0s restore" in capsys.readouterr().out) == (prints_steps, prints_steps)

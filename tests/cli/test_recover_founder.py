@@ -24,7 +24,7 @@ def hosts(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Hosts:
     monkeypatch.setattr(verify, "wait_until_serving", lambda work: None)
     monkeypatch.setattr("backstay.resolve.recovery_host.RecoveryHost.next_verdict", lambda here: Healthy())
     monkeypatch.setattr(verify, "compare", lambda options, prediction, clock, with_hash: RecoveryProof((), ()))
-    monkeypatch.setattr(control_plane, "readiness", lambda port, address, seconds=0.0: 200)
+    monkeypatch.setattr(control_plane, "readiness", lambda port, address, seconds=0.0, certificate=None: 200)
     monkeypatch.setattr(control_plane, "SETTLED_SECONDS", 0.0)
     return hosts_with_equal_data(tmp_path)
 

@@ -19,6 +19,7 @@ from backstay.host.discovery import InstallationKind
 from backstay.host.discovery.urls import ADVERTISED, DEFAULT_PEER_URL, host_of, initial_cluster, urls_of
 from backstay.recover.bootstrap.survivors import DAMAGED, IN_USE, Survivor
 from backstay.recover.distributions import Distribution, distribution_of, stop_command
+from backstay.recover.host.eligibility import why_k0s_needs_steps
 from backstay.recover.peers import join_url_of
 from backstay.snapshot.opened.downloads import typed
 from backstay.verdict.membership import name_of, serve_together
@@ -172,6 +173,8 @@ def restore_alone(facts: Facts) -> Advice:
         steps = (move, *restart_steps(facts, facts.installation, ()))
         if database.exists():
             return Repair("move the damaged database aside; the log has all its data", steps, moves_data=True)
+    if distribution is Distribution.K0S and facts.discovery is not None and not why_k0s_needs_steps(facts.discovery):
+        return suggest(OWN, "sudo backstay recover{}{}", _named_backup(facts, source), _which_etcd(facts))
     is_in_use = (
         source is not None and bool(facts.etcd_processes) and source.path.is_relative_to(facts.data_dir or "/dev")
     )

@@ -1,14 +1,16 @@
 """Asks the API server of this machine whether it is ready: over loopback, or at its --bind-address.
 
-recover and doctor use this module. The request has no credentials: on a kubeadm cluster /readyz answers everyone, and
+recover and doctor use this module. The request needs no credentials: on a kubeadm cluster /readyz answers everyone, and
 401 or 403 also show that the server runs.
 """
 
 from __future__ import annotations
 
+import contextlib
 import math
 import ssl
 from collections.abc import Mapping
+from pathlib import Path
 
 from backstay.https.connection import HTTP_FAILURES, http_connection, send_once
 
@@ -55,11 +57,19 @@ def address_of(flags: Mapping[str, str]) -> str:
     return LOOPBACK if bound in _EVERYWHERE else bound
 
 
-def readiness(port: int, address: str = LOOPBACK, seconds: float = ANSWER_SECONDS) -> int | None:
-    """The HTTP status of /readyz at an address of this machine; None if there is no answer in time."""
+def readiness(
+    port: int, address: str = LOOPBACK, seconds: float = ANSWER_SECONDS, *, certificate: Path | None = None
+) -> int | None:
+    """The HTTP status of /readyz at an address of this machine; None if there is no answer in time.
+
+    `certificate` is a client certificate, with its key beside it as NAME.key. It is left out if it cannot be read.
+    """
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)  # the default context would load all CAs of the system
     context.check_hostname = False
     context.verify_mode = ssl.CERT_NONE  # this checks only whether the server runs, not its identity
+    if certificate is not None:
+        with contextlib.suppress(OSError):
+            context.load_cert_chain(certificate, certificate.with_suffix(".key"))
     connection = http_connection(address, port, timeout=seconds, tls=context)
     try:
         return send_once(connection, "GET", "/readyz", limit=0).status

@@ -4,6 +4,7 @@
     unit          systemd runs it
     container     docker runs it
     pod           it belongs to a StatefulSet
+    k0s           k0s runs it, and systemd runs k0s
 
 recover stops them in `STOP_ORDER` and starts them in reverse order. A `Component` is what a plan records of a program;
 `member/` inspects and controls it.
@@ -34,6 +35,7 @@ class Supervisor(Enum):
     UNIT = "unit"
     CONTAINER = "container"
     STATEFULSET = "pod"
+    K0S = "k0s"
 
     @property
     def has_files(self) -> bool:

@@ -21,7 +21,7 @@ def start(monkeypatch: pytest.MonkeyPatch, answers: Iterable[int | None]) -> tup
     following, clock = iter(answers), RunningClock()
     last: list[int | None] = []
 
-    def readiness(port: int, address: str) -> int | None:
+    def readiness(port: int, address: str, certificate: None) -> int | None:
         last[:] = [next(following, last[0] if last else None)]
         return last[0]
 
@@ -30,6 +30,7 @@ def start(monkeypatch: pytest.MonkeyPatch, answers: Iterable[int | None]) -> tup
     plan = SimpleNamespace(api_server_port=6443, api_server_address="127.0.0.1", component=lambda name: name)
     deadlines = SimpleNamespace(api_server=60.0)
     work: Any = SimpleNamespace(plan=plan, clock=clock, progress=SilentProgress(), deadlines=deadlines)
+    work.member = lambda component: SimpleNamespace(admin_certificate=lambda: None)
     return control_plane.start_api_server(work), clock.seconds
 
 

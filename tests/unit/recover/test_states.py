@@ -76,7 +76,7 @@ def answering(monkeypatch: pytest.MonkeyPatch) -> None:
     """As if etcd and the API server answered when they are asked."""
     monkeypatch.setattr(verify, "wait_until_serving", lambda work: None)
     monkeypatch.setattr(verify, "compare", lambda options, prediction, clock, with_hash: RecoveryProof((), ()))
-    monkeypatch.setattr(control_plane, "readiness", lambda port, address, seconds=0.0: 200)
+    monkeypatch.setattr(control_plane, "readiness", lambda port, address, seconds=0.0, certificate=None: 200)
 
 
 def files(root: Path) -> dict[str, bytes]:

@@ -4,6 +4,7 @@ interface      `HostMember`: inspect, stop, start, read the log, exchange the da
 find           returns the member for an installation, or for the components of a plan
 static_pod     a member that the kubelet runs; `kubelet` says whether it can start pods
 unit           a member that systemd runs
+k0s            a member that a controller of k0s runs
 container      a member that docker runs
 pod            a member of a StatefulSet
 hold_file      keeps the etcd of a container or a pod from starting

@@ -9,12 +9,14 @@ from pathlib import Path
 from backstay.durable import Disk, LocalDisk
 from backstay.errors.unknown import Unknown
 from backstay.host import Host, UnitState
-from backstay.host.control_plane import ETCD, STOP_ORDER, Component, Supervisor
+from backstay.host.control_plane import API_SERVER, ETCD, STOP_ORDER, Component, Supervisor
 from backstay.host.discovery import EtcdHost, HostFiles, Installation, InstallationKind, discover, systemd, systemd_unit
+from backstay.host.discovery.k0s_snap import K0S_UNIT
 from backstay.host.discovery.kubelet import USUAL_DIRECTORY
 from backstay.host.logs import parse_log
 from backstay.host.member.container import ContainerMember
 from backstay.host.member.interface import HostMember
+from backstay.host.member.k0s import K0sMember
 from backstay.host.member.kubelet import Kubelet
 from backstay.host.member.pod import PodMember
 from backstay.host.member.static_pod import ETCD_LOGS, StaticPodMember
@@ -74,7 +76,7 @@ class Members:
 
     def unit(self, program: str, unit: str, data_directories: tuple[str, ...] = ()) -> UnitMember:
         """The service `unit`."""
-        return UnitMember(
+        return (K0sMember if unit == K0S_UNIT else UnitMember)(
             host=self._host,
             disk=self._disk,
             clock=self._clock,
@@ -118,6 +120,8 @@ def find_components(
     host: Host, discovery: EtcdHost, etcd: Installation, *, with_kubernetes: bool = True
 ) -> tuple[Component, ...]:
     """`etcd`, and `with_kubernetes` the other programs of the control plane on this host, in the order of `STOP_ORDER`."""
+    if etcd.unit == K0S_UNIT:
+        return _components_of_k0s(host, etcd)
     components = []
     for name in STOP_ORDER if with_kubernetes else (ETCD,):
         if name == ETCD and (etcd.container or etcd.kind is InstallationKind.STATEFULSET):
@@ -137,6 +141,15 @@ def find_components(
             may_be_running = Members(host).of_component(component).is_running() is not False
             components.append(replace(component, was_running=may_be_running))
     return tuple(components)
+
+
+def _components_of_k0s(host: Host, etcd: Installation) -> tuple[Component, ...]:
+    """Kubernetes' controllers stop and start with these two, and nothing waits for them."""
+    if not _has_unit(host, K0S_UNIT):
+        return ()
+    was_running = Members(host).of_installation(etcd).is_running() is not False
+    api_server = Component(name=API_SERVER, supervisor=Supervisor.K0S, place=K0S_UNIT, was_running=was_running)
+    return api_server, replace(api_server, name=ETCD, data_directories=data_directories_of(etcd))
 
 
 def _component(

@@ -95,6 +95,10 @@ class HostMember(ABC):
         """How to reach this member now. A plan has found it at `url`."""
         return ConnectionOptions.of([url], credentials)
 
+    def admin_certificate(self) -> Path | None:
+        """The client certificate with which to ask this API server whether it is ready; None to ask without one."""
+        return None
+
     def read_log(self, etcd: Installation) -> LogTail | None:
         """The end of etcd's log, from a file that its settings name, or else from its supervisor. None if there is none."""
         outputs = [output.strip() for output in etcd.flags.get("log-outputs", "").split(",")]

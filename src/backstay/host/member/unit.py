@@ -138,12 +138,8 @@ class UnitMember(HostMember):
             yield LogTail(file, list(filter(self._is_from_etcd, last_lines(self.host.path(file)))))
 
     def _is_from_etcd(self, line: str) -> bool:
-        """k0s and k3s write the logs of several programs into one journal. k0s also writes its own last message."""
-        if self.unit.startswith("k3s"):
-            return KLOG.search(line) is None
-        if self.unit.startswith("k0s"):
-            return "component=etcd" in line or "Error: failed to start " in line
-        return True
+        """k3s writes the logs of several programs into one journal."""
+        return not self.unit.startswith("k3s") or KLOG.search(line) is None
 
     def _state(self) -> Maybe[UnitState]:
         return UnitState.ABSENT if self.host.units is None else self.host.units.state(self.unit)

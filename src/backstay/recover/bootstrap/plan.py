@@ -15,6 +15,7 @@ from backstay import errors
 from backstay.cluster.etcd_binary import EtcdProgram
 from backstay.errors.suggest import OWN, advice, suggest
 from backstay.host.control_plane import API_SERVER, CONTROLLERS, ETCD
+from backstay.host.discovery.k0s_snap import K0S_UNIT
 from backstay.host.member.data_dir_swap import DirectoryExchange
 from backstay.recover.bootstrap.cluster_state import source_of, state_of
 from backstay.recover.bootstrap.confirmation import replaces_served_data
@@ -402,6 +403,11 @@ def _notices(facts: RecoverFacts, restore: RestorePlan, why_offline: str, *, is_
     if is_by_hand and facts.source.kubernetes_prefix and not has_api_server:
         notices.append(
             "this host runs no API server: stop all API servers elsewhere first, and restart them afterwards"
+        )
+    if facts.etcd.unit == K0S_UNIT and facts.choice.why_incomplete:
+        notices.append(
+            "k0s applies the files in its directory `manifests` as they are now: if somebody has removed a file or an object "
+            "there by mistake, put it back first, or k0s deletes its objects again"
         )
     if facts.old.joining and is_by_hand:
         notices += _of_others(facts)

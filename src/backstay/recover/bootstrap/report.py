@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
-from backstay.host.control_plane import API_SERVER, ETCD
+from backstay.host.control_plane import API_SERVER, ETCD, Supervisor
 from backstay.recover.bootstrap import steps
 from backstay.recover.bootstrap.lost_changes import Loss, find_loss, nothing, unknown
 from backstay.recover.bootstrap.plan import RecoverPlan, staging_beside
@@ -86,14 +86,17 @@ _AFTER_LOSS = (
     "restart clients that watch the API and do not relist by themselves: kube-proxy, the CNI, operators",
     "check that the objects are as you expect: kubectl get nodes,pv,pvc,services -A",
 )
+_RESTART_K0S_WORKERS = "restart k0s on every worker, and with it the kubelet: systemctl restart k0sworker"
 _AFTER_LOSS_WITHOUT_KUBERNETES = (
     "restart the programs that use this etcd: they may have cached data that it no longer has",
 )
 
 
-def reminders_after(*, lost_nothing: bool, is_of_kubernetes: bool) -> tuple[str, ...]:
+def reminders_after(*, lost_nothing: bool, is_of_kubernetes: bool, is_k0s: bool = False) -> tuple[str, ...]:
     """Without a loss, no client has cached anything that etcd lacks, and its watches start again by themselves."""
-    after_loss = _AFTER_LOSS if is_of_kubernetes else _AFTER_LOSS_WITHOUT_KUBERNETES
+    after_loss: tuple[str, ...] = _AFTER_LOSS if is_of_kubernetes else _AFTER_LOSS_WITHOUT_KUBERNETES
+    if is_k0s:
+        after_loss = (_RESTART_K0S_WORKERS, *_AFTER_LOSS[1:])
     return (SAVE_NOW,) if lost_nothing else (*after_loss, SAVE_NOW)
 
 
@@ -122,7 +125,8 @@ def report(work: Work[RecoverPlan]) -> RecoverReport:
     restored = journal.result("restore") or {}  # earlier releases did not write the next two fields
     before, after = restored.get("revisions", (plan.revision_before, plan.revision_after))
     why_incomplete = restored.get("why_incomplete", plan.why_incomplete) or plan.why_others_unknown
-    reminders = reminders_after(lost_nothing=not why_incomplete, is_of_kubernetes=plan.is_of_kubernetes)
+    is_k0s = any(component.supervisor is Supervisor.K0S for component in plan.components)
+    reminders = reminders_after(lost_nothing=not why_incomplete, is_of_kubernetes=plan.is_of_kubernetes, is_k0s=is_k0s)
     row = plan.sources[0] if plan.sources and plan.why_incomplete else None
     unread = [
         f"{place.name} was not read: {place.problem}" for place in plan.sources if place.kind == Kind.LOCATION.value

@@ -143,7 +143,9 @@ def _remove_leftovers(work: Work[RecoverPlan]) -> None:
     ]
     etcd = plan.component(ETCD)
     # If the host boots between the exchange and its line in the journal, systemd starts etcd on the restored data.
-    may_be_used = etcd is not None and etcd.supervisor is Supervisor.UNIT and work.journal.has_begun("exchange")
+    may_be_used = (
+        etcd is not None and etcd.supervisor in (Supervisor.UNIT, Supervisor.K0S) and work.journal.has_begun("exchange")
+    )
     if work.journal.result("exchange") is None and not may_be_used:
         leftovers += [directory_exchange.rejected for directory_exchange in plan.exchanges]
     for leftover in leftovers:

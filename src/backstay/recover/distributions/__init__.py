@@ -2,7 +2,7 @@
 
 backstay stops nothing on such a host. It writes exactly the file or folder that the distribution's restore expects, and lists the
 commands of the distribution's guide. A command that is typed twice does not damage the old data that the first run has moved aside.
-The tests check the files, but no distribution runs in them.
+The tests check the files; of the distributions, only k0s runs in them.
 
 procedure   the types that all distributions share
 prepare     recognises the distribution, and writes the snapshot

@@ -157,7 +157,11 @@ def plan_join(controller: K0sController, url: str, files: HostFiles) -> JoinProc
             what="wait until `sudo k0s etcd member-list` has this host, before the next one joins",
         ),
     ]
-    return JoinProcedure(tuple(steps))
+    note = (
+        f"only if k0s has created a cluster of its own here, after the loss of its whole data directory: also rename "
+        f"{controller.data_dir}/pki before the start, because it has other certificate authorities"
+    )
+    return JoinProcedure(tuple(steps), (note,))
 
 
 def stop_command(files: HostFiles) -> Command:

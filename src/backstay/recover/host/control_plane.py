@@ -93,15 +93,20 @@ def start_api_server(work: Work[HostPlan], meanwhile: str = "") -> Result:
     assert component is not None and plan.api_server_port is not None
     start(work, component)
     work.progress.begin(f"waiting for the API server{meanwhile}", None)
-    return wait_for_api_server(plan.api_server_port, plan.api_server_address, work.clock, work.deadlines.api_server)
+    certificate = work.member(component).admin_certificate()
+    return wait_for_api_server(
+        plan.api_server_port, plan.api_server_address, work.clock, work.deadlines.api_server, certificate
+    )
 
 
-def wait_for_api_server(port: int, address: str, clock: Clock, timeout: float) -> Result:
+def wait_for_api_server(
+    port: int, address: str, clock: Clock, timeout: float, certificate: Path | None = None
+) -> Result:
     """Wait until the API server is ready. Raises `COMPONENT_STUCK`."""
     status: int | None = None
     refusals = Refusals()
     for elapsed in poll(clock, timeout=timeout):
-        status = readiness(port, address)
+        status = readiness(port, address, certificate=certificate)
         if status == 200:
             return {"notes": []}
         refusals.record(status, elapsed)

@@ -14,7 +14,7 @@ from backstay.errors import BackstayError
 from backstay.errors.suggest import advice, fragment
 from backstay.etcd.connection_options import Endpoint
 from backstay.host import Host
-from backstay.host.discovery import EtcdHost, Installation, InstallationKind, microk8s
+from backstay.host.discovery import EtcdHost, HostFiles, Installation, InstallationKind, microk8s
 from backstay.host.silent_mounts import is_below
 
 OPENSHIFT_MANIFEST = "etcd-pod.yaml"
@@ -85,6 +85,16 @@ def distribution_name(discovery: EtcdHost) -> str:
     return "openshift" if is_openshift or any(map(os.path.exists, marks)) else ""
 
 
+def why_k0s_needs_steps(discovery: EtcdHost) -> str:
+    """Why it is not enough to stop this controller of k0s, to exchange etcd's data, and to start it; "" if that is enough."""
+    if discovery.k0s is None or not discovery.k0s.has_unit:
+        return "systemd does not run it"
+    authority = discovery.chosen.paths.get("trusted-ca-file") if discovery.chosen is not None else None
+    if authority is None or _is_missing(authority):
+        return "it has lost its certificate authorities"
+    return ""
+
+
 def external_etcd(discovery: EtcdHost) -> Installation | None:
     """The etcd on other hosts that the API server of this host uses; None if this host has an etcd, or has lost its manifest."""
     kinds = {installation.kind for installation in discovery.found}
@@ -153,6 +163,10 @@ def refuse_unmounted(etcd: Installation) -> None:
         )
 
 
+def _is_missing(path: Path) -> bool:
+    return not HostFiles(Path("/")).may_exist(str(path))
+
+
 def _is_of_host(etcd: Installation) -> bool:
     """Whether `recover` means this etcd and not a container beside it, even if this one has lost its data or its manifest."""
     return etcd.is_enabled and etcd.kind in (
@@ -198,12 +212,15 @@ def _refuse_foreign(discovery: EtcdHost) -> None:
                 why=_OWN_WAYS[installation.kind],
                 next_step=advice(_PREPARE),
             )
-    if discovery.k0s is not None and discovery.k0s.has_etcd:
+    if discovery.k0s is not None and discovery.k0s.has_etcd and (why := why_k0s_needs_steps(discovery)):
         raise errors.LAYOUT_UNSUPPORTED.error(
-            "on a host with k0s, backstay can only prepare a recovery",
+            "on this controller of k0s, backstay can only prepare a recovery",
             where=discovery.k0s.data_dir,
-            why="k0s manages its etcd itself, and has its own command to restore it",
-            next_step=advice(_PREPARE),
+            why=why,
+            next_step=advice(
+                "to get the commands to type, run `sudo backstay recover --join URL` on this controller if other controllers "
+                "serve, and otherwise `sudo backstay recover --for k0s`"
+            ),
         )
     openshift = discovery.manifests / OPENSHIFT_MANIFEST
     if openshift.exists():

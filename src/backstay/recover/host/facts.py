@@ -20,7 +20,15 @@ from backstay.host import DiskSpace, Host
 from backstay.host.accounts import ids_of
 from backstay.host.api_server_readiness import DEFAULT_PORT, LOOPBACK, address_of
 from backstay.host.control_plane import API_SERVER, Component, Supervisor
-from backstay.host.discovery import EtcdHost, FilesOfStoppedHost, HostFiles, Installation, InstallationKind, discover
+from backstay.host.discovery import (
+    EtcdHost,
+    FilesOfStoppedHost,
+    HostFiles,
+    Installation,
+    InstallationKind,
+    discover,
+    k0s_snap,
+)
 from backstay.host.discovery.static_pod import read_flags
 from backstay.host.member.find import find_components
 from backstay.host.ownership import label_of
@@ -175,6 +183,8 @@ def stop_title(facts: HostFacts, aside: Path) -> str:
     names = ", ".join(component.name for component in facts.components)
     if Supervisor.STATIC_POD in supervisors:
         return f"stop {names} (manifests wait in {aside}), and wait until they are gone"
+    if Supervisor.K0S in supervisors:
+        return f"stop {facts.etcd.unit}, which runs etcd and the control plane"
     return f"stop {', '.join(map(str, facts.components))}"
 
 
@@ -223,6 +233,8 @@ def find_api_server(files: HostFiles, components: tuple[Component, ...]) -> tupl
     if component is None:
         return None, LOOPBACK
     flags = {}
+    if component.supervisor is Supervisor.K0S and (controller := k0s_snap.find_controller(files)) is not None:
+        flags = dict(k0s_snap.api_server_flags(files, controller))
     if component.supervisor is Supervisor.STATIC_POD:
         try:
             flags = dict(read_flags(files, files.host_path(Path(component.place)), API_SERVER))

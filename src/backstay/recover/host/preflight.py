@@ -215,6 +215,8 @@ def _certificate_obstacles(
         if discovery.manifests.is_dir() and not discovery.is_standalone
         else "get a new certificate from its certificate authority"
     )
+    if discovery.k0s is not None:
+        renew = "restart k0s, which then issues new certificates"
     for paths in certificate_paths:
         certificate = certificate_files.read(paths)
         if certificate.problem and not certificate.may_need_sudo:

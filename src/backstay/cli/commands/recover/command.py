@@ -14,7 +14,7 @@ import click
 
 from backstay import errors
 from backstay.cli import invocation
-from backstay.cli.commands.recover.distributions import prepare_file, prepare_join
+from backstay.cli.commands.recover.distributions import carries_out, needs_all_controllers, prepare_file, prepare_join
 from backstay.cli.commands.recover.prompts import Conversation
 from backstay.cli.commands.recover.reports import source_text
 from backstay.cli.context import Call, own_command
@@ -67,6 +67,8 @@ _PATH = click.Path(path_type=Path, readable=False)
     sudo backstay recover --rollback
     # unattended, over a cluster that still answers
     sudo backstay recover --from /backup/etcd.db --cluster-name control-plane-1 --yes
+    # unattended, on the only controller of k0s
+    sudo backstay recover --yes --apply
     # three hosts, from any machine that reaches them with ssh
     backstay recover --hosts cp1,cp2,cp3
     # an etcd in pods, from any machine with a kubeconfig
@@ -138,9 +140,16 @@ _PATH = click.Path(path_type=Path, readable=False)
     "--for",
     "whom",
     metavar="NAME",
-    help="With --stand-by: the etcd --name of the host that recovers the cluster. With --from, the option names a distribution "
-    f"instead ({', '.join(distribution.value for distribution in Distribution)}): recover then prints that distribution's "
+    help="With --stand-by: the etcd --name of the host that recovers the cluster. Otherwise, the option names a distribution "
+    f"({', '.join(distribution.value for distribution in Distribution)}): recover then prints that distribution's "
     "restore commands.",
+)
+@click.option(
+    "--apply",
+    "applies",
+    is_flag=True,
+    help="On k0s: carry out the recovery also with --yes or without a terminal. Otherwise such a command only prints the "
+    "restore commands of k0s.",
 )
 @click.option("--plan", "plan_only", is_flag=True, help="The same as --dry-run.")
 @click.option(
@@ -191,6 +200,7 @@ def command(
     gone: tuple[str, ...],
     seen: tuple[str, ...],
     whom: str | None,
+    applies: bool,
     plan_only: bool,
     etcd: Path | None,
     data_dir: Path | None,
@@ -200,7 +210,7 @@ def command(
     skip_preflight: bool,
     sources: Sources,
 ) -> int | None:
-    """Restore the control plane of this host, whose etcd is a static pod (kubeadm), a systemd unit or a container.
+    """Restore the control plane of this host, whose etcd is a static pod (kubeadm), a systemd unit, a container or a part of k0s.
 
     Without options, the host joins the other members if they serve its data. Otherwise the command chooses the best of these
     sources: etcd's data directory, a backup plus the later writes from etcd's
@@ -234,7 +244,8 @@ def command(
     _refuse_strays("--join", join, {"--founder": founder, "--replaces": replaces})
     has_others = founds or stand_by or rollback or resume
     _refuse_strays("--from, --stand-by, --resume, --rollback, or alone", has_others, {"--gone": gone, "--seen": seen})
-    _refuse_strays("--stand-by or --from", stand_by or source, {"--for": whom})
+    _refuse_strays("--stand-by, --from, or alone", stand_by or founds or source, {"--for": whom})
+    _refuse_contradictions({"--for": whom, "--apply": applies})
     _refuse_strays("--rollback", rollback, {"--before": before})
     call.dry_run = call.dry_run or plan_only
     if host_names is not None or statefulset is not None:
@@ -267,7 +278,7 @@ def command(
         return None
     if join and not is_new(found):
         _refuse_contradictions({"--from": source, "--join": join})
-    distribution = _distribution(whom) if whom and source else distribution_of(found) if founds or join else None
+    distribution = _distribution(whom) if whom and not stand_by else distribution_of(found)
     survivors = tuple(map(parse_survivor, seen))
     answers = Answers(survivors, gone)
     request = SourceRequest(source or "", here.sources, roll_forward)
@@ -279,6 +290,13 @@ def command(
         ending.enter_context(selecting(found.selector if found.is_selected else ""))
         if founds and not (source or sources.at or seen) and here.recovery.stopped() is None:
             join = _url_to_join(here, distribution)
+        if distribution is Distribution.K0S and (stand_by or leave_name):
+            raise needs_all_controllers("--stand-by and --leave do not work with k0s")
+        if distribution is not None and (founds or join) and not whom:
+            is_join = join is not None
+            distribution = (
+                None if carries_out(call, here, distribution, applies=applies, is_join=is_join) else distribution
+            )
         if join is not None and distribution is not None:
             return prepare_join(call, distribution, join, host, LocalDisk())
         if join is not None:
@@ -353,6 +371,7 @@ def _prepare(
     conversation: Conversation, distribution: Distribution, options: RecoverOptions, request: SourceRequest
 ) -> int:
     """Prepare the restore of a distribution from the chosen source."""
+    conversation.recovery.refuse_unfinished()
     with conversation.here.chooser(conversation.asking(request)) as chooser:
         chosen = chooser.for_distribution(options)
         if (choice := chosen.choice) is not None:
@@ -371,7 +390,7 @@ def _distribution(name: str) -> Distribution:
         raise errors.USAGE.error(
             f"`{name}` is not a supported Kubernetes distribution",
             where="--for",
-            why=f"if you give --from, the value of --for must be one of {known}",
+            why=f"without --stand-by, the value of --for must be one of {known}",
         ) from problem
 
 

@@ -1,22 +1,75 @@
 """`backstay recover` for distributions that have their own commands to restore etcd.
 
 backstay only prepares the file or the setting, and prints the commands. The exit status is 3, because the user has to type them.
+The only controller of a k0s is recovered like any other host instead, if a person is there or --apply is given.
 """
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Sequence
 
+from backstay import errors
 from backstay.cli.context import Call
+from backstay.cli.options.shared import Format
 from backstay.cli.output.tables import bullets, pairs, printable
 from backstay.durable import Disk, rewrite
 from backstay.errors import ExitStatus
+from backstay.errors.suggest import OWN, Command, advice, suggest
 from backstay.host import Host
 from backstay.recover import RecoverOptions
 from backstay.recover.distributions import Distribution, DistributionProcedure, Step, plan_join, prepare
+from backstay.recover.host.eligibility import why_k0s_needs_steps
 from backstay.recover.host.plan import ID_FORMAT
 from backstay.repository.points.companions import CompanionFile
+from backstay.resolve.recovery_host import RecoveryHost
 from backstay.telemetry import Progress
+
+SEVERAL = "this cluster has several controllers of k0s, and one of them cannot recover it alone"
+
+
+def carries_out(call: Call, here: RecoveryHost, distribution: Distribution, *, applies: bool, is_join: bool) -> bool:
+    """Whether backstay stops and starts the distribution itself. If it `applies` but cannot, raises `LAYOUT_UNSUPPORTED`.
+
+    Scripts for earlier releases expect the printed steps. So it does that unasked only for a person at a terminal.
+    """
+    why = (
+        why_k0s_needs_steps(here.discover()) if distribution is Distribution.K0S else "it has its own restore commands"
+    )
+    if why and applies:
+        raise errors.LAYOUT_UNSUPPORTED.error(
+            f"backstay cannot stop and start {distribution.title} on this host",
+            why=why,
+            next_step="leave out --apply: backstay then prepares the recovery, and prints the commands",
+        )
+    if why:
+        return False
+    state = here.observe()
+    names = [member.name for member in state.members] if state is not None else []
+    if is_join or len(names) > 1:
+        if applies:
+            raise needs_all_controllers(SEVERAL, names)
+        call.reporting.note(f"instead of the steps below, one command does it all: `{_for_all_hosts(names)}`")
+        return False
+    if applies or (not call.yes and call.output is Format.TABLE and sys.stdin.isatty() and sys.stdout.isatty()):
+        return True
+    call.reporting.note("with --apply, backstay carries out this recovery itself, instead of printing the steps of k0s")
+    return False
+
+
+def needs_all_controllers(what: str, names: Sequence[str] = ()) -> errors.BackstayError:
+    """The error for a way that needs the client ports of other controllers, which k0s opens only to their own hosts."""
+    return errors.LAYOUT_UNSUPPORTED.error(
+        what,
+        next_step=advice(
+            "run `{}` with all controllers; or, to get the commands of k0s, `sudo backstay recover --for k0s`",
+            _for_all_hosts(names),
+        ),
+    )
+
+
+def _for_all_hosts(names: Sequence[str]) -> Command:
+    return suggest(OWN, "backstay recover --hosts {}", ",".join(sorted(names)) if len(names) > 1 else "LIST")
 
 
 def prepare_file(

@@ -51,7 +51,16 @@ _OPTIONS = (
         "--data-dir",
         "--lease",
     ),
-    *("--plan", "--resume", "--rollback", "--gone", "--cluster-name", "--skip-hash-check", "--skip-preflight"),
+    *(
+        "--plan",
+        "--resume",
+        "--rollback",
+        "--gone",
+        "--cluster-name",
+        "--skip-hash-check",
+        "--skip-preflight",
+        "--apply",
+    ),
 )
 
 

@@ -14,6 +14,7 @@ import click
 
 from backstay import errors
 from backstay.cli.commands.recover import reports as texts
+from backstay.cli.commands.recover.distributions import SEVERAL, needs_all_controllers
 from backstay.cli.commands.recover.rollback import confirm_rollback, loss_rows
 from backstay.cli.context import Call
 from backstay.cli.hangup import outliving_the_terminal
@@ -23,6 +24,7 @@ from backstay.cli.output.tables import pairs, printable
 from backstay.durable import LocalDisk
 from backstay.errors import ExitStatus
 from backstay.errors.suggest import OWN, Command, advice, suggest
+from backstay.host.discovery.k0s_snap import K0S_UNIT
 from backstay.recover import (
     JoinOptions,
     JoinReport,
@@ -94,6 +96,8 @@ class Conversation:
 
     def _bootstrap(self, asked: RecoverOptions, request: SourceRequest, program: Path | None) -> int:
         with self.here.plan_bootstrap(request, asked, program) as (plan, facts, options):
+            if plan.others and facts.etcd.unit == K0S_UNIT:
+                raise needs_all_controllers(SEVERAL, [plan.cluster_name, *(host.name for host in plan.others)])
             text = partial(texts.plan_text, plan, in_full=wants_details(self.call))
             if not show_plan(self.call, self.progress, plan, text, has_heading=True):
                 return ExitStatus.OK

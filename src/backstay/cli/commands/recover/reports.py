@@ -13,7 +13,7 @@ from backstay.cli.output.line_wrap import paragraph
 from backstay.cli.output.tables import bullets, columns, pairs, printable
 from backstay.cli.output.times import moment, time_cell
 from backstay.errors.suggest import options
-from backstay.host.control_plane import API_SERVER, CONTROLLERS, ETCD
+from backstay.host.control_plane import API_SERVER, CONTROLLERS, ETCD, Supervisor
 from backstay.recover import (
     JoinPlan,
     JoinReport,
@@ -84,7 +84,8 @@ def question(verb: str, other_sources: int = 0, *, in_full: bool) -> str:
 
 def _effects(plan: RecoverPlan | JoinPlan) -> list[tuple[str, object]]:
     names = [component.name for component in plan.components]
-    is_whole = set(names) == {ETCD, API_SERVER, *CONTROLLERS}
+    is_k0s = any(component.supervisor is Supervisor.K0S for component in plan.components)
+    is_whole = is_k0s or set(names) == {ETCD, API_SERVER, *CONTROLLERS}
     what = "etcd and the control plane" if is_whole else ", ".join(names)
     return [
         ("Restarts", f"{what}, for about {counted(max(1, round(plan.seconds)), 'second')}"),

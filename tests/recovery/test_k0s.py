@@ -1,0 +1,87 @@
+"""`recover` on controllers of k0s: on a stand-in, and on the real program if K0S_PROGRAM names one."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Sequence
+from pathlib import Path
+
+import pytest
+
+from backstay.errors import ExitStatus
+from tests.support.k0s_hosts import Controller, add_namespace, k0s_cluster, laptop_for
+
+pytestmark = [pytest.mark.parametrize("is_real", [False, True], ids=["stand-in", "real"]), pytest.mark.timeout(1800)]
+
+DOCTOR = "backstay doctor --skip clock,releases"
+
+
+def back_up_and_write(controllers: Sequence[Controller]) -> None:
+    """After the backup, a stack of manifests gets another namespace, and a user puts a Secret into it."""
+    first = controllers[0]
+    add_namespace(controllers, "early")
+    first.type("k0s kubectl create secret generic saved -n early")
+    first.type("backstay config init --to /var/lib/near --to /var/lib/far && backstay run --once")
+    add_namespace(controllers, "late")
+    first.type("k0s kubectl create secret generic unsaved -n late")
+
+
+def assert_nothing_missing(controllers: Sequence[Controller], marker: str) -> None:
+    """k0s deletes objects when it applies their stack, about a minute after its start. The second time shows that it is done."""
+    for number in (1, 2):
+        add_namespace(controllers, f"{marker}-{number}")
+    for controller in controllers:
+        assert (controller.secrets("early"), controller.secrets("late")) == ({"saved"}, {"unsaved"})
+
+
+def test_the_printed_steps_and_one_command_each_repair_a_damaged_database(is_real: bool, tmp_path: Path) -> None:
+    with k0s_cluster(tmp_path, 1, is_real=is_real) as (controller,):
+        back_up_and_write([controller])
+        controller.break_database()
+        steps = json.loads(controller.type("backstay recover --yes -o json", ExitStatus.WARNINGS))["steps"]
+        controller.type(" && ".join(step["command"] for step in steps))
+        assert_nothing_missing([controller], "typed")
+
+        controller.type("k0s kubectl create secret generic saved -n typed-1 && backstay run --now")
+        controller.type("k0s kubectl create secret generic unsaved -n typed-1")
+        controller.break_database()
+        report = json.loads(controller.type("backstay recover --yes --apply -o json"))
+        assert (report["lost_nothing"], report["proof"], len(report["backups"])) == (True, "quarantine", 2)
+        assert_nothing_missing([controller], "recovered")
+        assert controller.secrets("typed-1") == {"saved", "unsaved"}
+        controller.type(f"{DOCTOR} && backstay status")
+
+        rollback = json.loads(controller.type("backstay recover --rollback --yes --cluster-name cp1 -o json"))
+        assert rollback["restored"] == ["/var/lib/k0s/etcd"]
+
+
+def test_after_the_printed_steps_older_data_is_no_accident(is_real: bool, tmp_path: Path) -> None:
+    with k0s_cluster(tmp_path, 1, is_real=is_real) as (controller,):
+        add_namespace([controller], "early")
+        controller.type("k0s kubectl create secret generic saved -n early && backstay snapshot save old.db")
+        controller.type("k0s kubectl create secret generic unwanted -n early")
+        controller.type("backstay config init --to /var/lib/near --to /var/lib/far && backstay run --once")
+        way = json.loads(controller.type("backstay recover --from old.db --for k0s -o json", ExitStatus.WARNINGS))
+        controller.type(" && ".join(step["command"] for step in way["steps"]))
+        add_namespace([controller], "typed")
+        assert controller.secrets("early") == {"saved"}
+        controller.type(f"{DOCTOR} && backstay run --once && backstay status")
+
+
+def test_one_command_repairs_one_of_three_controllers_and_then_all(is_real: bool, tmp_path: Path) -> None:
+    with k0s_cluster(tmp_path, 3, is_real=is_real) as controllers:
+        laptop = laptop_for(controllers, tmp_path)
+        back_up_and_write(controllers)
+
+        controllers[1].break_database()
+        report = laptop.json("recover", "--yes")
+        assert [host["action"] for host in report["hosts"]] == ["keep", "join", "keep"]
+        assert_nothing_missing(controllers, "joined")
+
+        for controller in controllers:
+            controller.break_database()
+        assert "--hosts" in controllers[0].attempt("backstay recover --yes --apply").stderr
+        report = laptop.json("recover", "--yes", "--identity", controllers[0].root / "etc/backstay/operator.key")
+        assert report["recovered"]["lost_nothing"]
+        assert [len(joined["members"]) for joined in report["joined"]] == [2, 3]
+        assert_nothing_missing(controllers, "recovered")
