@@ -13,6 +13,7 @@ from backstay import errors
 from backstay.errors import BackstayError
 from backstay.formats.membership import Member
 from backstay.formats.wal import Metadata
+from backstay.history.heads import KnownState
 from backstay.recover import parse_survivor, refuse_unasked, wants_name
 from backstay.recover.bootstrap.old_cluster import PresentStore
 from backstay.recover.bootstrap.survivors import Survivor
@@ -20,7 +21,8 @@ from backstay.recover.first_member import NEVER, RELEASED, VALID_SECONDS, Vote, 
 from backstay.recover.sources.choice import NO_OTHER_HOSTS
 from backstay.recover.votes import votes_of
 from backstay.text.values import MemberId, Revision
-from backstay.verdict.state import MemberState, Status
+from backstay.verdict.state import HERE, MemberState, Source, Status
+from tests.support.cluster_model import FULL, History, fingerprint
 from tests.unit.doctor.healthy import INSTALLATION
 
 NOW = 1_800_000_000
@@ -86,6 +88,16 @@ def test_giving_up_data_requires_the_name_of_the_cluster(changed: dict[str, Any]
     assert wants_name(found)
     assert refused(found, "", ALL_GONE).kind is kind
     refuse_unasked(found, "cp1", ALL_GONE)
+
+
+@pytest.mark.parametrize(("served", "is_wanted"), [(None, True), (("new",), True), ((), False)])
+def test_after_a_break_only_a_cluster_that_is_known_to_be_empty_needs_no_name(
+    served: History | None, is_wanted: bool
+) -> None:
+    held = Source(host=HERE, name="the backup", state=KnownState(fingerprint=fingerprint(FULL)), is_held=True)
+    found = facts(is_healthy=True)
+    found.choice.known = (held,) if served is None else (held, Source.of_member(HERE, fingerprint(served)))
+    assert wants_name(found) is is_wanted
 
 
 def test_a_host_that_is_called_gone_must_exist() -> None:

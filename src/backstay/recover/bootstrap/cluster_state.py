@@ -16,6 +16,8 @@ def state_of(facts: RecoverFacts) -> ClusterState:
     own = MemberState(host=HERE, name=facts.cluster_name, status=Status.STOPPED, is_examined=True, data=Data.NONE)
     if facts.own_data is not None and not facts.old.was_emptied:
         own = replace(facts.own_data.member, host=HERE)
+    if facts.is_healthy:  # it has data, even if its disk was emptied before
+        own = replace(own, status=Status.SERVES, data=Data.UNKNOWN)
     others = {member.host: member for member in (unasked(other, facts.etcd) for other in facts.old.others)}
     others |= {member.host: member for member in facts.running}
     for line in facts.seen:
@@ -25,7 +27,7 @@ def state_of(facts: RecoverFacts) -> ClusterState:
         others[line.name] = replace(line.member, status=status, is_learner=listed is None or listed.is_learner)
     others.pop(facts.cluster_name, None)
     return ClusterState(
-        members=(replace(own, status=Status.SERVES) if facts.is_healthy else own, *others.values()),
+        members=(own, *others.values()),
         sources=facts.choice.known,
         max_key_loss=facts.choice.max_key_loss,
     )
