@@ -10,8 +10,8 @@ from collections.abc import Iterable
 
 from backstay.history.breaks import has_lost_keys
 from backstay.history.fingerprint import Fingerprint, KeyKind
-from backstay.history.relation import Relation, differing_values, may_continue
-from backstay.verdict.membership import have_equal_hashes, is_listed_by, serve_together
+from backstay.history.relation import Relation, compare, differing_values, may_continue
+from backstay.verdict.membership import have_equal_hashes, serve_together
 from backstay.verdict.sources import has_overruled, usable_sources
 from backstay.verdict.state import FIRST_REVISION, ClusterState, Data, MemberState, Source, Status
 from backstay.verdict.verdicts import Members
@@ -30,7 +30,11 @@ def lacks_writes(state: ClusterState, serving: Members, other: MemberState) -> b
     ours, theirs = state.data_of(*serving), state.data_of(other)
     if ours is None or theirs is None or (theirs.state is not None and theirs.state.is_partial):
         return _is_log_ahead(other, serving)
-    if may_continue(ours.fingerprint, theirs.fingerprint) or has_overruled(ours, theirs):
+    relation = compare(ours.fingerprint, theirs.fingerprint)
+    if relation.contains or has_overruled(ours, theirs):
+        return False
+    is_unproven = relation is Relation.UNKNOWN and ours.fingerprint.revision >= theirs.fingerprint.revision
+    if is_unproven and not _has_later_term(other, serving):  # a new log soon has higher revisions, but not higher terms
         return False
     return not _has_keys_of(ours.fingerprint, theirs.fingerprint)
 
@@ -62,9 +66,19 @@ def _proves_break(backup: Source, served: Source, max_key_loss: float) -> bool:
 
 def _is_log_ahead(other: MemberState, serving: Members) -> bool:
     """A cluster that serves has every committed entry of its members, and a term that is at least as high."""
-    term, index = other.log.last
-    ends = [member.log.last for member in serving if is_listed_by(other, member) and member.log.last[1]]
-    return bool(ends) and (term > max(ends)[0] or index - other.log.uncommitted > max(ends)[1])
+    end = _end_of_log(other, serving)
+    return _has_later_term(other, serving) or (end is not None and other.log.last[1] - other.log.uncommitted > end[1])
+
+
+def _has_later_term(other: MemberState, serving: Members) -> bool:
+    end = _end_of_log(other, serving)
+    return end is not None and other.log.last[0] > end[0]
+
+
+def _end_of_log(other: MemberState, serving: Members) -> tuple[int, int] | None:
+    """Of those that have the cluster id of `other`. An emptied first member has it again, but lists only itself."""
+    ends = (one.log.last for one in serving if one.cluster_id == other.cluster_id != 0 and one.log.last[1])
+    return max(ends, default=None)
 
 
 def _has_keys_of(ours: Fingerprint, theirs: Fingerprint) -> bool:
@@ -168,7 +182,9 @@ def _compared_with(state: ClusterState, source: Source) -> list[MemberState]:
 def _may_continue(member: MemberState, source: Source, state: ClusterState) -> bool:
     data = state.data_of(member)
     if data is not None and data.is_complete and data.state and source.state and source.fingerprint.records:
-        return data.state.relation_to(source.state) is Relation.AHEAD
+        relation = data.state.relation_to(source.state)
+        if relation is not Relation.UNKNOWN:
+            return relation is Relation.AHEAD
     return not state.is_empty(member) and not _has_other_history(member, source)
 
 

@@ -1,0 +1,75 @@
+"""Cases that the model lacks: compactions, terms, files that cannot be read, and hashes that are missing."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Any
+
+import pytest
+
+from backstay.history.fingerprint import Fingerprint
+from backstay.history.heads import KnownState
+from backstay.repository.points.source import RecordIndex
+from backstay.verdict import verdicts
+from backstay.verdict.guard import members_to_confirm
+from backstay.verdict.state import ClusterState, Log
+from backstay.verdict.table import Request, decide
+from tests.support.cluster_model import (
+    DELETION,
+    FULL,
+    Backup,
+    Condition,
+    Store,
+    World,
+    fingerprint,
+    seen_by_hosts,
+    seen_from,
+)
+
+S = Condition.SERVING
+
+
+def with_member(state: ClusterState, host: str, **changed: Any) -> ClusterState:
+    members = (replace(member, **changed) if member.host == host else member for member in state.members)
+    return replace(state, members=tuple(members))
+
+
+def with_data(state: ClusterState, data: Fingerprint, *hosts: str) -> ClusterState:
+    sources = (replace(one, state=KnownState(fingerprint=data)) if one.host in hosts else one for one in state.sources)
+    return replace(state, sources=tuple(sources))
+
+
+def compacted_without_old_keys() -> Fingerprint:
+    """It may continue any of the model's histories, and nothing proves that."""
+    data = fingerprint((*FULL, "e", DELETION, "new"))
+    old = data.records
+    assert old is not None
+    records = RecordIndex(mains=old.mains[-1:], marks=old.marks[-1:], digests=old.digests[-1:], keys=old.keys[-1:])
+    return replace(data, records=records, compact_revision=data.revision)
+
+
+@pytest.mark.parametrize("with_hosts", [False, True])
+@pytest.mark.parametrize(("term", "expected"), [(2, verdicts.Join), (3, verdicts.Choose)])
+def test_a_later_term_shows_an_emptied_majority_that_has_counted_on_and_compacted(
+    term: int, expected: type, with_hosts: bool
+) -> None:
+    world = World.of((S, S, Condition.STOPPED), Store.FILLED, Backup.NONE)
+    state = seen_by_hosts(world) if with_hosts else seen_from(world, world.hosts[2])
+    state = with_data(state, compacted_without_old_keys(), "cp1", "cp2")
+    assert isinstance(decide(with_member(state, "cp3", log=Log((term, 9)), hash=None)), expected)
+
+
+def test_a_member_that_cannot_be_read_does_not_join_an_emptied_first_member() -> None:
+    world = World.of((S, Condition.DAMAGED, S), Store.FILLED, Backup.NONE)
+    own, first, _ = seen_from(world, world.hosts[1]).members
+    first = replace(first, lists=first.lists[:1], revision=1, log=Log((2, 4)), hash=None)
+    state = ClusterState(members=(own, first))
+    assert not isinstance(decide(state), verdicts.Join)
+    assert members_to_confirm(state, [own], kept=(first,))
+
+
+def test_a_named_directory_is_compared_with_the_log_of_a_member_that_has_compacted() -> None:
+    state = seen_by_hosts(World.of((Condition.STALE, Condition.STOPPED, Condition.SILENT), Store.FILLED, Backup.NONE))
+    state = with_data(state, compacted_without_old_keys(), "cp2")
+    verdict = decide(state, Request(source=state.data_of(state.members[0])))
+    assert isinstance(verdict, verdicts.Bootstrap) and verdict.newer is state.members[1]
