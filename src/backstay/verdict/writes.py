@@ -21,7 +21,7 @@ from backstay.verdict.verdicts import Members
 
 def lacks_writes(state: ClusterState, serving: Members, other: MemberState) -> bool:
     """Whether `other` has acknowledged writes of users that these serving members lack. False if nothing shows that."""
-    if other in serving or other.has_voted or state.is_empty(other):
+    if other in serving or has_voted_for(other, serving[0]) or state.is_empty(other):
         return False
     comparable = (member for member in serving if not other.serves or serve_together(member, other))
     are_equal = {have_equal_hashes(member, other) for member in comparable} - {None}
@@ -37,6 +37,11 @@ def lacks_writes(state: ClusterState, serving: Members, other: MemberState) -> b
     if is_unproven and not _has_later_term(other, serving):  # a new log soon has higher revisions, but not higher terms
         return False
     return not _has_keys_of(ours.fingerprint, theirs.fingerprint)
+
+
+def has_voted_for(member: MemberState, serving: MemberState) -> bool:
+    """Whether a person has given up the data of `member` for the cluster of `serving`. A recovered cluster has a new id."""
+    return member.has_voted and member.cluster_id != serving.cluster_id
 
 
 def has_open_break(state: ClusterState, serving: Members) -> bool:

@@ -45,6 +45,7 @@ from backstay.text.values import ClusterId, hex_id
 from backstay.verdict.guard import members_to_confirm
 from backstay.verdict.membership import serve_together
 from backstay.verdict.state import MemberState, Status
+from backstay.verdict.writes import has_voted_for
 
 
 @dataclass(frozen=True, slots=True)
@@ -154,7 +155,7 @@ def gather_join(
         old=old,
         endpoints=tuple(str(health.endpoint) for health in healths),
         new_files=options.new_files,
-        why_healthy=_why_guarded(host_facts, healths, clock, has_voted=bool(options.founder))
+        why_healthy=_why_guarded(host_facts, healths, answer.header.cluster_id, clock, has_voted=bool(options.founder))
         if options.is_guarded
         else "",
     )
@@ -318,14 +319,16 @@ def _refuse_at_risk(
     return healths
 
 
-def _why_guarded(facts: HostFacts, others: Sequence[EndpointHealth], clock: Clock, *, has_voted: bool) -> str:
+def _why_guarded(
+    facts: HostFacts, others: Sequence[EndpointHealth], cluster_id: ClusterId, clock: Clock, *, has_voted: bool
+) -> str:
     """Why the guard wants the name of this host's member; "" if it does not. `others` are the members that it joins."""
     etcd = facts.etcd
     own = replace(ask_own_member(etcd, files_of_member(etcd), clock), has_voted=has_voted)
-    if has_voted and not own.serves:
-        return ""
     url = str(others[0].endpoint)
-    serving = MemberState(host=url, name=url, status=Status.SERVES, url=url)
+    serving = MemberState(host=url, name=url, status=Status.SERVES, url=url, cluster_id=cluster_id)
+    if has_voted_for(own, serving) and not own.serves:
+        return ""
     state = with_data((own, ask_client_port(serving, etcd.credentials, clock) or serving), etcd, clock)
     if not members_to_confirm(state, state.members[:1], kept=state.members[1:]):
         return ""
