@@ -43,9 +43,9 @@ def is_listed_by(member: MemberState, other: MemberState) -> bool:
     return member.cluster_id == other.cluster_id and any(listed.id == member.id for listed in other.lists)
 
 
-def with_equal_data(cluster: Members) -> list[Members]:
+def with_equal_data(state: ClusterState, cluster: Members) -> list[Members]:
     """The members of one serving cluster, by their data. The largest group comes first."""
-    return _grouped(cluster, lambda one, other: have_equal_hashes(one, other) is not False)
+    return _grouped(cluster, lambda one, other: not _have_other_data(state, one, other))
 
 
 def have_equal_hashes(one: MemberState, other: MemberState) -> bool | None:
@@ -79,6 +79,15 @@ def find_stranger(state: ClusterState, first: MemberState, source: Source | None
         if not (state.is_empty(member) or addresses[member.host] & ours or _was_restored_from(state, member, first)):
             return member
     return None
+
+
+def _have_other_data(state: ClusterState, one: MemberState, other: MemberState) -> bool:
+    """A member may give no hash, for example because it takes too long. Then the records in its files decide."""
+    if (are_equal := have_equal_hashes(one, other)) is not None:
+        return not are_equal
+    sources = filter(None, (state.data_of(one), state.data_of(other)))
+    read = [data.state for data in sources if data.state and data.fingerprint.records and not data.state.is_partial]
+    return len(read) > 1 and read[0].relation_to(read[1]) in (Relation.DIVERGED, Relation.UNRELATED)
 
 
 def _addresses(members: Iterable[Member], own: Iterable[str] = ()) -> set[str]:

@@ -74,7 +74,7 @@ def decide(state: ClusterState, request: Request = NO_REQUEST) -> Verdict:
 
 def _serving_groups(state: ClusterState) -> list[Members]:
     """The members that serve the same data in the same cluster."""
-    return [group for cluster in serving_clusters(state.members) for group in with_equal_data(cluster)]
+    return [group for cluster in serving_clusters(state.members) for group in with_equal_data(state, cluster)]
 
 
 def _group_serving(state: ClusterState, source: Source) -> Members | None:
@@ -120,7 +120,8 @@ def _take_best_source(state: ClusterState, request: Request, conflict: Conflict,
 
 def _with_differing_members(state: ClusterState, best: list[Source]) -> list[Source]:
     """Members can serve other bytes at the same revision. Then no revision says which of them is right."""
-    split = (groups for groups in map(with_equal_data, serving_clusters(state.members)) if len(groups) > 1)
+    clusters = (with_equal_data(state, cluster) for cluster in serving_clusters(state.members))
+    split = (groups for groups in clusters if len(groups) > 1)
     represented = [_group_serving(state, source) for source in best]
     others = (state.data_of(*group) for groups in split for group in groups if group not in represented)
     return [*best, *(source for source in others if source is not None and not source.fingerprint.is_empty)]

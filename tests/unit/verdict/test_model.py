@@ -215,7 +215,7 @@ OLD_FAULTS: dict[str, tuple[World, list[tuple[object, str, Callable[..., object]
     ),
     "members with different hashes are healthy": (
         World.of((S, S, Condition.DIVERGED), Store.FILLED, Backup.NONE),
-        [(table, "with_equal_data", lambda cluster: [cluster])],
+        [(table, "with_equal_data", lambda _, cluster: [cluster])],
     ),
     "three restores are one cluster": (
         World.of((A, A, A), Store.FILLED, Backup.NONE),

@@ -81,3 +81,9 @@ def test_a_vote_gives_up_writes_only_for_a_recovered_cluster(is_recovered: bool)
     state = with_member(seen_from(world, world.hosts[2]), "cp3", has_voted=True)
     state = with_member(state, "cp1", cluster_id=70) if is_recovered else state
     assert bool(members_to_confirm(state, state.members[:1], kept=state.members[1:2])) is not is_recovered
+
+
+@pytest.mark.parametrize(("third", "expected"), [(S, verdicts.Healthy), (Condition.DIVERGED, verdicts.Choose)])
+def test_the_files_of_a_member_are_compared_if_it_gives_no_hash(third: Condition, expected: type) -> None:
+    state = seen_by_hosts(World.of((S, S, third), Store.FILLED, Backup.NONE))
+    assert isinstance(decide(with_member(state, "cp3", hash=None)), expected)

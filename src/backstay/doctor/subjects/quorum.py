@@ -129,7 +129,9 @@ def members(facts: Facts) -> Iterator[Finding]:
 @check("hashes", "HashKV between members")
 def hashes(facts: Facts) -> Iterator[Finding]:
     """Compare the members of each cluster that serves."""
-    for groups in map(with_equal_data, serving_clusters(state_of(facts).members)):
+    state = state_of(facts)
+    for cluster in serving_clusters(state.members):
+        groups = with_equal_data(state, cluster)
         hashed = [(group[0].hash, ", ".join(member.url for member in group)) for group in groups]
         known = [(found, urls) for found, urls in hashed if found is not None]
         if len(groups) > 1:
