@@ -142,3 +142,14 @@ def test_a_claim_with_another_class_keeps_only_a_volume_of_that_class(
     claim = Identity("", "v1", "persistentvolumeclaims", "PersistentVolumeClaim", "shop", "data")
     patched = patcher.apply(claim, {"spec": {"storageClassName": "slow", "volumeName": "disk"}})
     assert ("volumeName" in patched["spec"]) is keeps_volume
+
+
+def test_a_patch_for_a_udp_port_leaves_the_tcp_port_of_that_number() -> None:
+    tcp, udp = {"port": 53, "protocol": "TCP"}, {"port": 53, "protocol": "UDP"}
+    assert merge({"ports": [tcp, udp]}, {"ports": [udp | {"$patch": "delete"}]}, is_strategic=True) == {"ports": [tcp]}
+
+
+def test_a_patch_that_names_a_core_object_leaves_the_same_kind_of_another_group(tmp_path: Path) -> None:
+    patcher = patcher_of("- patch: {apiVersion: v1, kind: Service, metadata: {name: web}, spec: {a: 1}}", tmp_path)
+    for group, patched in (("", {"spec": {"a": 1}, "metadata": {}}), ("serving.knative.dev", {})):
+        assert patcher.apply(Identity(group, "v1", "services", "Service", "shop", "web"), {}) == patched

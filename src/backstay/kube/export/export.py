@@ -110,7 +110,7 @@ class Export:
                 if obj.notes:
                     self.partial[str(obj.identity)] = obj.notes[0]
                 unpatched = applicable(obj.identity, obj.json or {}, context)
-                json = self._patcher.apply(obj.identity, unpatched)
+                json = self._patcher.apply(obj.identity, unpatched, stored=obj.json)
                 volume = self._former_volume(text(json, "spec", "volumeName"))
                 if (said := remark(obj.identity, obj.json or {}, json, volume)) is not None:
                     self.remarks.setdefault(said[0], []).append(said[1])

@@ -31,26 +31,41 @@ def check_operations(operations: Sequence[Any]) -> None:
                 )
 
 
-def apply_operations(document: JsonObject, operations: Sequence[JsonObject]) -> JsonObject:
-    """A patched copy of `document`. Raises `ValueError` if an operation does not apply."""
+def apply_operations(
+    document: JsonObject, operations: Sequence[JsonObject], whole: JsonObject | None = None
+) -> JsonObject:
+    """A patched copy of `document`. Raises `ValueError` if an operation does not apply.
+
+    If `document` is `whole` without some fields, these fields can still be removed and replaced.
+    """
     patched = copy.deepcopy(document)
     for operation in operations:
         name, path = operation["op"], operation["path"]
+        is_stripped = whole is not None and _has(whole, path) and not (_has(document, path) or _has(patched, path))
+        if is_stripped and name == "remove":
+            continue
         if name == "test":
             if compare_objects({"value": _get(patched, path)}, {"value": operation["value"]}):
                 raise ValueError(f"the test of {path} failed")
         elif name == "remove":
             _remove(patched, path)
-        elif name == "replace":
+        elif name == "replace" and not is_stripped:
             holder, place = _existing(patched, path)
             holder[place] = copy.deepcopy(operation["value"])
         elif name == "move":
             _add(patched, path, _remove(patched, operation["from"]))
         else:
-            _add(
-                patched, path, copy.deepcopy(operation["value"] if name == "add" else _get(patched, operation["from"]))
-            )
+            value = _get(patched, operation["from"]) if name == "copy" else operation["value"]
+            _add(patched, path, copy.deepcopy(value))
     return patched
+
+
+def _has(document: JsonObject, pointer: str) -> bool:
+    try:
+        _get(document, pointer)
+    except ValueError:
+        return False
+    return True
 
 
 def _get(document: JsonObject, pointer: str) -> Any:

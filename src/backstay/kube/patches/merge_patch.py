@@ -73,10 +73,16 @@ def _merge_list(name: str, value: Any, patch: list[Any], *, is_strategic: bool) 
     for change in changes:
         if not isinstance(change, dict) or key not in change:
             raise ValueError(f"every element of `{name}` in the patch needs `{key}`")
-        index = next((index for index, element in enumerate(merged) if element[key] == change[key]), len(merged))
+        index = next((index for index, element in enumerate(merged) if _is_meant(element, change, key)), len(merged))
         old = merged[index] if index < len(merged) else {}
         merged[index : index + 1] = [] if is_deletion(change) else [merge(old, change, is_strategic=True)]
     return merged
+
+
+def _is_meant(element: Any, change: Any, key: str) -> bool:
+    """One number may be both a TCP port and a UDP port."""
+    protocol = element.get("protocol", "TCP")
+    return bool(element[key] == change[key] and change.get("protocol", protocol) == protocol)
 
 
 def _merge_key(name: str, elements: list[Any]) -> str:

@@ -137,7 +137,10 @@ def _named_by(content: JsonObject) -> Target:
     names |= {"kind": text(content, "kind"), "group": group_of(text(content, "apiVersion"))}
     if not (names["kind"] and names["name"]):
         raise ValueError("a merge patch needs a `target`, or its own `kind` and `metadata.name`")
-    return _target({part: re.escape(name) for part, name in names.items()})
+    patterns = {part: re.escape(name) for part, name in names.items()}
+    if text(content, "apiVersion") and not names["group"]:
+        patterns["group"] = "^$"  # the core group: Knative has a kind Service too
+    return _target(patterns)
 
 
 def _require_fields(given: Any, subject: str, known: Collection[str]) -> None:

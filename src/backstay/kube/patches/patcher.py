@@ -31,13 +31,18 @@ class Patcher:
         self._copied_from = copied_from
         self._used: set[Patch] = set()
 
-    def apply(self, identity: Identity, obj: JsonObject, *, is_revision: bool = False) -> JsonObject:
-        """Like `preview`, for an object that the user has selected. A revision needs a target that names its kind."""
+    def apply(
+        self, identity: Identity, obj: JsonObject, *, is_revision: bool = False, stored: JsonObject | None = None
+    ) -> JsonObject:
+        """Like `preview`, for an object that the user has selected. A revision needs a target that names its kind.
+
+        If `obj` is the exported form of `stored`, a patch may also remove or replace the fields that only `stored` has.
+        """
         patches = [
             patch for patch in self._targeting(identity, obj) if not is_revision or "kind" in patch.target.patterns
         ]
         self._used.update(patches)
-        return self._patched(identity, obj, patches)
+        return self._patched(identity, obj, patches, stored)
 
     def preview(self, identity: Identity, obj: JsonObject) -> JsonObject:
         """A patched copy of the object; `obj` itself if no patch targets it. Raises `PATCH_INVALID`."""
@@ -60,13 +65,15 @@ class Patcher:
             names.append(identity._replace(namespace=self._copied_from))
         return [patch for patch in self._patches if any(patch.target.fits(name, obj) for name in names)]
 
-    def _patched(self, identity: Identity, obj: JsonObject, patches: Sequence[Patch]) -> JsonObject:
+    def _patched(
+        self, identity: Identity, obj: JsonObject, patches: Sequence[Patch], stored: JsonObject | None = None
+    ) -> JsonObject:
         if not patches:
             return obj
         patched = copy.deepcopy(obj)
         for patch in patches:
             try:
-                patched = _apply(patch, identity, patched)
+                patched = _apply(patch, identity, patched, stored)
             except ValueError as problem:
                 raise errors.PatchInvalid(
                     f"a patch cannot be applied to {identity}",
@@ -85,9 +92,9 @@ class Patcher:
         return volume is not None and _storage_class(volume) != wanted
 
 
-def _apply(patch: Patch, identity: Identity, obj: JsonObject) -> JsonObject:
+def _apply(patch: Patch, identity: Identity, obj: JsonObject, stored: JsonObject | None) -> JsonObject:
     if isinstance(patch.content, list):
-        patched = apply_operations(obj, patch.content)
+        patched = apply_operations(obj, patch.content, stored)
     else:
         patched = merge(obj, patch.content, is_strategic=is_of_kubernetes(identity.group))
     for path in _IDENTITY:

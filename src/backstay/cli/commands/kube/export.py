@@ -26,7 +26,9 @@ from backstay.cli.commands.kube.options import KubeSettings, kube_options
 from backstay.cli.commands.kube.resource_arguments import chosen, warn_if_absent
 from backstay.cli.context import Call, own_command
 from backstay.cli.options.backup_arguments import source_argument
+from backstay.cli.output.line_wrap import wrapped_lines
 from backstay.cli.output.reporter import Reporting
+from backstay.cli.output.result import show_text
 from backstay.cli.output.terminal import terminal_text
 from backstay.errors import ExitStatus
 from backstay.errors.suggest import ROUTINE, suggest
@@ -212,7 +214,7 @@ def _plan(export: Iterator[Ready]) -> None:
         click.echo(printable(f"{ready.stage.number} {ready.identity}"))
         fields = compare_objects(ready.unpatched, ready.json) if ready.unpatched is not None else ()
         for line in field_lines(without_secrets(ready.identity, fields, ready.unpatched, ready.json)):
-            click.echo(line)
+            show_text(functools.partial(wrapped_lines, line))
 
 
 class _Advice:
