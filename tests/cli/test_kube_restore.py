@@ -21,9 +21,10 @@ import pytest
 
 from backstay import connect
 from backstay.cli.app import run
-from tests.support import peers
+from tests.support import golden, peers
 from tests.support.etcd_process import EtcdProcess
 from tests.support.small_api_server import SmallApiServer, small_api_server
+from tests.support.terminal import COLUMNS, terminal_here
 from tests.unit.kube.kubernetes_values import write_store
 
 Json = dict[str, Any]
@@ -856,6 +857,15 @@ def test_nothing_is_pruned_for_a_salvaged_file_or_its_backup_in_a_repository(
     assert "the backup is incomplete" in capsys.readouterr().err and server.writes == []
 
 
+def test_nothing_is_pruned_for_a_data_directory_with_a_damaged_log(
+    server: SmallApiServer, etcd: EtcdProcess, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    put_all(etcd, SHOP, CONFIG)
+    source = golden.unpack("damaged-dirs/3.5.35-middle-flip", tmp_path / "data")
+    assert restore(server, source, "-n", "shop", "--prune", "-y") == 2
+    assert "it is damaged (log-damaged)" in capsys.readouterr().err and server.writes == []
+
+
 def test_a_backup_that_lacks_an_older_object_prunes_only_what_is_named(
     server: SmallApiServer, etcd: EtcdProcess, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -867,3 +877,112 @@ def test_a_backup_that_lacks_an_older_object_prunes_only_what_is_named(
     assert restore(server, source, "-n", "shop", "--prune", "-y") == 3
     assert "older than the backup" in capsys.readouterr().err and server.writes == []
     assert restore(server, source, "-n", "shop", "--prune", "-y", "cm/app") == 0
+
+
+def patch_file(tmp_path: Path, *patches: tuple[str, Any]) -> str:
+    """The option --patch for pairs of a kind and its patch."""
+    file = tmp_path / "patches.json"
+    file.write_text(json.dumps([{"target": {"kind": kind}, "patch": patch} for kind, patch in patches]))
+    return f"--patch={file}"
+
+
+def encrypted_backup(tmp_path: Path, *objects: Json) -> Path:
+    values = (
+        b"k8s:enc:aescbc:v1:key1:x" if each["kind"] == "Secret" else json.dumps(each).encode() for each in objects
+    )
+    return write_store(tmp_path / "backup.db", [(key_of(each).encode(), next(values)) for each in objects])
+
+
+@pytest.mark.parametrize("selection", [(), ("order/first",)], ids=["namespace", "owner"])
+def test_no_operator_is_woken_while_a_secret_that_cannot_be_decoded_is_missing(
+    selection: tuple[str, ...], server: SmallApiServer, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    source, words = encrypted_backup(tmp_path, ROOT, SHOP, DEFINITION, ORDER, PASSWORD), (*selection, "-n", "shop")
+    assert restore(server, source, *words, "-y") == 3
+    assert not any("/orders?" in path for _, path in server.writes)
+    said = capsys.readouterr().err
+    assert "it may own Secret shop/order-password" in said and "--exclude secrets" in said
+    assert restore(server, source, *words, "-y", "--exclude", "secrets") == 0
+    assert server.find("orders", "first", "shop")
+
+
+def test_an_object_that_cannot_be_decoded_may_have_the_selected_labels(server: SmallApiServer, tmp_path: Path) -> None:
+    assert restore(server, encrypted_backup(tmp_path, ROOT, SHOP, PASSWORD), "-l", "team=shop", "-y") == 3
+
+
+def test_a_copy_needs_no_key_for_excluded_secrets(server: SmallApiServer, tmp_path: Path) -> None:
+    source, words = encrypted_backup(tmp_path, ROOT, SHOP, PASSWORD), ("-n", "shop", "--to-namespace", "copy", "-y")
+    assert restore(server, source, *words) == 3
+    assert restore(server, source, *words, "--exclude", "secrets") == 0
+
+
+def test_an_overwritten_claim_on_another_volume_is_not_as_in_the_backup(
+    server: SmallApiServer, etcd: EtcdProcess, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    disk = made("PersistentVolume", "disk", spec={"persistentVolumeReclaimPolicy": "Delete"})
+    claim = made("PersistentVolumeClaim", "data", spec={"volumeName": "disk"}, metadata={"labels": {"app": "db"}})
+    put_all(etcd, SHOP, made("PersistentVolumeClaim", "data", spec={"volumeName": "empty"}, metadata={"uid": "new"}))
+    source, words = backup(tmp_path, ROOT, SHOP, disk, claim), ("-n", "shop", "--overwrite", "pvc/data")
+    assert [restore(server, source, *words, how) for how in ("--dry-run", "-y")] == [3, 3]
+    assert "1 object restored, 0 of them as in the backup" in capsys.readouterr().out
+
+
+@pytest.mark.parametrize(("policy", "patched", "fate"), [("Delete", "Retain", "EMPTY"), ("Retain", "Delete", "gets")])
+def test_a_patch_does_not_change_what_the_storage_has_done_with_the_data(
+    policy: str, patched: str, fate: str, server: SmallApiServer, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    disk = made("PersistentVolume", "disk", spec={"persistentVolumeReclaimPolicy": policy})
+    patch = patch_file(tmp_path, ("PersistentVolume", {"spec": {"persistentVolumeReclaimPolicy": patched}}))
+    assert restore(server, backup(tmp_path, ROOT, SHOP, disk, ON_DISK), patch, "--dry-run") == 0
+    assert f"shop/data: {fate}" in capsys.readouterr().out
+
+
+def test_a_stateful_set_that_is_patched_to_no_replicas_gets_its_claims(server: SmallApiServer, tmp_path: Path) -> None:
+    spec = {"replicas": 1, "volumeClaimTemplates": [{"metadata": {"name": "data"}}]}
+    objects = made("StatefulSet", "db", "apps/v1", spec=spec), made("PersistentVolumeClaim", "data-db-0")
+    patch = patch_file(tmp_path, ("StatefulSet", {"spec": {"replicas": 0}}))
+    assert restore(server, backup(tmp_path, ROOT, SHOP, *objects), "statefulset/db", patch, "-y") == 0
+    assert server.find("pvc", "data-db-0", "shop"), "it would get an empty claim when it is scaled up"
+
+
+def test_an_added_object_that_a_patch_or_an_excluded_object_refers_to_is_not_pruned(
+    server: SmallApiServer, etcd: EtcdProcess, tmp_path: Path
+) -> None:
+    put_all(etcd, SHOP, made("Secret", "registry"), made("Secret", "added"))
+    patch = patch_file(
+        tmp_path, ("Deployment", {"spec": {"template": {"spec": {"imagePullSecrets": [{"name": "registry"}]}}}})
+    )
+    assert restore(server, backup(tmp_path, ROOT, SHOP, HIGH, WEB), "-n", "shop", "--prune", patch, "-y") == 3
+    assert server.find("secret", "registry", "shop") and not server.find("secret", "added", "shop")
+    assert restore(server, tmp_path / "backup.db", "-n", "shop", "--prune", "--exclude", "deployment/web", "-y") == 3
+    assert server.find("secret", "registry", "shop")
+
+
+def test_the_warnings_about_a_copy_describe_the_patched_objects(
+    server: SmallApiServer, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    objects = made("CronJob", "bill", "batch/v1", spec={}), made("ConfigMap", "app", data={"a": "db.shop.svc", "b": ""})
+    patch = patch_file(
+        tmp_path, ("CronJob", {"spec": {"suspend": False}}), ("ConfigMap", {"data": {"a": "db", "b": "db.shop.svc"}})
+    )
+    source = backup(tmp_path, ROOT, SHOP, *objects)
+    assert restore(server, source, "-n", "shop", "--to-namespace", "copy", patch, "--dry-run") == 0
+    said = capsys.readouterr().err
+    assert "is suspended" not in said and "still points to shop in data.b" in said
+
+
+def test_an_export_takes_a_patch_for_fields_that_only_the_backup_has(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    source = backup(tmp_path, ROOT, made("Service", "web", spec={"clusterIP": "10.0.0.1"}))
+    for operation, field, status in (("remove", "clusterIP", 0), ("remove", "typo", 2), ("replace", "clusterIP", 0)):
+        patch = patch_file(tmp_path, ("Service", [{"op": operation, "path": f"/spec/{field}", "value": "None"}]))
+        assert run(["kube", "export", str(source), patch, "-o", "-"], {}) == status
+        assert ("clusterIP: None" in capsys.readouterr().out) is (operation == "replace")
+
+
+def test_the_plan_of_an_export_fits_the_terminal(tmp_path: Path) -> None:
+    patch = patch_file(tmp_path, ("ConfigMap", {"data": {"a": "a long value " * 7}}))
+    with terminal_here() as terminal:
+        assert run(["kube", "export", str(backup(tmp_path, CONFIG)), patch, "-o", "-", "--dry-run"], {}) == 0
+    assert "data.a: 1 -> a long" in terminal.getvalue() and max(map(len, terminal.getvalue().splitlines())) <= COLUMNS

@@ -105,12 +105,17 @@ def uses(identity: Identity, json: JsonObject) -> Iterator[Reference]:
                 ("Secret", ("secretRef", "secretKeyRef")),
             ):
                 found += [(kind, text(part, name, "name")) for name in names]
+    found += [(claim.kind, claim.name) for claim in claims_of_replicas(identity, json)]
+    return (Reference("", kind, namespace, name) for kind, name in dict.fromkeys(found) if name)
+
+
+def claims_of_replicas(identity: Identity, json: JsonObject) -> Iterator[Reference]:
+    """The claims that a StatefulSet creates from its templates."""
     spec = mapping(json, "spec")
     for claim in mappings(spec, "volumeClaimTemplates"):
         count, template = spec.get("replicas", 1), text(claim, "metadata", "name")
-        numbers = range(min(count, _MOST_CLAIMS) if isinstance(count, int) else 1)
-        found += [("PersistentVolumeClaim", f"{template}-{identity.name}-{n}") for n in numbers]
-    return (Reference("", kind, namespace, name) for kind, name in dict.fromkeys(found) if name)
+        for number in range(min(count, _MOST_CLAIMS) if isinstance(count, int) else 1):
+            yield Reference("", "PersistentVolumeClaim", identity.namespace, f"{template}-{identity.name}-{number}")
 
 
 def owners(identity: Identity, json: JsonObject) -> Iterator[tuple[JsonObject, tuple[Reference, ...]]]:

@@ -14,7 +14,7 @@ from backstay.kube.export.creators import Creator, controller_of, creator_of
 from backstay.kube.export.drift import is_authored
 from backstay.kube.export.exclusions import is_record, left_out
 from backstay.kube.export.facts import look_up
-from backstay.kube.export.references import CONTAINERS, FIRST_NAMESPACE, Reference
+from backstay.kube.export.references import CONTAINERS, FIRST_NAMESPACE, Reference, needs, uses
 from backstay.kube.finalizers import pending_deletion
 from backstay.kube.objects.cluster import Objects
 from backstay.kube.objects.excerpt import is_excerpt
@@ -40,12 +40,12 @@ _API_SERVERS = ("kube-apiserver", "k3s", "kubelite")
 def why_incomplete(objects: Objects) -> str:
     """Why an object that the source lacks may have existed all the same; empty if nothing suggests that."""
     source = objects.source
+    if damage := [finding for finding in source.findings if finding.severity is Severity.ERROR]:
+        return f"it is damaged ({damage[0].code}), so objects may be missing"
     if is_excerpt(objects) or look_up(objects, FIRST_NAMESPACE) is None:
         return "it has only some objects"
     if source.salvaged_at is not None and objects.revision <= source.salvaged_at:
         return "it was salvaged from a damaged file, so objects may be missing"
-    if damage := [finding for finding in source.findings if finding.severity is Severity.ERROR]:
-        return f"it is damaged ({damage[0].code}), so objects may be missing"
     return ""
 
 
@@ -59,6 +59,8 @@ class Additions:
         self._context = ExportContext(exists=lambda *_: True, has_selector=self._has_selector, release=served.release)
         self._cascade = Cascade(())
         self._older: Addition | None = None
+        self._users: dict[Reference, str] = {}
+        """The objects that a patch or an excluded object refers to, each with a description of that user."""
 
     def find(self, plan: Plan, *, prunes: bool) -> None:
         """Fill `plan.added` and `plan.unlisted`."""
@@ -78,7 +80,9 @@ class Additions:
             def may_depend(kind: str, endpoint: Endpoint) -> bool:
                 return (endpoint.namespaced or not is_local) and self._is_backed_up(kind, endpoint)
 
-            self._cascade = Cascade(self._list(living, self._served.groups(), may_depend, plan.unknown_dependents))
+            present = list(self._list(living, self._served.groups(), may_depend, plan.unknown_dependents))
+            self._cascade = Cascade(present)
+            self._users = dict(self._find_users(plan, present))
             for addition in plan.added:
                 addition.why = self._why_kept(addition, plan)
                 addition.is_pruned = not addition.why
@@ -90,6 +94,17 @@ class Additions:
             if obj.identity.kind in HOLD_DATA or self._creator(obj) in (Creator.NOBODY, Creator.HISTORY):
                 listed[obj.reference] = replace(obj, is_pruned=True, is_dependent=True)
         plan.added = list(listed.values())
+
+    def _find_users(self, plan: Plan, present: Sequence[Addition]) -> Iterator[tuple[Reference, str]]:
+        """Patched and excluded objects differ from the source on purpose, so they may need objects that it lacks."""
+        for step in plan.steps:
+            if step.unpatched is not None:
+                new = _referred(step.identity, step.stored) - _referred(step.identity, step.unpatched)
+                yield from ((reference, f"the patched {step.reference}") for reference in new)
+        for obj in present:
+            if self._wanted.excluded.has(obj.identity):
+                used = _referred(obj.identity, obj.living)
+                yield from ((reference, f"the excluded {obj.reference}") for reference in used)
 
     def _list(
         self, living: Living, groups: Sequence[str], is_wanted: Callable[[str, Endpoint], bool], unlisted: list[str]
@@ -192,6 +207,9 @@ class Additions:
             return f"the backup may be incomplete, {_ONLY_IF_NAMED}"
         if addition.identity.kind in HOLD_DATA:
             return f"it may hold data, {_ONLY_IF_NAMED}"
+        for obj in (addition, *at_risk):
+            if obj.reference in self._users:
+                return f"{self._users[obj.reference]} refers to {obj.reference}, {_ONLY_IF_NAMED}"
         for obj in at_risk:
             if obj.identity.kind in HOLD_DATA or _name(obj.identity) in self._stored:
                 return f"{obj.reference} would be deleted with it, {_ONLY_IF_NAMED}"
@@ -242,6 +260,10 @@ def _delete(api: ApiServer, addition: Addition) -> str:
         if answer.status != 409:
             break
     return "" if answer.is_success or answer.status == 404 else answer.message
+
+
+def _referred(identity: Identity, obj: JsonObject) -> set[Reference]:
+    return {*needs(identity, obj), *uses(identity, obj)}
 
 
 def _identity(kind: str, endpoint: Endpoint, living: JsonObject) -> Identity:

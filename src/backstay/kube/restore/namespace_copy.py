@@ -16,6 +16,7 @@ from dataclasses import dataclass
 from backstay import errors
 from backstay.kube import gitops, helm
 from backstay.kube.compare.fields import path_text
+from backstay.kube.excluded import Excluded
 from backstay.kube.export.exclusions import is_record
 from backstay.kube.export.facts import look_up
 from backstay.kube.export.references import FIRST_NAMESPACE, Reference, needs, pod_of
@@ -49,24 +50,37 @@ class NamespaceCopy:
     """The mapped `objects`, and what a person must know about some of them."""
 
     objects: Objects
+    original: str
     notes: dict[Reference, list[str]]
+    suspended: set[Reference]
     left_out: dict[Reference, str]
     outside: dict[Reference, list[str]]
     """The objects outside the original that point into it, with these fields. They do not apply to the copy."""
 
+    def notes_on(self, identity: Identity, obj: JsonObject) -> Iterator[str]:
+        """What a person must know about an object of the copy. `obj` has the user's patches."""
+        reference = Reference.to(identity)
+        if reference not in self.notes:
+            return  # a class or a definition, which the copy shares
+        yield from self.notes[reference]
+        if reference in self.suspended and is_true(obj, "spec", "suspend"):
+            yield "is suspended, so that it does not repeat the original's work"
+        if paths := _mentions(identity, obj, self.original):
+            yield f"still points to {self.original} in {', '.join(paths)}"
 
-def copy_namespace(objects: Objects, old: str, new: str) -> NamespaceCopy:
+
+def copy_namespace(objects: Objects, old: str, new: str, excluded: Excluded) -> NamespaceCopy:
     """The namespace `old` of `objects` under the name `new`, with the classes and definitions that it needs."""
     objects.learn(objects.undefined)
     mapped: dict[bytes, JsonObject] = {}
-    notes, left_out, shared = {}, {}, {FIRST_NAMESPACE}
+    notes, suspended, left_out, shared = {}, set(), {}, {FIRST_NAMESPACE}
     for obj in (
         *objects.objects(Choice(objects.find("namespaces"), name=old)),
         *objects.objects(Choice(namespace=old)),
     ):
         identity = obj.identity._replace(namespace=new) if obj.identity.namespace else obj.identity._replace(name=new)
         resource = objects.resources.of_kind(identity.group, identity.kind)
-        if is_record(identity.group, identity.resource):
+        if is_record(identity.group, identity.resource) or (obj.json is None and excluded.has(identity)):
             continue
         if not identity.namespace and is_terminating(obj.json):
             raise errors.RestoreRefused(
@@ -84,15 +98,22 @@ def copy_namespace(objects: Objects, old: str, new: str) -> NamespaceCopy:
             continue
         made = mapped[objects.layout.key(resource, identity.name, identity.namespace)] = copy.deepcopy(obj.json)
         _rename(identity, made, old, new)
-        notes[Reference.to(identity)] = _release(identity, made) + _suspend(identity, made) + _untrack(identity, made)
-        if paths := _mentions(identity, made, old):
-            notes[Reference.to(identity)].append(f"still points to {old} in {', '.join(paths)}")
+        notes[Reference.to(identity)] = _release(identity, made) + _untrack(identity, made)
+        if _suspend(identity, made):
+            suspended.add(Reference.to(identity))
         shared.update(reference for reference in needs(identity, made) if not reference.namespace)
     shared.discard(Reference("", "Namespace", "", new))
     found = filter(None, (look_up(objects, reference) for reference in shared))
     mapped |= {obj.key: obj.json for obj in found if obj.json is not None}
     outside = dict(_pointing_into(objects, old, new))
-    return NamespaceCopy(objects=open_excerpt(mapped, objects), notes=notes, left_out=left_out, outside=outside)
+    return NamespaceCopy(
+        objects=open_excerpt(mapped, objects),
+        original=old,
+        notes=notes,
+        suspended=suspended,
+        left_out=left_out,
+        outside=outside,
+    )
 
 
 def _pointing_into(objects: Objects, old: str, new: str) -> Iterator[tuple[Reference, list[str]]]:
@@ -169,12 +190,12 @@ def _release(identity: Identity, obj: JsonObject) -> list[str]:
     return [f"does not get the original's {', '.join(removed)}"] if removed else []
 
 
-def _suspend(identity: Identity, obj: JsonObject) -> list[str]:
-    """Suspend a CronJob, which would do the original's work a second time, with the same Secrets."""
+def _suspend(identity: Identity, obj: JsonObject) -> bool:
+    """Suspend a CronJob, which would repeat the original's work with the same Secrets. Returns whether `obj` has changed."""
     if identity.group_resource != "cronjobs.batch" or is_true(obj, "spec", "suspend"):
-        return []
+        return False
     obj["spec"] = {**mapping(obj, "spec"), "suspend": True}
-    return ["is suspended, so that it does not repeat the original's work"]
+    return True
 
 
 def _untrack(identity: Identity, obj: JsonObject) -> list[str]:

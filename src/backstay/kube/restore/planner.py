@@ -24,6 +24,7 @@ from backstay.kube.export.references import (
     Reference,
     api_service_of,
     called_services,
+    claims_of_replicas,
     definition_of,
     deleted_with,
     needs,
@@ -38,13 +39,20 @@ from backstay.kube.objects.existence import Names
 from backstay.kube.patches.patcher import Patcher
 from backstay.kube.resources import is_of_kubernetes
 from backstay.kube.restore.blocked_steps import hold_back_blocked
-from backstay.kube.restore.conflicts import Verdict, has_lost_aggregation, is_unfinished, judge, without_completions
+from backstay.kube.restore.conflicts import (
+    Verdict,
+    differences,
+    has_lost_aggregation,
+    is_unfinished,
+    judge,
+    without_completions,
+)
 from backstay.kube.restore.links import claim_of, link_patch
 from backstay.kube.restore.live_objects import Living
 from backstay.kube.restore.order import rank
 from backstay.kube.restore.request_bodies import body
 from backstay.kube.restore.schedule import requirements
-from backstay.kube.restore.selection import Wanted, choose, dependents
+from backstay.kube.restore.selection import Wanted, choose, dependents, is_possible_custom_owner
 from backstay.kube.restore.service_addresses import Addresses, without
 from backstay.kube.restore.steps import Action, Cause, Plan, Step
 from backstay.kube.restore.volumes import Fate, Volumes
@@ -123,6 +131,8 @@ class Planner:
         self._patcher.require_all_used()
         plan = Plan(sorted(self._steps.values(), key=lambda planned: (rank(planned.identity), planned.identity)))
         self._settle_exclusions(plan)
+        self._settle_unreadable(plan)
+        hold_back_blocked(plan)
         self._drop_surplus_pods(plan)
         plan.warnings += _services_without_pods(plan, selected, self._called)
         for step in plan.steps:
@@ -161,7 +171,10 @@ class Planner:
         living = step.living or {}
         if (step.creator is not Creator.NOBODY and step.action is not Action.OVERWRITE) or step.lacks_only_links:
             return ()
-        fields = written_fields(step.identity, step.stored, living, self.context)
+        if step.action is Action.OVERWRITE:  # as in the plan: a claim that exists must have its old volume
+            fields = differences(step.identity, step.stored, living, self.context)
+        else:
+            fields = written_fields(step.identity, step.stored, living, self.context)
         if step.is_patched:
             fields = without_completions(step.identity, fields)
         if step.action is Action.FINISH and not self.judge(step, living).fields:
@@ -310,6 +323,8 @@ class Planner:
         self._refer_to_services(identity.group, stored)
         if self._wanted.resources:
             self._referred.update(dict.fromkeys(uses(identity, stored)))
+            if step.unpatched is not None:  # the claims of all former replicas, or scaling up would make empty ones
+                self._referred.update(dict.fromkeys(claims_of_replicas(identity, step.unpatched)))
         if step.action is not Action.KEEP:
             self._referred.update((owner, None) for _, owner in step.owners)
 
@@ -470,7 +485,19 @@ class Planner:
             f"{reference} is missing and excluded, but {step.reference} refers to it"
             for reference, step in users.items()
         ]
-        hold_back_blocked(plan)
+
+    def _settle_unreadable(self, plan: Plan) -> None:
+        """Hold back the custom objects that may own a missing object that cannot be decoded: an operator would invent it."""
+        lost = {
+            step.identity.namespace: step.reference
+            for step in plan.steps
+            if step.left is Left.NOT_READ and _is_gone(self._living.referred(step.reference))
+        }
+        for step in (step for step in plan.steps if step.may_be_created and not step.problem):
+            children = (child for child in lost.values() if is_possible_custom_owner(step.reference, child.namespace))
+            if child := next(children, None):
+                step.problem = f"it may own {child}, which cannot be decoded; its operator would make a new one"
+                step.cause = Cause.OTHER_STEP
 
     def _drop_surplus_pods(self, plan: Plan) -> None:
         """Do not expect more Pods than a patched workload has replicas."""
@@ -606,13 +633,17 @@ class Planner:
             step.body = without(step.body, (address.field for address in taken))
 
     def _stored_volume(self, name: str) -> JsonObject | None:
+        """The volume without patches: the policy that it had has decided what happened to its data."""
         found = self.stored(Reference("", "PersistentVolume", "", name))
-        if found is None or found.json is None or self._wanted.excluded.has(found.identity):
-            return None
-        return self._patcher.preview(found.identity, found.json)
+        return None if found is None or self._wanted.excluded.has(found.identity) else found.json
 
     def _future_volume(self, name: str) -> JsonObject | None:
-        return None if self.is_other_cluster else self._living_volume(name) or self._stored_volume(name)
+        if self.is_other_cluster:
+            return None
+        if living := self._living_volume(name):
+            return living
+        found, volume = self.stored(Reference("", "PersistentVolume", "", name)), self._stored_volume(name)
+        return self._patcher.preview(found.identity, volume) if found is not None and volume is not None else None
 
     def _living_volume(self, name: str) -> JsonObject | None:
         endpoint = self._served.find("v1", "PersistentVolume")

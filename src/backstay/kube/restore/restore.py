@@ -9,6 +9,7 @@ from backstay import errors
 from backstay.durable import LocalDisk
 from backstay.errors.suggest import READ_ONLY, Command, advice, fragment, suggest
 from backstay.kube.api_server import ApiServer, Served
+from backstay.kube.export import Left
 from backstay.kube.export.creators import Creator
 from backstay.kube.export.references import FIRST_NAMESPACE
 from backstay.kube.history.accidents import EarlierChanges
@@ -211,6 +212,11 @@ class Restore:
             return _by_patching(step)
         if step.cause is Cause.EXCLUSION:
             return "remove that --exclude, create the missing object yourself, or exclude the objects that need it too"
+        if step.left is Left.NOT_READ:
+            return (
+                "add --encryption-config FILE if the object is encrypted. To restore the others without this type, add "
+                f"{fragment('--exclude {}', step.identity.group_resource)}; operators then make new ones"
+            )
         if step.cause is Cause.OUTAGE:
             backend = failed_backend(self._api, step.problem, text(step.body or step.stored, "apiVersion"))
             return backend_remedy(self._api, backend) if backend is not None else ""

@@ -15,7 +15,7 @@ from backstay.kube.finalizers import is_terminating
 from backstay.kube.objects.cluster import Choice, Objects
 from backstay.kube.patches.patch_file import Patch
 from backstay.kube.printers.label_selectors import LabelSelector
-from backstay.kube.resources import Resource
+from backstay.kube.resources import Resource, is_of_kubernetes
 from backstay.kube.restore.order import rank
 from backstay.kube.safe_access import mapping
 from backstay.kube.values import Identity, KubernetesObject
@@ -61,7 +61,10 @@ def choose(objects: Objects, wanted: Wanted) -> Iterator[KubernetesObject]:
 
 
 def dependents(objects: Objects, wanted: Wanted, deleted: Collection[Reference]) -> Iterator[KubernetesObject]:
-    """The objects that Kubernetes deletes or orphans together with the `deleted` ones, directly or through others."""
+    """The objects that Kubernetes deletes or orphans together with the `deleted` ones, directly or through others.
+
+    An object that cannot be decoded does not show its owners. It counts as a child of every custom object that could own it.
+    """
     if not (wanted.resources or wanted.labels):
         # All objects of the namespace, or of the cluster, are chosen anyway.
         deleted = [reference for reference in deleted if wanted.namespace not in (None, reference.namespace)]
@@ -77,17 +80,29 @@ def dependents(objects: Objects, wanted: Wanted, deleted: Collection[Reference])
         and not is_record(head.identity.group, head.identity.resource)
     }
     children: dict[Reference, list[KubernetesObject]] = {}
+    unreadable: dict[str, list[KubernetesObject]] = {}
     for obj in objects.objects(only=keys):
+        if obj.json is None:
+            unreadable.setdefault(obj.identity.namespace, []).append(obj)
         for reference in deleted_with(obj.identity, obj.json or {}):
             children.setdefault(reference, []).append(obj)
     later, waiting = wanted.missing_in, list(deleted)
     while waiting:
-        for obj in children.pop(waiting.pop(), ()):
+        parent = waiting.pop()
+        found = children.pop(parent, [])
+        for namespace in [namespace for namespace in unreadable if is_possible_custom_owner(parent, namespace)]:
+            found += unreadable.pop(namespace)
+        for obj in found:
             if wanted.excluded.has(obj.identity):
                 continue
             waiting.append(Reference.to(obj.identity))
             if later is None or later.read(obj.key) is None:
                 yield obj
+
+
+def is_possible_custom_owner(owner: Reference, namespace: str) -> bool:
+    """Whether `owner` is a custom object that can own objects in `namespace`."""
+    return not is_of_kubernetes(owner.group) and owner.namespace in ("", namespace)
 
 
 def _chosen(objects: Objects, wanted: Wanted) -> Iterator[KubernetesObject]:
@@ -100,7 +115,8 @@ def _chosen(objects: Objects, wanted: Wanted) -> Iterator[KubernetesObject]:
         for obj in objects.objects(choice, only=wanted.keys or gone):
             if gone is not None and obj.key not in gone:
                 continue
-            if wanted.labels is None or wanted.labels.fits(mapping(obj.json, "metadata", "labels")):
+            labels = mapping(obj.json, "metadata", "labels")
+            if wanted.labels is None or obj.json is None or wanted.labels.fits(labels):  # unknown labels may fit
                 yield obj
 
 

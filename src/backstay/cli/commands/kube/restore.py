@@ -175,7 +175,7 @@ def command(
             if warn_if_absent([objects], (), namespace, call.reporting):
                 return ExitStatus.WARNINGS
             with call.reporting.waiting("reading the namespace"):
-                copy = copy_namespace(objects, namespace, to_namespace)
+                copy = copy_namespace(objects, namespace, to_namespace, excluded)
             objects, namespace, copied_from = copy.objects, to_namespace, namespace
         named = chosen(words, objects, namespace, living.has if prune else None)
         single, whole_types = replaced(overwrite, objects, namespace)

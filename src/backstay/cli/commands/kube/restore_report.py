@@ -162,7 +162,8 @@ def warnings_of(plan: Plan, copy: NamespaceCopy | None) -> Iterator[str]:
         yield f"{counted(unread, 'object')} may differ from the backup, which cannot be decoded (try --encryption-config)"
     if copy is not None:
         yield from (f"{reference} is not copied: {why}" for reference, why in copy.left_out.items())
-        yield from (f"{_title(step)} {note}" for step in plan.writing for note in copy.notes.get(step.reference, ()))
+        for step in plan.attempted:
+            yield from (f"{_title(step)} {note}" for note in copy.notes_on(step.identity, step.stored))
         for reference, paths in copy.outside.items():
             yield f"{reference} points to the original, and not to the copy, in {_named(paths)}"
 
