@@ -415,6 +415,26 @@ def test_an_accepted_cleanup_does_not_hide_from_another_host_that_etcd_is_behind
     assert f"{good}.hold" in files.names()
 
 
+def test_plain_files_expire_on_disks_that_take_turns_except_the_last_one_before_a_loss(
+    cli: RepositoryCli, etcd: Etcd
+) -> None:
+    files = Files(cli, etcd)
+    (other := cli.directory / "other").mkdir()
+
+    def on_next_disk(status: int = 0) -> str:
+        aside = files.directory.rename(cli.directory / "aside")
+        other.rename(files.directory)
+        aside.rename(other)
+        return files.rotate(status)
+
+    *_, good = (on_next_disk() for _ in range(3))
+    assert files.names() == {good}
+    with etcd.client() as client:
+        client.kv.delete_range(b"/shop")
+    on_next_disk(status=3)
+    assert {good, on_next_disk()} == files.names()
+
+
 def test_the_last_plain_file_before_a_lost_state_stays_and_a_killed_run_leaves_none(
     cli: RepositoryCli, etcd: Etcd
 ) -> None:

@@ -188,6 +188,12 @@ class LastBackups:
             if (pending := self._pending()) is not None and pending.number <= backup.number:
                 (self._directory / _PENDING).unlink(missing_ok=True)
 
+    def forget(self, backup: LastBackup) -> None:
+        """Forget a backup that `read` has returned, if its file can be removed."""
+        if backup.path is not None:
+            with contextlib.suppress(OSError):
+                backup.path.unlink()
+
     def clear(self) -> None:
         """Forget all backups, as far as their files can be removed."""
         with contextlib.suppress(OSError):

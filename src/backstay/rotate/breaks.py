@@ -41,6 +41,7 @@ from backstay.rotate.origin import ANY, Origin
 from backstay.rotate.upload import Parcel, bring
 
 _log = logging.getLogger(__name__)
+_ABSENT = "absent"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -98,7 +99,10 @@ def store_compared(
             comparison = found
     parcel = replace(parcel, record_bytes=with_comparison(parcel.record_bytes, comparison, held))
     bring(destination, parcel, now, retention, verify_copy=verify_copy)
-    if host is not None and comparison.series:
+    if host is not None and saved.state_directory is not None and comparison.series:
+        with _only_logged():
+            absent = LastBackups(saved.state_directory / _ABSENT, cluster, location, disk)
+            _compare_across_disks(destination, absent, memory, saved)
         with _only_logged():
             host.add(replace(new, time=now), _continued(memory, comparison.outcome))
     return failure
@@ -110,6 +114,31 @@ def _only_logged() -> Iterator[None]:
         yield
     except errors.BackstayError as problem:
         _log.info("the next backup will be compared with an older one: %s", problem)
+
+
+def _compare_across_disks(destination: Destination, absent: LastBackups, memory: Memory, saved: SavedState) -> None:
+    """Disks may take turns at one mount point. Then the last file on each of them lacks its proof, which is on the next disk.
+
+    So the fingerprint of a file that is `absent` is kept, and is compared when the file is back.
+    """
+    for backup in absent.read():
+        if _exists(destination, backup.name):
+            earlier = backup.fingerprint()
+            if earlier.keys is not None and not find_break(saved.fingerprint, earlier, backup.id, saved.max_key_loss):
+                with contextlib.suppress(errors.BlobExists):
+                    destination.store.put(backup.name + RELEASE_SUFFIX, b"a later backup has shown no break\n")
+            absent.forget(backup)
+    for last in memory.remembered[-1:]:
+        if not _exists(destination, last.name):
+            absent.add(replace(last, state=last.fingerprint()), None)
+
+
+def _exists(destination: Destination, name: str) -> bool:
+    try:
+        destination.store.stat(name)
+    except errors.BlobNotFound:
+        return False
+    return True
 
 
 def _continued(memory: Memory, outcome: Outcome) -> LastBackup | None:
