@@ -45,7 +45,12 @@ def command(call: Call, *, no_console: bool) -> int:
                 status = _open_console(call, cluster)
         else:
             call.show(
-                [{"command": line, "output": cluster.run(chapter, line)} for chapter in STORY for line in chapter.lines], str
+                [
+                    {"command": line, "output": cluster.run(chapter, line)}
+                    for chapter in STORY
+                    for line in chapter.lines
+                ],
+                str,
             )
     if is_text:
         _say(_ENDING)
