@@ -12,16 +12,31 @@ import pytest
 from backstay.doctor import checks
 from backstay.doctor.diagnosis import diagnose, run_checks
 from backstay.doctor.facts import BackupFacts, Facts, Peer
+from backstay.etcd.messages.results import Alarm, AlarmType
 from backstay.host import UnitState
 from backstay.host.control_plane import KUBELET
 from backstay.host.discovery import Discovery, InstallationKind
 from backstay.recover.bootstrap.survivors import parse
+from backstay.text.values import MemberId
 from backstay.verdict.state import HERE, ClusterState, Source, at_revision
 from tests.support.doctor_failures import DAMAGED, DEAD
-from tests.support.doctor_triggers import TRIGGERS, no_answer
+from tests.support.doctor_triggers import OTHER_URL, TRIGGERS, no_answer
 from tests.support.doctor_units import repaired, said
 from tests.support.host_layouts import pod
-from tests.unit.doctor.healthy import BACKUP, DISK, ETCD, FACTS, INSTALLATION, NOW, facts, live, member, peer
+from tests.unit.doctor.healthy import (
+    BACKUP,
+    DISK,
+    ETCD,
+    FACTS,
+    INSTALLATION,
+    NOW,
+    URL,
+    facts,
+    hashed,
+    live,
+    member,
+    peer,
+)
 
 FULL = replace(DISK, available=1 << 20)
 API_SERVER_DOWN = replace(FACTS.api_server, ready=None)  # type: ignore[type-var]
@@ -29,6 +44,18 @@ API_SERVER_DOWN = replace(FACTS.api_server, ready=None)  # type: ignore[type-var
 
 def cause(of: Facts) -> str:
     return diagnose(run_checks(checks.ALL, of), of).cause
+
+
+@pytest.mark.parametrize("other_hash", [1, 2, None])
+def test_the_alarm_corrupt_is_disarmed_only_if_all_members_have_the_same_hash(other_hash: int | None) -> None:
+    two = TRIGGERS["hashes-differ"]()
+    assert two.live is not None
+    healths = [replace(one, alarms=(Alarm(MemberId(9), AlarmType.CORRUPT),)) for one in two.live.healths]
+    hashes = {URL: hashed(1)} | ({OTHER_URL: hashed(other_hash)} if other_hash else {})
+    of = facts(live=live(healths, (member(2), member(3, name="cp2"))), hashes=hashes)
+    found = diagnose(run_checks(checks.ALL, of), of)
+    assert found.cause == "members-diverged"
+    assert ("alarm disarm" in found.next_command) is (other_hash == 1)
 
 
 def test_a_healthy_host_has_no_cause() -> None:

@@ -19,7 +19,7 @@ from backstay.host.logs import Log
 from backstay.https.loopback import is_loopback
 from backstay.text.plural import plural
 from backstay.text.values import hex_id
-from backstay.verdict.membership import serving_clusters, with_equal_data
+from backstay.verdict.membership import have_equal_hashes, serve_together, serving_clusters, with_equal_data
 
 LAG_LIMIT = 5000
 
@@ -273,11 +273,26 @@ def _look_at_silent_member(facts: Facts) -> Decision | None:
     return Decision(task, service.doctor_on(hosts[0], facts))
 
 
-@rule("members-diverged", HASHES_DIFFER, ALARM_CORRUPT, summary=lambda facts: "The members hold different data")
+def _have_same_data(facts: Facts) -> bool:
+    """Whether every member of a cluster of several serves, and has given the same hash."""
+    own, *others = state_of(facts).members
+    are_equal = all(other.serves and serve_together(own, other) and have_equal_hashes(own, other) for other in others)
+    return own.serves and len(own.lists) == len(others) + 1 > 1 and are_equal
+
+
+def _summary_of_divergence(facts: Facts) -> str:
+    if _have_same_data(facts):
+        return "The members hold the same data again, but etcd still refuses writes"
+    return "The members hold different data"
+
+
+@rule("members-diverged", HASHES_DIFFER, ALARM_CORRUPT, summary=_summary_of_divergence)
 def diverged(facts: Facts, proof: Finding) -> Advice:
     """Only a person can decide which data is right."""
     if proof.code == HASHES_DIFFER.code:
         return recovery.restore(facts)
+    if _have_same_data(facts):
+        return suggest(OWN, "sudo backstay ctl alarm disarm", note="etcd keeps the alarm after the repair")
     return Decision(proof.remedy, suggest(OWN, "sudo backstay ctl endpoint hashkv --cluster -w table"))
 
 
