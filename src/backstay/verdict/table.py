@@ -17,7 +17,7 @@ from dataclasses import dataclass
 
 from backstay.verdict.membership import can_be_joined, find_stranger, is_majority, serving_clusters, with_equal_data
 from backstay.verdict.sources import best_sources, unread_sources
-from backstay.verdict.state import ClusterState, Data, MemberState, Source, Status, Unfinished
+from backstay.verdict.state import FIRST_REVISION, ClusterState, Data, MemberState, Source, Status, Unfinished
 from backstay.verdict.verdicts import (
     Bootstrap,
     Choose,
@@ -89,10 +89,17 @@ def _may_be_repaired(state: ClusterState, member: MemberState, groups: list[Memb
 
 def _find_conflict(state: ClusterState, groups: list[Members]) -> tuple[Conflict, Members] | None:
     """Row 3."""
-    if len(groups) > 1:
+    if len(groups) > 1 and not (state.has_all_sources and _is_beside_emptied_members(groups)):
         conflict = Conflict.CLUSTERS if len(serving_clusters(state.members)) > 1 else Conflict.MEMBERS_DIFFER
         return conflict, tuple(member for group in groups for member in group)
     return _find_objection(state, groups[0])
+
+
+def _is_beside_emptied_members(groups: list[Members]) -> bool:
+    """Whether the first group is a majority of several, and the others have never had a write. Then it needs no keys to stay."""
+    first, *others = groups
+    are_unwritten = all(member.revision == FIRST_REVISION for group in others for member in group)
+    return len(first) > 1 and is_majority(first) and are_unwritten
 
 
 def _find_objection(state: ClusterState, group: Members) -> tuple[Conflict, Members] | None:

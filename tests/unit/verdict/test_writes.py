@@ -87,3 +87,15 @@ def test_a_vote_gives_up_writes_only_for_a_recovered_cluster(is_recovered: bool)
 def test_the_files_of_a_member_are_compared_if_it_gives_no_hash(third: Condition, expected: type) -> None:
     state = seen_by_hosts(World.of((S, S, third), Store.FILLED, Backup.NONE))
     assert isinstance(decide(with_member(state, "cp3", hash=None)), expected)
+
+
+@pytest.mark.parametrize(
+    ("store", "backup", "expected"),
+    [(Store.DRAINED, Backup.NONE, verdicts.Join), (Store.EMPTIED, Backup.READABLE, verdicts.Bootstrap)],
+)
+def test_an_emptied_member_that_serves_alone_joins_a_majority_without_keys_unless_a_break_is_open(
+    store: Store, backup: Backup, expected: type
+) -> None:
+    world = World.of((S, S, Condition.ALONE), store, backup)
+    world = replace(world, hosts=(*world.hosts[:2], replace(world.hosts[2], history=())))
+    assert isinstance(decide(seen_by_hosts(world)), expected)
