@@ -20,8 +20,10 @@ from backstay.errors import BackstayError
 from backstay.errors.findings import Finding, Severity
 from backstay.errors.suggest import OWN, Command, fragment, on_host, options, suggest, suggests
 from backstay.host.discovery import discover
+from backstay.recover import journal
 from backstay.recover.host.eligibility import external_etcd
 from backstay.recover.host.new_host import is_new
+from backstay.recover.states import Task
 from backstay.remote.hosts import Hosts
 from backstay.remote.login import Login
 from backstay.remote.recovery.journal import last_progress, unfinished_work
@@ -98,6 +100,7 @@ def examine_host(
     state, command = _state_of(facts), diagnosis.next_command
     is_recovery = any(suggests(text, "recover") for text in (command, diagnosis.decision))
     needs_other_hosts = state == EMPTY or command.is_remote or is_recovery
+    member = _member_of(name, facts, diagnosis, needs_other_hosts=needs_other_hosts)
     own = facts.own_answer if state != API_SERVER_ONLY else None
     return HostDiagnosis(
         host=name,
@@ -114,7 +117,7 @@ def examine_host(
         next_command_by_ssh=command if command.is_remote or not command.with_note("") else on_host(name, command),
         repair=diagnosis.repair.title if diagnosis.repair is not None else "",
         needs_other_hosts=needs_other_hosts,
-        seen=_member_of(name, facts, diagnosis, needs_other_hosts=needs_other_hosts)
+        seen=replace(member, unfinished=_unfinished_on(session, facts, diagnosis))
         if state != API_SERVER_ONLY
         else None,
         findings=diagnosis.findings,
@@ -154,12 +157,14 @@ def diagnose_cluster(
 def conclude(rows: Sequence[HostDiagnosis], hosts_option: Command, unfinished: Unfinished | None) -> ClusterDiagnosis:
     """The answer for the cluster. `unfinished` is what is open of the last plan for all hosts. Pure."""
     recover = suggest(OWN, "backstay recover {}", hosts_option)
-    members = (replace(row.seen, unfinished=unfinished) for row in rows if row.seen is not None)
+    members = (replace(row.seen, unfinished=unfinished or row.seen.unfinished) for row in rows if row.seen is not None)
     verdict = decide(ClusterState(members=tuple(members)))
     verdict = verdict.otherwise if isinstance(verdict, Start) else verdict  # the rows of silent hosts come first below
     answer = partial(ClusterDiagnosis, severity=Severity.ERROR, hosts=tuple(rows))
     if isinstance(verdict, Finish):
         finish = fragment("{}{}", recover, Command(" --rollback" if unfinished is Unfinished.ROLLBACK else " --resume"))
+        if unfinished is None:  # somebody has begun it on that host
+            finish = next(row.next_command_by_ssh for row in rows if row.host == verdict.members[0].host)
         return answer(cause=recovery_open.cause, sentence="A recovery is not finished", next_command=finish)
     if isinstance(verdict, Choose) and verdict.conflict is Conflict.CLUSTERS:
         hosts = " and ".join(cluster[0].host for cluster in serving_clusters(verdict.members))
@@ -217,6 +222,16 @@ def _member_of(host: str, facts: Facts, diagnosis: Diagnosis, *, needs_other_hos
         return replace(member, open_break=member.open_break or (cause if cause == diverged.cause else ""))
     is_own_fault = cause != NONE and (diagnosis.repair is not None or not needs_other_hosts)
     return replace(member, obstacle=cause if is_own_fault else "")
+
+
+def _unfinished_on(session: Session, facts: Facts, diagnosis: Diagnosis) -> Unfinished | None:
+    """The open work in the host's own journal, unless something else must be repaired first."""
+    if diagnosis.cause != recovery_open.cause or facts.open_recovery not in ("--resume", "--rollback"):
+        return None
+    if facts.open_recovery == "--rollback":
+        return Unfinished.ROLLBACK
+    last = journal.newest(session.host.path(journal.DIRECTORY), session.disk, session.clock, facts.selected_dir)
+    return Unfinished.JOIN if last is not None and last.task is Task.JOIN else Unfinished.RECOVERY
 
 
 def _state_of(facts: Facts) -> str:
