@@ -25,6 +25,7 @@ from backstay.host.images import check_images
 from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.recover.bootstrap import survivors
 from backstay.recover.bootstrap.survivors import Survivor
+from backstay.recover.journal import STANDING_BY
 from backstay.restore import backup_files
 from backstay.runtime.clock import Clock
 from backstay.snapshot.opened import Unpacking
@@ -143,7 +144,7 @@ def _of_host(
     running |= _of_services(facts, probes, host) | _of_own_member(facts, search, probes, host, progress)
     if isinstance(with_files := files.result_or_error(), Unknown):
         return with_files
-    whole = replace(_completed(with_files, running), survivors=_survivors(facts, search.seen, progress))
+    whole = replace(_completed(with_files, running), survivors=_survivors(with_files, search.seen, progress))
 
     stored = whole.stored if isinstance(whole.stored, StoredFacts) else None
     running = {
@@ -218,6 +219,8 @@ def _survivors(facts: Facts, seen: tuple[Survivor, ...], progress: Progress) -> 
     if not seen or etcd is None or etcd.data_dir is None or facts.data_dir is None or facts.unreadable:
         return ()
     own = survivors.look(_Member(etcd.name, facts.data_dir, etcd.wal_dir), stands_by=False, progress=progress)
+    if facts.open_recovery == STANDING_BY:  # only the line of --stand-by has this host's vote
+        own = next((line for line in seen if line.name == own.name and line.stands_by), own)
     return (own, *(line for line in seen if line.name != own.name))
 
 
