@@ -91,7 +91,7 @@ class Hosts:
                 authority=authority,
                 api_server=api_server,
                 ports=shared or Ports(*lasting_ports(4)),
-                address=f"127.0.0.{number}" if are_apart else f"127.0.1.{number}" if grows else "127.0.0.1",
+                address=f"127.0.1.{number}" if grows else f"127.0.0.{number}" if are_apart else "127.0.0.1",
                 starts=not grows,
             )
             for number in range(1, count + 1)
