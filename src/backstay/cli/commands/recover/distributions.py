@@ -38,7 +38,7 @@ def carries_out(call: Call, here: RecoveryHost, distribution: Distribution, *, a
     )
     if why and applies:
         raise errors.LAYOUT_UNSUPPORTED.error(
-            f"backstay cannot stop and start {distribution.title} on this host",
+            f"{distribution.title} cannot be stopped and started from here",
             why=why,
             next_step="leave out --apply: backstay then prepares the recovery, and prints the commands",
         )
