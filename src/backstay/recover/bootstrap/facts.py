@@ -167,7 +167,9 @@ def gather_facts(
             if choice is None:
                 examined = snapshot_restore.examine(store, skip_hash_check=local.skip_hash_check, progress=progress)
                 choice = choice_of(local, store, examined, why_not_all(local, why_incomplete, own))
-            agreement = {other.name: agrees(other, store) for other in options.seen if local.files is not None}
+            # A hash also differs if a database has damaged values. Where the logs were compared, that result counts.
+            unproven = [other for other in options.seen if other.name not in choice.elsewhere.agreeing]
+            agreement = {other.name: agrees(other, store) for other in unproven if local.files is not None}
     source = choice.facts
     progress.begin("asking the members", None)
     with ThreadPoolExecutor(1, thread_name_prefix="backstay-own-member") as pool:

@@ -333,8 +333,13 @@ class Driver:
         try:
             yield
         except errors.BackstayError as problem:
-            new_plan = f"that join cannot be resumed; a new plan begins with `{self._command(Command(''))}`"
-            problem.next_step += f"\n{new_plan if self._has_failed_for_good() else self._resume_advice()}"
+            new_plan = f"a new plan begins with `{self._command(Command(''))}`"
+            if isinstance(problem, errors.SourceChanged):  # --resume would meet the same data
+                problem.next_step = f"roll back with `{self._command(Command(' --rollback'))}`; then {new_plan}"
+            elif self._has_failed_for_good():
+                problem.next_step += f"\nthat join cannot be resumed; {new_plan}"
+            else:
+                problem.next_step += f"\n{self._resume_advice()}"
             raise
         except KeyboardInterrupt as problem:
             raise errors.INTERRUPTED.error(
