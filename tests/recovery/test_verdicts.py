@@ -1,29 +1,133 @@
-"""Rows of the verdict by the ways in, on real etcd: `doctor` and `recover` agree, and doctor's NEXT leads on.
+"""Each row of the verdict by each way in, on real etcd: `doctor` and `recover` agree, and doctor's NEXT leads on.
 
-The ways in that only look share one broken cluster; then one of them repairs it.
+`MATRIX` says which test holds each cell. The ways in that only look share one broken cluster; then one of them repairs it.
 """
 
 from __future__ import annotations
 
+import ast
+import shlex
 import shutil
 import signal
 from collections.abc import Iterator, Mapping
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
+from typing import NamedTuple
 
 import pytest
 
 from backstay.etcd.client import Client
+from backstay.etcd.messages.results import AlarmType
 from backstay.host.control_plane import API_SERVER, CONTROLLERS
 from tests.support import peers
 from tests.support.kubelet import ControlPlane
 from tests.support.laptop import Laptop
 from tests.support.recoveries import break_database
+from tests.support.released_program import ROOT
 from tests.support.simulated_statefulset import SimulatedStatefulSet
 from tests.support.three_hosts import Hosts, accepts, killed, quickly
-from tests.support.ways_in import Answer, InPods, Look, OnHost, OverSsh, commands_in
+from tests.support.ways_in import Answer, InPods, Look, OnHost, OverSsh, Way, commands_in
 
+
+class Empty(NamedTuple):
+    """A cell without a test."""
+
+    reason: str
+
+
+class Row(NamedTuple):
+    """For each way in, a test of this file, or `FILE::TEST` below tests/."""
+
+    one_host: str | Empty
+    votes: str | Empty
+    hosts: str | Empty
+    statefulset: str | Empty
+
+
+NEEDS_NO_VOTES = Empty("no new cluster is created, so nobody votes")
+MATRIX = {
+    "1 unfinished": Row(
+        one_host="test_a_killed_join_is_resumed_on_its_host",
+        votes="test_a_killed_founder_is_resumed_and_its_voters_join",
+        hosts="test_a_killed_command_for_all_hosts_is_resumed",
+        statefulset="recovery/test_statefulset_recovery.py::test_one_bad_member_joins_while_the_others_serve",
+    ),
+    "2 cannot start or connect": Row(
+        one_host="test_an_expired_certificate_is_renewed_and_no_data_is_replaced",
+        votes=NEEDS_NO_VOTES,
+        hosts="test_an_expired_certificate_is_renewed_and_no_data_is_replaced",
+        statefulset=Empty("only a full claim or a Secret counts, and the simulated pods have neither a size nor TLS"),
+    ),
+    "3 two clusters": Row(
+        one_host="test_a_stray_cluster_joins_only_with_its_name",
+        votes="test_votes_can_keep_the_smaller_of_two_clusters",
+        hosts="test_a_stray_cluster_joins_only_with_its_name",
+        statefulset="test_pods_with_two_clusters_are_a_choice",
+    ),
+    "3 differing hashes": Row(
+        one_host="test_members_that_differ_are_a_choice",
+        votes=Empty("a line for --seen has no hash, so doctor sends the person to --hosts"),
+        hosts="test_members_that_differ_are_a_choice",
+        statefulset="test_pods_that_differ_are_a_choice",
+    ),
+    "3 a member is ahead": Row(
+        one_host="test_a_member_that_is_ahead_is_neither_started_nor_joined",
+        votes="test_a_member_that_is_ahead_is_neither_started_nor_joined",
+        hosts="test_a_member_that_is_ahead_is_neither_started_nor_joined",
+        statefulset="test_a_pod_that_is_ahead_is_a_choice",
+    ),
+    "3 an open break": Row(
+        one_host="test_a_break_is_a_choice_until_somebody_accepts_it",
+        votes="game_day/test_game_day.py::test_a_known_story_has_no_fault[three-empty-disks]",
+        hosts="test_a_break_is_a_choice_until_somebody_accepts_it",
+        # The backups of pods need a real CronJob, so this cell is in the suite of real clusters.
+        statefulset="cluster/test_statefulset.py::test_a_statefulset_is_backed_up_and_one_command_ends_each_accident",
+    ),
+    "4 a member is outside": Row(
+        one_host="test_a_damaged_member_joins_the_majority",
+        votes=NEEDS_NO_VOTES,
+        hosts="test_a_damaged_member_joins_the_majority",
+        statefulset="recovery/test_statefulset_recovery.py::test_one_bad_member_joins_while_the_others_serve",
+    ),
+    "5 members are unaccounted for": Row(
+        one_host="test_silent_members_are_started_and_nothing_is_restored",
+        votes="recovery/members/test_quorum_lost.py::test_the_last_member_waits_for_a_majority_that_is_lost",
+        hosts="test_silent_members_are_started_and_nothing_is_restored",
+        statefulset="recovery/test_statefulset_recovery.py::test_the_volumes_of_pods_that_were_scaled_away_are_not_given_up",
+    ),
+    "6 no majority": Row(
+        one_host="test_a_single_member_is_recovered_from_its_log",
+        votes="test_votes_recover_a_lost_majority_from_the_whole_member",
+        hosts="test_one_command_recovers_a_lost_majority_from_the_whole_member",
+        statefulset="test_one_command_recovers_a_lost_majority_of_pods",
+    ),
+    "7 writes are refused": Row(
+        one_host="test_an_alarm_is_repaired_and_not_recovered",
+        votes=NEEDS_NO_VOTES,
+        hosts="test_an_alarm_is_repaired_and_not_recovered",
+        statefulset="test_healthy_pods_are_left_alone_and_their_alarm_is_repaired",
+    ),
+    "8 healthy": Row(
+        one_host="test_a_healthy_cluster_is_left_alone",
+        votes=NEEDS_NO_VOTES,
+        hosts="test_a_healthy_cluster_is_left_alone",
+        statefulset="test_healthy_pods_are_left_alone_and_their_alarm_is_repaired",
+    ),
+}
+
+HEALTHY = Look("none", "", "cluster-healthy")
 FIRST = {f"first-{number}" for number in range(10)}
 VALUE = b"what the clients have written"
+
+
+def test_each_cell_has_a_test_or_a_reason() -> None:
+    cells = {cell for row in MATRIX.values() for cell in row if not isinstance(cell, Empty)}
+    for cell in cells:
+        file, _, test = cell.rpartition("::")
+        name, _, parameter = test.rstrip("]").partition("[")
+        nodes = list(ast.walk(ast.parse((ROOT / "tests" / file if file else Path(__file__)).read_text())))
+        assert any(isinstance(node, ast.FunctionDef) and node.name == name for node in nodes), cell
+        assert not parameter or any(isinstance(node, ast.Constant) and node.value == parameter for node in nodes), cell
 
 
 # Hosts
@@ -79,6 +183,40 @@ def test_a_killed_command_for_all_hosts_is_resumed(hosts: Hosts, ssh: OverSsh) -
     assert_serve(hosts, FIRST)
 
 
+def test_an_expired_certificate_is_renewed_and_no_data_is_replaced(hosts: Hosts, ssh: OverSsh) -> None:
+    """test_doctor_hosts.py follows NEXT with --hosts through each half-repaired state."""
+    halt(hosts["cp2"])
+    hosts["cp2"].issue_certificates(not_after=datetime.now(UTC) - timedelta(days=1))
+    hosts.power_on()
+    write(hosts["cp1"], "later")
+    repair = Look("certificate-expired", "doctor --fix --cause certificate-expired", "start-prevented")
+    assert (OnHost(hosts["cp2"]).look(), ssh.look()) == (repair, repair)
+    assert OnHost(hosts["cp2"]).follow() == "healthy"
+    hosts["cp2"].issue_certificates()  # the test's own client has that of an API server, which this host does not run
+    assert_serve(hosts, {*FIRST, "later"})
+    assert_no_data_was_replaced(hosts)
+
+
+def test_a_stray_cluster_joins_only_with_its_name(hosts: Hosts, ssh: OverSsh) -> None:
+    stray = let_first_host_stray(hosts)
+    assert ssh.look() == Look("two-clusters", "recover", "source-unclear")
+    assert stray.look() == Look("two-clusters", "decision", "cluster-healthy")
+    join, _ = commands_in(stray.doctor()["decision"])
+    assert stray.type(join.removesuffix(" --cluster-name cp1")).code == "cluster-healthy"
+    assert stray.type(join).status == 0
+    assert stray.follow() == "healthy"
+    assert_serve(hosts, FIRST)
+
+
+def test_votes_can_keep_the_smaller_of_two_clusters(hosts: Hosts) -> None:
+    stray, *others = let_first_host_stray(hosts), OnHost(hosts["cp2"]), OnHost(hosts["cp3"])
+    _, keep = commands_in(stray.doctor()["decision"])
+    assert "sudo backstay recover --stand-by --for cp1" in stray.type(keep).commands
+    assert stray.type(keep, *votes_for(stray, *others), "--cluster-name", "cp1").status == 0
+    assert [way.follow() for way in others] == ["healthy"] * 2
+    assert_serve(hosts, {"stray"})
+
+
 def test_members_that_differ_are_a_choice(hosts: Hosts, ssh: OverSsh) -> None:
     falsify(hosts["cp3"].data)
     said = OnHost(hosts["cp1"]).doctor()
@@ -119,6 +257,22 @@ def test_a_member_that_is_ahead_is_neither_started_nor_joined(hosts: Hosts, ssh:
     assert_serve(hosts, {*FIRST, "only-on-cp3"})
 
 
+def test_a_break_is_a_choice_until_somebody_accepts_it(hosts: Hosts, ssh: OverSsh) -> None:
+    cp1 = OnHost(hosts["cp1"])
+    configured = set_up_backups(cp1)
+    write(cp1.plane, "later")
+    with cp1.plane.client() as client:
+        client.kv.delete_range(b"first-", range_end=b"first.")
+    assert not cp1.run("run", "--now", *configured).code
+    assert cp1.look() == Look("cluster-emptied", "decision", "source-unclear")
+    assert ssh.look() == Look("cluster-emptied", "recover", "source-unclear")
+
+    (hold,) = cp1.run("hold", "list", "near", *configured).data
+    assert cp1.run("hold", "remove", "near", hold["id"], "--reason", "intended", *configured).status == 0
+    assert (cp1.look(), ssh.look()) == (HEALTHY, HEALTHY)
+    assert_serve(hosts, {"later"})
+
+
 def test_a_damaged_member_joins_the_majority(hosts: Hosts, ssh: OverSsh) -> None:
     """A plain `recover` and doctor's NEXT are the same join. test_hosts.py carries out the plan of --hosts."""
     damage(hosts, "cp2")
@@ -131,12 +285,77 @@ def test_a_damaged_member_joins_the_majority(hosts: Hosts, ssh: OverSsh) -> None
     assert_serve(hosts, {*FIRST, "later"})
 
 
+def test_silent_members_are_started_and_nothing_is_restored(hosts: Hosts, ssh: OverSsh) -> None:
+    """test_hosts.py goes on with --gone."""
+    cp1, silent = OnHost(hosts["cp1"]), (hosts["cp2"], hosts["cp3"])
+    for plane in silent:
+        halt(plane)
+        (plane.root / "unreachable").touch()
+    assert ssh.look() == Look("host-unreachable", "decision", "host-unreachable")
+    said = cp1.doctor()
+    assert (said["cause"], "start etcd there" in said["decision"]) == ("quorum-lost", True)
+    assert cp1.run("recover", "--yes").code == "directory-in-use", "it must not stop the last member by itself"
+
+    for plane in silent:
+        (plane.root / "unreachable").unlink()
+    for plane in silent:
+        assert ssh.doctor()["next_command"] == f"ssh {plane.name} sudo systemctl start kubelet"
+        hosts.power_on(plane.name)
+        write(plane, "later")
+    assert ssh.follow() == "healthy"
+    assert_serve(hosts, {*FIRST, "later"})
+    assert_no_data_was_replaced(hosts)
+
+
 @pytest.mark.parametrize("hosts", [1], indirect=True)
 def test_a_single_member_is_recovered_from_its_log(hosts: Hosts) -> None:
     damage(hosts, "cp1")
     assert OnHost(hosts["cp1"]).look() == Look("database-damaged", "recover", "bootstrap cp1")
     assert OnHost(hosts["cp1"]).follow() == "healthy"
     assert_serve(hosts, FIRST)
+
+
+def test_votes_recover_a_lost_majority_from_the_whole_member(hosts: Hosts) -> None:
+    ways = {plane.name: OnHost(plane) for plane in hosts}
+    damage(hosts, "cp1", "cp2")
+    assert ways["cp1"].follow() == "decision"
+    assert ways["cp1"].run("recover", "--yes").code == "members-running"
+    lines = {name: way.run("recover", "--look").data["survivor"] for name, way in ways.items()}
+    for _ in range(2 * len(ways)):  # a host may stand by twice: to be examined, and to vote
+        seen = [word for line in lines.values() for word in ("--seen", line)]
+        words = shlex.split(ways["cp1"].doctor(*seen)["next_command"], comments=True)
+        name, line = (words[1], " ".join(words[2:])) if words[0] == "ssh" else ("cp1", shlex.join(words))
+        report = ways[name].type(line)
+        if "survivor" not in report.data:
+            break
+        lines[name] = report.data["survivor"]
+    assert (name, report.status, report.data["lost_nothing"]) == ("cp3", 0, True)
+    assert [ways[name].follow() for name in ("cp1", "cp2")] == ["healthy"] * 2
+    assert_serve(hosts, FIRST)
+
+
+def test_one_command_recovers_a_lost_majority_from_the_whole_member(hosts: Hosts, ssh: OverSsh) -> None:
+    damage(hosts, "cp1", "cp2")
+    assert ssh.look() == Look("database-damaged", "recover", "bootstrap cp3")
+    assert ssh.follow() == "healthy"
+    assert_serve(hosts, FIRST)
+
+
+def test_an_alarm_is_repaired_and_not_recovered(hosts: Hosts, ssh: OverSsh) -> None:
+    way: Way
+    for way in (OnHost(hosts["cp1"]), ssh):
+        with hosts["cp1"].client() as client:
+            raise_alarm(client)
+        cause, advice, plan = way.look()
+        assert (cause, advice.split()[:2], plan) == ("quota-exceeded", ["doctor", "--fix"], "cluster-healthy")
+        assert way.follow() == "healthy"
+        write(hosts["cp1"], "later")
+    assert_serve(hosts, {*FIRST, "later"})
+    assert_no_data_was_replaced(hosts)
+
+
+def test_a_healthy_cluster_is_left_alone(hosts: Hosts, ssh: OverSsh) -> None:
+    assert [way.look() for way in (*map(OnHost, hosts), ssh)] == [HEALTHY] * 4
 
 
 def write(plane: ControlPlane, *keys: str) -> None:
@@ -149,11 +368,42 @@ def write(plane: ControlPlane, *keys: str) -> None:
         client.kv.delete_range(b"-ready")
 
 
+def halt(plane: ControlPlane) -> None:
+    plane.kubelet.pause()
+    plane.kubelet.kill_all()
+
+
 def damage(hosts: Hosts, *names: str) -> None:
     """Their kubelets go on trying."""
     for name in names:
         break_database(hosts[name])
     hosts.power_on(*names)
+
+
+def set_up_backups(way: OnHost) -> tuple[str, Path]:
+    """Make the first backup, in the repository `near`. Returns the option that names the configuration."""
+    file = way.plane.path("/etc/backstay/backstay.toml")
+    file.parent.mkdir()
+    assert not way.run("config", "init", file, "--to", f"near={way.plane.root.parent}/backups").code
+    assert not way.run("run", "--now", "--config", file).code
+    return "--config", file
+
+
+def let_first_host_stray(hosts: Hosts) -> OnHost:
+    """Its manifest names no other member, so on an empty disk it creates a cluster. That one gets the key `stray`.
+
+    It has another token, because with its old ids the old leader would mix both histories by chance. So only its
+    last backup tells it of the other hosts.
+    """
+    set_up_backups(OnHost(hosts["cp1"]))
+    halt(hosts["cp1"])
+    hosts.wipe("cp1")
+    hosts["cp1"].data.mkdir(mode=0o700)
+    hosts["cp1"].write_manifest("etcd", hosts["cp1"].etcd_command("--initial-cluster-token=reinstalled"))
+    hosts.power_on()
+    write(hosts["cp1"], "stray")
+    write(hosts["cp2"])
+    return OnHost(hosts["cp1"])
 
 
 def votes_for(founder: OnHost, *voters: OnHost) -> list[str]:
@@ -169,7 +419,21 @@ def assert_serve(hosts: Hosts, keys: set[str]) -> None:
         assert_has(client, keys)
 
 
+def assert_no_data_was_replaced(hosts: Hosts) -> None:
+    assert [path for plane in hosts for path in plane.data.parent.glob("*etcd*") if path != plane.data] == []
+
+
 # Pods
+
+
+@pytest.fixture
+def pods(tmp_path: Path) -> Iterator[SimulatedStatefulSet]:
+    """They have the keys `FIRST`."""
+    with SimulatedStatefulSet(tmp_path, peers.newest()) as pods:
+        write_in_pod(pods, 0, *FIRST)
+        for index in range(pods.size):
+            assert pods.keys(index) == FIRST
+        yield pods
 
 
 def test_pods_with_two_clusters_are_a_choice(tmp_path: Path) -> None:
@@ -179,6 +443,45 @@ def test_pods_with_two_clusters_are_a_choice(tmp_path: Path) -> None:
         for index in range(pods.size):
             write_in_pod(pods, index, f"only-in-{index}")
         assert InPods(pods).look() == Look("two-clusters", "recover", "source-unclear")
+
+
+def test_pods_that_differ_are_a_choice(pods: SimulatedStatefulSet) -> None:
+    pods.ask(2, lambda client: client.maintenance.hash_kv())  # writes its database
+    falsify(pods.data(2))
+    assert InPods(pods).look() == Look("members-diverged", "recover", "source-unclear")
+
+
+def test_a_pod_that_is_ahead_is_a_choice(pods: SimulatedStatefulSet) -> None:
+    with pods.crashed():
+        disks = copy_disks(pods.place, pods.data(0), pods.data(1))
+    write_in_pod(pods, 2, "only-in-2")
+    pods.ask(2, lambda client: client.maintenance.hash_kv())
+    with pods.crashed():
+        put_back(disks)
+        waiting = {"containers": [{**pods.container, "image": "cannot-be-pulled"}]}
+        pods.pods["etcd-2"] = {"metadata": {"name": "etcd-2", "uid": "waiting"}, "spec": waiting}
+    write_in_pod(pods, 0, "later")
+    assert InPods(pods).look() == Look("data-apart", "recover", "source-unclear")
+
+
+def test_one_command_recovers_a_lost_majority_of_pods(pods: SimulatedStatefulSet) -> None:
+    with pods.crashed():
+        for index in (0, 1):
+            (pods.data(index) / "member/snap/db").write_bytes(b"x" * 65536)
+    cause, advice, plan = InPods(pods).look()
+    assert (cause, advice, plan.split()[0]) == ("database-damaged", "recover", "bootstrap")
+    assert InPods(pods).follow() == "healthy"
+    for index in range(pods.size):
+        pods.ask(index, lambda client: assert_has(client, FIRST))
+
+
+def test_healthy_pods_are_left_alone_and_their_alarm_is_repaired(pods: SimulatedStatefulSet) -> None:
+    assert InPods(pods).look() == HEALTHY
+    pods.ask(0, raise_alarm)
+    cause, advice, plan = InPods(pods).look()
+    assert (cause, advice.split()[:2], plan) == ("quota-exceeded", ["doctor", "--fix"], "cluster-healthy")
+    assert InPods(pods).follow() == "healthy"
+    write_in_pod(pods, 0, "later")
 
 
 def write_in_pod(pods: SimulatedStatefulSet, index: int, *keys: str) -> None:
@@ -207,6 +510,10 @@ def put_back(copies: Mapping[Path, Path]) -> None:
     for data, copy in copies.items():
         shutil.rmtree(data)
         copy.rename(data)
+
+
+def raise_alarm(client: Client) -> None:
+    client.maintenance.activate_alarm(client.maintenance.status().header.member_id, AlarmType.NOSPACE)
 
 
 def choice(question: Answer, host: str) -> str:
