@@ -26,6 +26,15 @@ def cli(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> RepositoryCli:
     return RepositoryCli(tmp_path, capsys)
 
 
+def finished_page(opener: urllib.request.OpenerDirector, url: str) -> str:
+    """A slow page first asks the browser to come again."""
+    while True:
+        with opener.open(url, timeout=60) as answer:
+            page, url = answer.read().decode(), answer.url
+        if 'http-equiv="refresh"' not in page:
+            return str(page)
+
+
 def test_it_prints_a_link_serves_a_file_and_ends_quietly(tmp_path: Path) -> None:
     cluster = Cluster()
     cluster.put(b"/settings/limit", b"25")
@@ -68,7 +77,7 @@ def test_a_key_opens_backups_and_downloads_and_appears_on_no_page(cli: Repositor
         base = f"http://127.0.0.1:{told['port']}"
         try:
             targets = (told["url"], f"{base}/shop/keys", f"{base}/shop/keys?as=json")
-            pages = [opener.open(each, timeout=60).read().decode() for each in targets]
+            pages = [finished_page(opener, each) for each in targets]
         finally:
             process.send_signal(signal.SIGTERM)
         assert process.wait(60) == 0

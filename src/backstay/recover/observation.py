@@ -26,7 +26,7 @@ from backstay.recover.sources.candidate import MemberFiles
 from backstay.runtime.clock import Clock
 from backstay.snapshot import restore as snapshot_restore
 from backstay.snapshot.hash import hash_kv_of
-from backstay.snapshot.members import members_in_log
+from backstay.snapshot.log_members import members_in_log
 from backstay.snapshot.opened import OpenedStore, open_file
 from backstay.sources import Selection
 from backstay.sources.live import LiveSource

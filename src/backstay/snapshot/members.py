@@ -2,18 +2,10 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
-from dataclasses import replace
-from pathlib import Path
-from urllib.parse import urlsplit
-
-from backstay.errors import BackstayError, FormatError
-from backstay.formats import raft_snapshot, schema
+from backstay.formats import schema
 from backstay.formats.membership import Member, decode_member_key
-from backstay.formats.raft import ConfChange, ConfChangeType, EntryType, decode_conf_change
 from backstay.snapshot.contents import Contents
 from backstay.snapshot.opened import OpenedStore
-from backstay.store.durable.wal_replay import copied, read_segments
 from backstay.text.values import MemberId
 
 
@@ -28,35 +20,3 @@ def members_of(store: OpenedStore) -> tuple[Member, ...]:
 def removed_members_of(store: OpenedStore) -> frozenset[MemberId]:
     """The ids of the members that the cluster of `store` had earlier. Raises `FormatError`."""
     return frozenset(decode_member_key(key) for key, _ in store.bucket_items(schema.MEMBERS_REMOVED))
-
-
-def members_in_log(member_directory: Path, log_directory: Path) -> tuple[Member, ...]:
-    """The voters of a directory whose database is damaged, by its newest raft snapshot and its log; empty if neither has them."""
-    members: dict[MemberId, Member] = {}
-    index = 0
-    for path in sorted((member_directory / "snap").glob("*.snap"), reverse=True):
-        with suppress(FormatError, OSError):
-            snapshot = raft_snapshot.decode_file(path.read_bytes())
-            members = {member.id: member for member in raft_snapshot.decode_v2_store(snapshot.data).members}
-            index = snapshot.index
-            break
-    with suppress(BackstayError, OSError):
-        for entry in read_segments(log_directory, index, newest=copied).entries:
-            if entry.kind is EntryType.CONF_CHANGE and entry.index > index:
-                _apply(decode_conf_change(entry.data), members)
-    # A member that was added later publishes its name in an ordinary entry, which is not read.
-    named = (
-        replace(one, name=one.name or urlsplit(one.peer_urls[0]).hostname or "")
-        for one in members.values()
-        if one.peer_urls
-    )
-    return tuple(member for member in named if not member.is_learner)
-
-
-def _apply(change: ConfChange, members: dict[MemberId, Member]) -> None:
-    before = members.get(change.node_id)
-    if change.kind is ConfChangeType.REMOVE_NODE:
-        members.pop(change.node_id, None)
-    elif change.member is not None:  # a promotion has no addresses, and a learner gets its name only when it starts
-        urls = change.member.peer_urls or (before.peer_urls if before else ())
-        members[change.node_id] = replace(before or change.member, peer_urls=urls, is_learner=change.member.is_learner)

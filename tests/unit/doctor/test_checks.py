@@ -24,6 +24,7 @@ from tests.unit.doctor.healthy import DISK, INSTALLATION, NOW, URL, facts, hashe
 
 OF_FILES = {
     "alarm-inside",
+    "attempt-failed",
     "database-behind-snapshot",
     "directory-no-member",
     "directory-proxy",

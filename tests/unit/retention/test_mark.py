@@ -247,11 +247,12 @@ def test_whatever_is_marked_each_cluster_keeps_what_its_own_policy_keeps(
         repo.cluster, repo.memory, latest = name, memories.get(name), max(latest, repo.now)
         memories[name] = repo.commit(clusters[name]).memory
     points, later = repo.catalogue().points, latest + timedelta(days=3)
+    repo.now = latest
+    repo.release(points)
     wanted = {point.id for point in points if point.cluster not in policies}
     for name, policy in policies.items():
         wanted |= {point.id for point in repo.plan(policy, later).decision.keep if point.cluster == name}
 
-    repo.now = latest
     repo.expire(points)
     repo.now = later
     own = [ClusterPolicy(policy, name) for name, policy in policies.items()]

@@ -39,7 +39,7 @@ from backstay.recover.states import (
     State,
 )
 from backstay.runtime.clock import Clock
-from backstay.snapshot.members import members_in_log
+from backstay.snapshot.log_members import members_in_log
 from backstay.snapshot.opened import open_file
 from backstay.text.values import MemberId
 from backstay.verdict.membership import name_of
