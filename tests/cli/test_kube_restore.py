@@ -945,6 +945,30 @@ def test_a_stateful_set_that_is_patched_to_no_replicas_gets_its_claims(server: S
     assert server.find("pvc", "data-db-0", "shop"), "it would get an empty claim when it is scaled up"
 
 
+@pytest.mark.parametrize(("policy", "replicas"), [("Delete", 2), ("Retain", 1)])
+def test_an_overwrite_scales_no_stateful_set_down_that_would_lose_claims(
+    server: SmallApiServer,
+    etcd: EtcdProcess,
+    tmp_path: Path,
+    capsys: pytest.CaptureFixture[str],
+    policy: str,
+    replicas: int,
+) -> None:
+    spec = {
+        "volumeClaimTemplates": [{"metadata": {"name": "data"}}],
+        "persistentVolumeClaimRetentionPolicy": {"whenScaled": policy},
+    }
+    put_all(etcd, SHOP, made("StatefulSet", "db", "apps/v1", spec={**spec, "replicas": 2}))
+    source = backup(tmp_path, ROOT, SHOP, made("StatefulSet", "db", "apps/v1", spec={**spec, "replicas": 1}))
+    for way in ("--dry-run", "-y"):
+        assert (restore(server, source, "statefulset/db", "--overwrite=statefulset/db", way) == 0) is (
+            policy == "Retain"
+        )
+        said = capsys.readouterr()
+        assert ("data-db-1" in said.out) is (policy == "Delete")
+    assert server.find("statefulset", "db", "shop")["spec"]["replicas"] == replicas
+
+
 def test_an_added_object_that_a_patch_or_an_excluded_object_refers_to_is_not_pruned(
     server: SmallApiServer, etcd: EtcdProcess, tmp_path: Path
 ) -> None:

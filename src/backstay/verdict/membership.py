@@ -59,7 +59,8 @@ def have_equal_hashes(one: MemberState, other: MemberState) -> bool | None:
 
 def is_majority(group: Members) -> bool:
     """Whether these serving members can keep their cluster running alone."""
-    return 2 * len(group) > sum(not listed.is_learner for listed in group[0].lists)
+    voters = sum(not listed.is_learner for listed in group[0].lists)
+    return 2 * sum(not member.is_learner for member in group) > voters
 
 
 def can_be_joined(group: Members) -> bool:

@@ -210,6 +210,8 @@ class Restore:
             return advice(errors.NAMESPACE_ENDING.next_step)
         if step.cause is Cause.REFUSAL:
             return _by_patching(step)
+        if step.cause is Cause.SCALE_DOWN:
+            return "keep the present number of replicas with --patch, or scale the StatefulSet down yourself first"
         if step.cause is Cause.EXCLUSION:
             return "remove that --exclude, create the missing object yourself, or exclude the objects that need it too"
         if step.left is Left.NOT_READ:

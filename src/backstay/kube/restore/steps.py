@@ -62,6 +62,8 @@ class Cause(Enum):
     """The cluster's object of this name is still being deleted."""
     EXCLUSION = auto()
     """The object needs one that the cluster lacks and the user has excluded."""
+    SCALE_DOWN = auto()
+    """With fewer replicas, the StatefulSet's controller would delete claims."""
     OTHER_STEP = auto()
     """The object waits for another one, which has a problem."""
 

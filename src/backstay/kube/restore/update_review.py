@@ -15,6 +15,7 @@ from backstay.kube.api_server import Answer, ApiServer, Endpoint
 from backstay.kube.api_server.client import TypeUnavailable
 from backstay.kube.compare import FieldChange
 from backstay.kube.export import ExportContext
+from backstay.kube.export.references import claims_of_replicas
 from backstay.kube.restore.conflicts import differences
 from backstay.kube.restore.executor import THREADS
 from backstay.kube.restore.live_objects import Living
@@ -72,6 +73,11 @@ class UpdateReview:
         """With `changes_admission`, the plan may remove the webhook or the policy that objects to the update now."""
         living, endpoint = step.living or {}, self._living.endpoint(step)
         request = result = replacement(step.identity, step.body, living)
+        if step.action is Action.OVERWRITE and (claims := _deleted_claims(step, request)):
+            step.problem = step.refusal = f"with fewer replicas, Kubernetes deletes {', '.join(claims)} and the data"
+            step.action, step.is_expected, step.cause = Action.CONFLICT, False, Cause.SCALE_DOWN
+            step.fixed_fields = tuple(field for field in step.fields if field.path == "spec.replicas")
+            return
         if endpoint is not None:
             answer = self._try_update(step, endpoint)
             is_invalid = answer.status == 422 and not is_denial(answer)
@@ -113,6 +119,14 @@ class UpdateReview:
     def _differences(self, step: Step, wanted: JsonObject, found: JsonObject) -> tuple[FieldChange, ...]:
         is_patched = step.is_patched and wanted is step.stored
         return differences(step.identity, wanted, found, self._context, is_patched=is_patched)
+
+
+def _deleted_claims(step: Step, request: JsonObject) -> list[str]:
+    """The claims that a StatefulSet loses by this update."""
+    if text(request, "spec", "persistentVolumeClaimRetentionPolicy", "whenScaled") != "Delete":
+        return []
+    staying = set(claims_of_replicas(step.identity, request))
+    return [claim.name for claim in claims_of_replicas(step.identity, step.living or {}) if claim not in staying]
 
 
 def _is_forbidden(answer: Answer) -> bool:

@@ -16,7 +16,7 @@ from backstay.kube.gitops import gitops_tool
 from backstay.kube.resources import is_of_kubernetes
 from backstay.kube.restore.additions import STORAGE
 from backstay.kube.restore.namespace_copy import NamespaceCopy
-from backstay.kube.restore.steps import Action, Addition, Outcome, Plan, Step
+from backstay.kube.restore.steps import Action, Addition, Cause, Outcome, Plan, Step
 from backstay.kube.restore.update_review import lost_by_deletion
 from backstay.kube.restore.volumes import Fate
 from backstay.kube.safe_access import text
@@ -272,7 +272,7 @@ def _fixed_lines(step: Step) -> Iterator[str]:
         yield f"    {printable(step.refusal.partition(chr(10))[0])}"
     if step.needs_deletion:
         yield f"    To restore it, you must delete it first. You then lose {lost_by_deletion(step)}."
-    else:
+    elif step.cause is not Cause.SCALE_DOWN:
         yield "    The cluster does not accept the values of the backup."
 
 
