@@ -62,6 +62,13 @@ STORIES = {
         accidents=(Accident(kind="zeroed-page", victims=3),),
     ),
     "finished-queue": Case(keys="finished-queue", near="absent", accidents=(Accident(kind="destroyed-database"),)),
+    "queue-finished-on-another-host": Case(
+        members=3,
+        keys="finished-queue",
+        near="absent",
+        has_keys=True,
+        accidents=(Accident(kind="torn-pages", victims=2),),
+    ),
     "leased-keys": Case(members=3, keys="leased", has_backups=False, accidents=(Accident(kind="empty-disk"),)),
     "two-empty-disks": Case(members=3, has_backups=False, accidents=(Accident(kind="two-empty-disks", victims=3),)),
     "installed-second-etcd": Case(

@@ -135,9 +135,10 @@ def _is_released(comparison: Comparison, candidate: Candidate) -> bool:
 
 
 def _is_empty_on_purpose(comparison: Comparison, own: Candidate) -> bool:
-    """Whether this host has backed up the empty state, and no location is silent that may have a hold for it."""
+    """Whether the empty state was backed up, by any host, and no location is silent that may have a hold for it."""
     state = comparison.states[own]
-    saved = (known for one, known in comparison.states.items() if one.remembered and known.fingerprint.is_empty)
+    backups = (known for one, known in comparison.states.items() if one.remembered or one.kind is Kind.BACKUP)
+    saved = (known for known in backups if known.fingerprint.is_empty)
     is_saved = any(one.fingerprint.revision > FIRST_REVISION and state.relation_to(one).contains for one in saved)
     has_doubt = any(one.is_held or one.kind is Kind.LOCATION for one in comparison.reader.candidates)
     return state.fingerprint.is_empty and is_saved and not has_doubt
