@@ -18,7 +18,7 @@ from pathlib import Path
 import pytest
 
 from backstay.agent.destination import CopyState, Verified
-from backstay.agent.status import CopyStatus, judge
+from backstay.agent.status import RPO_BREACHED, CopyStatus, judge
 from backstay.console import server
 from backstay.policy.three_two_one import CopyStorage
 from tests.support.browser import PROGRAM, Browser, Page
@@ -209,7 +209,9 @@ def test_02_the_heading_tells_of_a_damaged_a_missing_and_a_late_backup(page: Pag
     site = site_with(
         tmp_path, {"good": good, "damaged": good, "missing": [], "late": backups(9, until=now - timedelta(days=2))}
     )
-    site._status = lambda dataset: judge(dataset.name, None, [copy], now) if dataset.name == "damaged" else None
+    late = replace(judge("late", None, [], now), findings=(RPO_BREACHED.at("near", "the last backup is 50 h old"),))
+    statuses = {"damaged": judge("damaged", None, [copy], now), "late": late}
+    site._status = lambda dataset: statuses.get(dataset.name)
     with served(site) as console:
         enter(page, console, "/")
         for name, said in (
