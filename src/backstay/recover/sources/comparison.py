@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Iterable, Sequence
+from dataclasses import replace
 from functools import partial
 from itertools import chain
 
@@ -252,7 +253,10 @@ class Comparison:
             revision = earlier if earlier is not None and earlier < compared_since else None
         if revision is not None:
             before = self.reader.rewind(candidate, revision, is_before_deletion=True)
-            if has_lost_keys(state.fingerprint, self.reader.state_of(before).fingerprint, self.max_key_loss):
+            # New keys must not hide the loss of those that had lasted. After a hold, all of them count.
+            lasted = revision if held else max((one.fingerprint.previous_revision for one in backups), default=0)
+            full = replace(self.reader.state_of(before).fingerprint, previous_revision=lasted)
+            if has_lost_keys(state.fingerprint, full, self.max_key_loss):
                 self._add(before)
 
 
