@@ -21,6 +21,7 @@ from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions, Credentials, Endpoint
 from backstay.etcd.health import EndpointHealth, check_health, serves_reads
 from backstay.etcd.member_addresses import own_urls_first
+from backstay.etcd.messages import results
 from backstay.etcd.messages.results import AlarmType
 from backstay.etcd.peer_api import ask_peer, hash_of_peer
 from backstay.formats.membership import Member
@@ -101,9 +102,15 @@ def ask_client_port(member: MemberState, credentials: Credentials, clock: Clock)
         )
     with suppress(BackstayError), Client(options, clock=clock) as client:  # a learner lists no members
         answer = client.cluster.members(linearizable=False)
-        listed = (Member(m.member_id, m.peer_urls, m.name, m.client_urls, m.is_learner) for m in answer.members)
-        return replace(member, lists=tuple(listed), id=answer.header.member_id, cluster_id=answer.header.cluster_id)
+        return replace(
+            member, lists=as_stored(answer.members), id=answer.header.member_id, cluster_id=answer.header.cluster_id
+        )
     return member
+
+
+def as_stored(members: Iterable[results.Member]) -> tuple[Member, ...]:
+    """The members of an answer, as a database lists them."""
+    return tuple(Member(one.member_id, one.peer_urls, one.name, one.client_urls, one.is_learner) for one in members)
 
 
 def refusal_of(health: EndpointHealth) -> str:

@@ -40,8 +40,12 @@ def lacks_writes(state: ClusterState, serving: Members, other: MemberState) -> b
 
 
 def has_voted_for(member: MemberState, serving: MemberState) -> bool:
-    """Whether a person has given up the data of `member` for the cluster of `serving`. A recovered cluster has a new id."""
-    return member.has_voted and member.cluster_id != serving.cluster_id
+    """Whether a person has given up the data of `member` for the cluster of `serving`.
+
+    A recovered cluster may keep the old cluster's id, to shut its members out. But all its own members have new ids.
+    """
+    old = {member.id, *(listed.id for listed in member.lists)}
+    return member.has_voted and old.isdisjoint(listed.id for listed in serving.lists)
 
 
 def has_open_break(state: ClusterState, serving: Members) -> bool:

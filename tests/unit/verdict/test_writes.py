@@ -79,7 +79,8 @@ def test_a_named_directory_is_compared_with_the_log_of_a_member_that_has_compact
 def test_a_vote_gives_up_writes_only_for_a_recovered_cluster(is_recovered: bool) -> None:
     world = World.of((S, S, Condition.AHEAD), Store.EMPTIED, Backup.NONE)
     state = with_member(seen_from(world, world.hosts[2]), "cp3", has_voted=True)
-    state = with_member(state, "cp1", cluster_id=70) if is_recovered else state
+    if is_recovered:  # it keeps the id of the cluster
+        state = with_member(state, "cp1", lists=tuple(replace(one, id=one.id + 70) for one in state.members[1].lists))
     assert bool(members_to_confirm(state, state.members[:1], kept=state.members[1:2])) is not is_recovered
 
 

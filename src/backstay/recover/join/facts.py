@@ -35,7 +35,7 @@ from backstay.recover.host.reachability import (
     refuse_unreachable,
 )
 from backstay.recover.observation import ask_own_member, files_of_member, with_data
-from backstay.recover.peers import accepts, ask_client_port, with_short_deadline
+from backstay.recover.peers import accepts, as_stored, ask_client_port, with_short_deadline
 from backstay.recover.standby import StandByPlan
 from backstay.recover.votes import voter_of
 from backstay.runtime.clock import Clock
@@ -155,7 +155,7 @@ def gather_join(
         old=old,
         endpoints=tuple(str(health.endpoint) for health in healths),
         new_files=options.new_files,
-        why_healthy=_why_guarded(host_facts, healths, answer.header.cluster_id, clock, has_voted=bool(options.founder))
+        why_healthy=_why_guarded(host_facts, healths, answer.members, clock, has_voted=bool(options.founder))
         if options.is_guarded
         else "",
     )
@@ -320,13 +320,13 @@ def _refuse_at_risk(
 
 
 def _why_guarded(
-    facts: HostFacts, others: Sequence[EndpointHealth], cluster_id: ClusterId, clock: Clock, *, has_voted: bool
+    facts: HostFacts, others: Sequence[EndpointHealth], members: Sequence[Member], clock: Clock, *, has_voted: bool
 ) -> str:
     """Why the guard wants the name of this host's member; "" if it does not. `others` are the members that it joins."""
     etcd = facts.etcd
     own = replace(ask_own_member(etcd, files_of_member(etcd), clock), has_voted=has_voted)
     url = str(others[0].endpoint)
-    serving = MemberState(host=url, name=url, status=Status.SERVES, url=url, cluster_id=cluster_id)
+    serving = MemberState(host=url, name=url, status=Status.SERVES, url=url, lists=as_stored(members))
     if has_voted_for(own, serving) and not own.serves:
         return ""
     state = with_data((own, ask_client_port(serving, etcd.credentials, clock) or serving), etcd, clock)
