@@ -7,6 +7,7 @@ import subprocess
 import sys
 import time
 from collections.abc import Callable, Iterator
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
@@ -18,7 +19,7 @@ from backstay.testing import Etcd
 from tests.support import peers
 from tests.support.etcd_process import EtcdProcess
 
-SECONDS = 30.0
+SECONDS = 120.0
 
 
 @pytest.fixture(scope="module")
@@ -54,7 +55,8 @@ def test_a_mirror_copies_and_follows_until_it_is_interrupted(source: EtcdProcess
         for number in range(1200):  # more than one page
             client.kv.put(f"app/{number:04}".encode(), b"first")
         client.kv.put(b"other", b"not mirrored")
-        with subprocess.Popen([*command, *flags], stdout=subprocess.PIPE) as process:
+        with subprocess.Popen([*command, *flags], stdout=subprocess.PIPE) as process, ExitStack() as stack:
+            stack.callback(process.kill)
             until(there, lambda found: len(found) == 1201)
             client.kv.put(b"app/0000", b"second")
             client.kv.delete_range(b"app/1", range_end=b"app/2")

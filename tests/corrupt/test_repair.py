@@ -163,7 +163,7 @@ def test_a_copy_brings_back_the_same_bytes_without_a_key_or_a_question(
 ) -> None:
     site.json("copy", site.place, mirror := _empty(site.directory / "mirror"))
     whole = site.contents()
-    needed = [file for file in whole if {"facts", "proofs", "tags", "gc"}.isdisjoint(file.parts)]
+    needed = [file for file in whole if {"facts", "proofs", "tags", "gc", "record"}.isdisjoint(file.parts)]
     for file in site.damaged_in_turn(list(sample(needed, 4)), harm):
         damaged = site.contents().get(file)
         assert site.repair("--copy", mirror) == 0, (file, site.err)

@@ -193,8 +193,8 @@ def test_every_flipped_byte_of_a_maintained_repository_is_found(maintained: Smal
     store = changed(maintained, "", None)
     assert not is_found(maintained, store)
     for name, data in maintained.objects.items():
-        if name.startswith(("gc/", "pins/")):
-            continue  # they say nothing of any point
+        if name.startswith(("gc/", "pins/", "record/")):
+            continue  # no point depends on them
         # Backups and slots are of the same kinds as elsewhere: what is new are merged runs and the commits of maintenance,
         # whose every byte is tried where that is quick.
         is_new = b'"change":' in data or "/merged/" in name

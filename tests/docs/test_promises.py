@@ -10,7 +10,7 @@ from tests.docs.named_tests import require_test
 ROOT = Path(__file__).resolve().parents[2]
 PAGE = (ROOT / "docs" / "promises.md").read_text(encoding="utf-8")
 PROMISES = re.findall(r"^### P(\d+): .+\n\n((?:\* `.+`\n)+)", PAGE, re.MULTILINE)
-ALL = range(1, 26)
+ALL = range(1, 28)
 
 
 def test_every_test_that_holds_a_promise_is_there() -> None:

@@ -341,10 +341,10 @@ def _signed_again(facts: Facts, proof: Finding, broken: list[CertificateFile], *
     authority = next((found.authority for found in broken if found.authority is not None), None)
     if authority is not None and facts.server is None and facts.kind is not InstallationKind.OPENSHIFT:
         task = advice(
-            "the private key of the CA is not beside {}. Sign new certificates on the host that has this key; or copy it to {}, "
-            "run `sudo backstay doctor --fix`, and delete the copy",
+            "the private key of the CA is not beside {}. Copy it there as {}, run `sudo backstay doctor --fix`, and "
+            "delete the copy; or sign new certificates on the host that has it",
             authority,
-            authority.with_suffix(".key"),
+            authority.with_suffix(".key").name,
         )
         proof = replace(proof, remedy=task)
     directory = next((found.path.parent for found in (*broken, *facts.certificates)), None)

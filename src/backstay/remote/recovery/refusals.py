@@ -59,9 +59,10 @@ class Refusals:
                     ),
                 )
             case verdicts.Refusing() | verdicts.Repair():
+                doctor = suggest(OWN, "backstay doctor {}", self.hosts.option)
                 return errors.CLUSTER_HEALTHY.error(
                     f"there is nothing to recover: all members serve the same data, but {describe(verdict)}",
-                    next_step=f"run `{suggest(OWN, 'backstay doctor {}', self.hosts.option)}`",
+                    next_step=f"run `{doctor}`",
                 )
         problems = (f"{host}: {why}" for host, found in seen.inventories.items() for why in found.problems[:3])
         return errors.SOURCE_NOT_FOUND.error(

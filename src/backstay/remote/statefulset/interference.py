@@ -64,7 +64,7 @@ def _dangers(volumes: Volumes) -> Iterator[Obstacle]:
     if any(state.restores_itself for state in volumes.states.values()):
         yield Obstacle(
             why="with ETCD_DISASTER_RECOVERY, a pod that starts without a quorum deletes its data",
-            remedy="set only that variable to `no` in the StatefulSet, with `kubectl set env`. Do not switch off the chart's "
+            remedy="set only that variable to `no` in the StatefulSet itself. Do not switch off the chart's "
             "disasterRecovery.enabled: Helm may then delete the claim with the chart's snapshots",
         )
     if text(volumes.statefulset.manifest, "spec", "persistentVolumeClaimRetentionPolicy", "whenScaled") == "Delete":
