@@ -39,7 +39,7 @@ from tests.docs import recovery_screens
 from tests.support import peers
 from tests.support.repository_cli import forget_daily_keys
 from tests.support.small_api_server import small_api_server
-from tests.support.terminal import COLUMNS, ROWS, terminal_here
+from tests.support.terminal import COLUMNS, ROWS, on_a_terminal, terminal_here
 from tests.support.unit_runner import UnitRunner
 
 GOLDEN = Path(__file__).with_name("screens")
@@ -66,6 +66,7 @@ spec:
 """
 _RANDOM = re.compile(r"\b(?:[0-9a-f]{64}|[0-9a-f]{16}|(?<=--plan )[0-9a-f]{8})\b")
 _SIZE = re.compile(r"[\d.]+(?= [kMG]?B\b)|(?<=127\.0\.0\.1:)\d+")
+_CLOCK = re.compile(r"(?<=next run ).*|(?<=backup is ).*(?= old)|\d{4}-\d\d-\d\d|\d\d:\d\d|(?<=objects restored, ).*")
 _DIGITS = "0b75a26ef298fc3e" * 4
 
 
@@ -284,10 +285,23 @@ def day_30(host: Host) -> Iterator[tuple[str, str]]:
     yield "damage", host.screen("check", "verify", "list")
 
 
+def demo(directory: Path) -> Iterator[tuple[str, str]]:
+    """`demo` and `console` are processes of their own, with the real clock. So its digits and its months are hidden."""
+    environment = {"HOME": str(directory), "TMPDIR": str(directory), "NO_COLOR": "1", "USER": "op"}
+    status, said = on_a_terminal("demo", "--no-console", "--quiet", environment=environment)
+    assert status == 0, said
+    yield "demo", "$ backstay demo --no-console\n" + _CLOCK.sub("#", _stable(said))
+    (directory / "backup.db").write_bytes(read_snapshot("before"))
+    words = ("console", "backup.db", "--no-browser", "--port", "0", "--quiet")
+    _, said = on_a_terminal(*words, environment=environment, directory=directory, until="stops the console.\r\n")
+    said = re.sub(r"\d{5}", "#####", re.sub(r"(?<=token=)\S+", "TOKEN", re.sub(r"(?<=op@)\S+", "cp1", said)))
+    yield "console", f"$ backstay console backup.db --no-browser\n{said}"
+
+
 @pytest.fixture(scope="module")
 def screens(tmp_path_factory: pytest.TempPathFactory) -> dict[str, str]:
     """Every screen by its name."""
-    made: dict[str, str] = {}
+    made = dict(demo(tmp_path_factory.mktemp("demo")))
     for story in (first_day, outage, recovery, day_30):
         with control_plane(tmp_path_factory.mktemp(story.__name__)) as host:
             made.update(story(host))

@@ -38,9 +38,9 @@ def terminal_here(*, with_stderr: bool = True) -> Iterator[Terminal]:
 
 
 def on_a_terminal(
-    *arguments: str, environment: Mapping[str, str], typed: str = "", directory: Path | None = None
+    *arguments: str, environment: Mapping[str, str], typed: str = "", directory: Path | None = None, until: str = ""
 ) -> tuple[int, str]:
-    """The exit status, and all that the person saw."""
+    """The exit status, and all that the person saw. After the text `until`, the command is ended."""
     ours, theirs = pty.openpty()
     command = [sys.executable, "-m", "backstay", *arguments, "--progress", "never"]
     variables = {"PATH": os.environ["PATH"], "TERM": "xterm", "COLUMNS": str(COLUMNS), **environment}
@@ -51,8 +51,12 @@ def on_a_terminal(
         try:
             while chunk := os.read(ours, 65536):
                 said += chunk
+                if until and until.encode() in said:
+                    process.terminate()
+                    break
         except OSError:  # Linux says so when the last one has closed the terminal
             pass
         status = process.wait()
     os.close(ours)
+    said = b"".join(said.partition(until.encode())[:2]) if until else said
     return status, said.decode().replace("\r\n", "\n")
