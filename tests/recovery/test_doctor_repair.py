@@ -106,7 +106,7 @@ def test_a_repair_that_does_harm_is_undone(harm: str, scene: Scene, monkeypatch:
     repair = Repair(
         "harm", (edit, *failing, RestartPod("etcd", manifest, is_changed=True, data_dirs=(str(scene.plane.data),)))
     )
-    monkeypatch.setattr("backstay.cli.commands.doctor.repair_for", lambda *given, **named: repair)
+    monkeypatch.setattr(executor, "repair_for", lambda *given, **named: repair)
     monkeypatch.setattr(executor, "FIRST_PAUSE_SECONDS", 1.0)
     outcome = scene.doctor("--fix", "--yes")["outcome"]
     assert outcome["state"] == "undone"
@@ -125,7 +125,7 @@ def test_an_undo_shows_the_writes_that_etcd_will_no_longer_serve(scene: Scene, m
     edit = WriteFile.of("switch", manifest, manifest.read_text().replace("/var/lib/etcd\n", "/var/lib/etcd/other\n", 1))
     restart = RestartPod("etcd", manifest, is_changed=True, data_dirs=(str(scene.data),))
     repair = Repair("use other data", (edit, restart), keys_from=other)
-    monkeypatch.setattr("backstay.cli.commands.doctor.repair_for", lambda *given, **named: repair)
+    monkeypatch.setattr(executor, "repair_for", lambda *given, **named: repair)
     assert scene.doctor("--fix", "--yes")["outcome"]["state"] == "repaired"
     fill(scene.plane, 7)
     _, _, plan = command(scene.plane, "doctor", "--undo", "--dry-run")
@@ -140,7 +140,7 @@ def test_a_compaction_is_never_called_undone(scene: Scene, monkeypatch: pytest.M
     scene.plane.kubelet.go_on()
     scene.wait_serving()
     repair = Repair("compact", (Compact(revision=2),))
-    monkeypatch.setattr("backstay.cli.commands.doctor.repair_for", lambda *given, **named: repair)
+    monkeypatch.setattr(executor, "repair_for", lambda *given, **named: repair)
     assert scene.doctor("--fix", "--yes")["outcome"]["state"] == "repaired"
     status, out, _ = command(scene.plane, "doctor", "--undo", "--yes", "--only", "processes", "-o", "json")
     assert (status, json.loads(out)["outcome"]["state"]) == (3, "not-undone")
