@@ -13,7 +13,6 @@ import signal
 import subprocess
 import sys
 import threading
-from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
@@ -21,104 +20,34 @@ import pytest
 
 from backstay import connect
 from backstay.cli.app import run
-from tests.support import golden, peers
+from tests.support import golden
 from tests.support.etcd_process import EtcdProcess
-from tests.support.small_api_server import SmallApiServer, small_api_server
-from tests.support.terminal import COLUMNS, terminal_here
+from tests.support.small_api_server import SmallApiServer
+from tests.support.small_cluster import (
+    ALL,
+    CONFIG,
+    DEFINITION,
+    FORMER,
+    GROUP,
+    ORDER,
+    PASSWORD,
+    ROOT,
+    SHOP,
+    WEB,
+    Json,
+    actions,
+    backup,
+    key_of,
+    made,
+    outcomes,
+    owned_by,
+    put,
+    put_all,
+    restore,
+)
+from tests.support.small_cluster import etcd as etcd
+from tests.support.small_cluster import server as server
 from tests.unit.kube.kubernetes_values import write_store
-
-Json = dict[str, Any]
-GROUP = "shop.example.com"
-PLACES = {
-    "Namespace": "namespaces", "ConfigMap": "configmaps", "Secret": "secrets", "Service": "services/specs", "Job": "jobs",
-    "PersistentVolume": "persistentvolumes", "PersistentVolumeClaim": "persistentvolumeclaims",
-    "StatefulSet": "statefulsets", "Pod": "pods", "Node": "minions", "ClusterRoleBinding": "clusterrolebindings",
-    "Deployment": "deployments", "ReplicaSet": "replicasets", "PriorityClass": "priorityclasses", "Order": f"{GROUP}/orders",
-    "RoleBinding": "rolebindings", "Ingress": "ingress", "CronJob": "cronjobs",
-    "CustomResourceDefinition": "apiextensions.k8s.io/customresourcedefinitions",
-}  # fmt: skip
-
-
-def made(kind: str, name: str, api_version: str = "v1", *, namespace: str = "shop", **body: Any) -> Json:
-    """An object as an API server stores it."""
-    has_place = kind not in (
-        "Namespace",
-        "PersistentVolume",
-        "PriorityClass",
-        "CustomResourceDefinition",
-        "Node",
-        "ClusterRoleBinding",
-    )
-    metadata = {"name": name, "uid": f"old-{kind}-{name}", **({"namespace": namespace} if has_place else {})}
-    return {"apiVersion": api_version, "kind": kind, **body, "metadata": metadata | body.get("metadata", {})}
-
-
-def owned_by(owner: Json, *, controls: bool = True) -> Json:
-    """Metadata of a child."""
-    reference = {"apiVersion": owner["apiVersion"], "kind": owner["kind"], "name": owner["metadata"]["name"]}
-    return {"ownerReferences": [{**reference, "uid": owner["metadata"]["uid"], "controller": controls}]}
-
-
-ROOT = made("Namespace", "kube-system")
-SHOP = made("Namespace", "shop", metadata={"labels": {"team": "shop"}})
-CONFIG = made("ConfigMap", "app", data={"a": "1"}, metadata={
-    "annotations": {"kubectl.kubernetes.io/last-applied-configuration": "{}"},
-    "managedFields": [{"manager": "argocd", "operation": "Apply", "apiVersion": "v1", "fieldsV1": {"f:data": {}}}],
-})  # fmt: skip
-DEFINITION = made("CustomResourceDefinition", f"orders.{GROUP}", "apiextensions.k8s.io/v1", spec={
-    "group": GROUP, "scope": "Namespaced", "names": {"plural": "orders", "singular": "order", "kind": "Order"},
-    "versions": [{
-        "name": "v1", "served": True, "storage": True, "subresources": {"status": {}},
-        "schema": {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}},
-    }],
-})  # fmt: skip
-ORDER = made("Order", "first", f"{GROUP}/v1", spec={"n": 1}, status={"invoice": "2026-0815"})
-PASSWORD = made("Secret", "order-password", data={"p": "c2VjcmV0"}, metadata=owned_by(ORDER))
-WEB = made("Deployment", "web", "apps/v1", spec={"replicas": 2, "template": {"spec": {"priorityClassName": "high"}}})
-FORMER = made("ReplicaSet", "web-1", "apps/v1", spec={"replicas": 0}, metadata=owned_by(WEB))
-PRESENT = made("ReplicaSet", "web-2", "apps/v1", spec={"replicas": 2}, metadata=owned_by(WEB))
-HIGH = made("PriorityClass", "high", "scheduling.k8s.io/v1", value=1000)
-ALL = (ROOT, SHOP, CONFIG, DEFINITION, ORDER, PASSWORD, WEB, FORMER, PRESENT, HIGH)
-
-
-@pytest.fixture(scope="module")
-def etcd(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EtcdProcess]:
-    with EtcdProcess(peers.newest(), tmp_path_factory.mktemp("etcd") / "data") as running:
-        yield running
-
-
-@pytest.fixture
-def server(etcd: EtcdProcess, tmp_path: Path) -> Iterator[SmallApiServer]:
-    """A cluster that has only its first namespace."""
-    etcd.etcdctl("del", "--prefix", "/registry")
-    with connect(etcd.endpoint) as client:  # a cluster is newer than the backups that the tests write
-        while client.put("/revisions", "") < 50:
-            pass
-    with small_api_server(etcd.endpoint, tmp_path / "kubeconfig") as running:
-        etcd.etcdctl("put", key_of(ROOT), json.dumps(ROOT))
-        yield running
-
-
-def key_of(each: Json) -> str:
-    names = [each["metadata"].get("namespace"), each["metadata"]["name"]]
-    return "/".join(["/registry", PLACES[each["kind"]], *filter(None, names)])
-
-
-def backup(tmp_path: Path, *objects: Json) -> Path:
-    return write_store(tmp_path / "backup.db", [(key_of(each).encode(), json.dumps(each).encode()) for each in objects])
-
-
-def restore(server: SmallApiServer, source: Path, *words: str) -> int:
-    return run(
-        ["kube", "restore", str(source), "--kubeconfig", str(server.kubeconfig), "--wait", "0s", *words],
-        {"BACKSTAY_STATE_DIR": str(source.parent / "state")},
-    )
-
-
-def actions(capsys: pytest.CaptureFixture[str]) -> dict[str, str]:
-    """What happens to each object, from the JSON."""
-    found = json.loads(capsys.readouterr().out)["objects"]
-    return {f"{each['resource'].partition('.')[0]}/{each['name']}": each["action"] for each in found}
 
 
 def test_a_deleted_namespace_is_restored_with_its_dependencies(
@@ -462,16 +391,6 @@ def test_without_a_kubeconfig_nothing_is_asked(tmp_path: Path, capsys: pytest.Ca
     assert "the contexts are: a, b" in capsys.readouterr().err
 
 
-def put(etcd: EtcdProcess, *objects: Json) -> None:
-    for each in objects:
-        etcd.etcdctl("put", key_of(each), json.dumps(each))
-
-
-def outcomes(capsys: pytest.CaptureFixture[str]) -> dict[str, str]:
-    found = json.loads(capsys.readouterr().out)["objects"]
-    return {f"{each['resource'].partition('.')[0]}/{each['name']}": each["outcome"] for each in found}
-
-
 @pytest.mark.parametrize("has_controllers", [True, False])
 def test_what_is_left_to_others_appears_or_is_written_or_is_named(
     has_controllers: bool, server: SmallApiServer, tmp_path: Path, capsys: pytest.CaptureFixture[str]
@@ -556,12 +475,6 @@ def test_an_object_that_is_being_deleted_is_a_loss_with_its_finalizers(
 RBAC = "rbac.authorization.k8s.io/v1"
 BUILT_IN = {"labels": {"kubernetes.io/bootstrapping": "rbac-defaults"}}
 OF_HELM = {"annotations": {"meta.helm.sh/release-name": "app", "meta.helm.sh/release-namespace": "shop"}}
-
-
-def put_all(etcd: EtcdProcess, *objects: Json) -> None:
-    with connect(etcd.endpoint) as client:
-        for each in objects:
-            client.put(key_of(each), json.dumps(each))
 
 
 @pytest.mark.parametrize(
@@ -780,67 +693,6 @@ def test_an_orphan_whose_owner_cannot_be_read_is_named(
     assert outcomes(capsys)["secrets/order-password"] == "failed"
 
 
-def test_an_excluded_object_is_neither_restored_nor_pruned_and_what_needs_it_is_named(
-    server: SmallApiServer, etcd: EtcdProcess, tmp_path: Path, capsys: pytest.CaptureFixture[str]
-) -> None:
-    source = backup(tmp_path, *ALL, made("Namespace", "test"), made("ConfigMap", "other", namespace="test"))
-    for wrong in ("cm/typo", "typos", "cm/", "", "ns/shop", "cm/app"):
-        assert restore(server, source, "-n", "shop", "--overwrite", "cm/app", "-y", "--exclude", wrong) in (1, 2)
-    assert server.writes == []
-    put_all(etcd, made("Secret", "added"))
-    capsys.readouterr()
-    words = ("--exclude", "namespace/test,secret/added", "--exclude", "crd,pc", "--exclude", "configmap/app", "--prune")
-    assert restore(server, source, *words, "-y", "--wait", "1h") == 3
-    said = capsys.readouterr().err
-    assert f"it needs CustomResourceDefinition orders.{GROUP}, which is missing and excluded" in said
-    assert "PriorityClass high is missing and excluded, but Deployment shop/web refers to it" in said
-    written = {path.partition("?")[0].rpartition("/")[2] for method, path in server.writes if method != "PATCH"}
-    assert written == {"selfsubjectaccessreviews", "namespaces", "secrets", "replicasets", "deployments"}
-    assert server.find("namespace", "test") is None
-
-
-PATCHES = """
-- target: {kind: Deployment}
-  patch: "[{op: replace, path: /spec/replicas, value: 0}]"
-- target: {kind: Secret}
-  patch: "stringData: {p: changed}"
-- target: {kind: PersistentVolumeClaim}
-  patch: "spec: {storageClassName: fast}"
-"""
-DISK = made("PersistentVolume", "disk", spec={"storageClassName": "slow"})
-ON_DISK = made("PersistentVolumeClaim", "data", spec={"storageClassName": "slow", "volumeName": "disk"})
-
-
-def test_the_plan_shows_a_patch_and_the_check_expects_it(
-    server: SmallApiServer, tmp_path: Path, capsys: pytest.CaptureFixture[str]
-) -> None:
-    pod = made("Pod", "web-2-a", metadata=owned_by(PRESENT))
-    source, file = backup(tmp_path, *ALL, DISK, ON_DISK, pod), tmp_path / "patches.yaml"
-    file.write_text(PATCHES)
-    assert restore(server, source, "deployments", "-y", "--patch", str(file)) == 2
-    assert "fits none" in capsys.readouterr().err and server.writes == []
-    assert [restore(server, source, "-n", "shop", "-y", "--patch", str(file)) for _ in range(2)] == [0, 0]
-    said = capsys.readouterr().err
-    assert "spec.replicas: 2 -> 0" in said and "shop/data: EMPTY: the patch separates it from its volume" in said
-    assert "data.p: <redacted" in said and "Y2hhbmdlZA" not in said and "1 pod" not in said
-    assert (server.find("secret", "order-password", "shop") or {})["data"] == {"p": "Y2hhbmdlZA=="}
-    assert restore(server, source, "-n", "shop", "--dry-run") == 3
-
-
-def test_an_export_has_the_patches_and_lacks_the_exclusions(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    source, file = backup(tmp_path, *ALL, DISK, ON_DISK), tmp_path / "patches.yaml"
-    file.write_text(PATCHES)
-    words = ["kube", "export", str(source), "--exclude", "cm", "--exclude", "pc/high", "--patch", str(file), "-o", "-"]
-    assert run(words, {}) == 2
-    assert not capsys.readouterr().out, "Secrets are not exported, so their patch fits nothing"
-    assert run([*words, "--show-secrets"], {}) == 0
-    out, said = capsys.readouterr()
-    assert "replicas: 0" in out and "storageClassName: fast" in out
-    assert "ConfigMap" not in out and "volumeName" not in out and "PriorityClass high (for" in said
-    assert run([*words, "--show-secrets", "--dry-run"], {}) == 0
-    assert "spec.replicas: 2 -> 0" in capsys.readouterr().out
-
-
 def test_nothing_is_pruned_for_a_salvaged_file_or_its_backup_in_a_repository(
     server: SmallApiServer, etcd: EtcdProcess, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -877,13 +729,6 @@ def test_a_backup_that_lacks_an_older_object_prunes_only_what_is_named(
     assert restore(server, source, "-n", "shop", "--prune", "-y") == 3
     assert "older than the backup" in capsys.readouterr().err and server.writes == []
     assert restore(server, source, "-n", "shop", "--prune", "-y", "cm/app") == 0
-
-
-def patch_file(tmp_path: Path, *patches: tuple[str, Any]) -> str:
-    """The option --patch for pairs of a kind and its patch."""
-    file = tmp_path / "patches.json"
-    file.write_text(json.dumps([{"target": {"kind": kind}, "patch": patch} for kind, patch in patches]))
-    return f"--patch={file}"
 
 
 def encrypted_backup(tmp_path: Path, *objects: Json) -> Path:
@@ -927,24 +772,6 @@ def test_an_overwritten_claim_on_another_volume_is_not_as_in_the_backup(
     assert "1 object restored, 0 of them as in the backup" in capsys.readouterr().out
 
 
-@pytest.mark.parametrize(("policy", "patched", "fate"), [("Delete", "Retain", "EMPTY"), ("Retain", "Delete", "gets")])
-def test_a_patch_does_not_change_what_the_storage_has_done_with_the_data(
-    policy: str, patched: str, fate: str, server: SmallApiServer, tmp_path: Path, capsys: pytest.CaptureFixture[str]
-) -> None:
-    disk = made("PersistentVolume", "disk", spec={"persistentVolumeReclaimPolicy": policy})
-    patch = patch_file(tmp_path, ("PersistentVolume", {"spec": {"persistentVolumeReclaimPolicy": patched}}))
-    assert restore(server, backup(tmp_path, ROOT, SHOP, disk, ON_DISK), patch, "--dry-run") == 0
-    assert f"shop/data: {fate}" in capsys.readouterr().out
-
-
-def test_a_stateful_set_that_is_patched_to_no_replicas_gets_its_claims(server: SmallApiServer, tmp_path: Path) -> None:
-    spec = {"replicas": 1, "volumeClaimTemplates": [{"metadata": {"name": "data"}}]}
-    objects = made("StatefulSet", "db", "apps/v1", spec=spec), made("PersistentVolumeClaim", "data-db-0")
-    patch = patch_file(tmp_path, ("StatefulSet", {"spec": {"replicas": 0}}))
-    assert restore(server, backup(tmp_path, ROOT, SHOP, *objects), "statefulset/db", patch, "-y") == 0
-    assert server.find("pvc", "data-db-0", "shop"), "it would get an empty claim when it is scaled up"
-
-
 @pytest.mark.parametrize(("policy", "replicas"), [("Delete", 2), ("Retain", 1)])
 def test_an_overwrite_scales_no_stateful_set_down_that_would_lose_claims(
     server: SmallApiServer,
@@ -967,46 +794,3 @@ def test_an_overwrite_scales_no_stateful_set_down_that_would_lose_claims(
         said = capsys.readouterr()
         assert ("data-db-1" in said.out) is (policy == "Delete")
     assert server.find("statefulset", "db", "shop")["spec"]["replicas"] == replicas
-
-
-def test_an_added_object_that_a_patch_or_an_excluded_object_refers_to_is_not_pruned(
-    server: SmallApiServer, etcd: EtcdProcess, tmp_path: Path
-) -> None:
-    put_all(etcd, SHOP, made("Secret", "registry"), made("Secret", "added"))
-    patch = patch_file(
-        tmp_path, ("Deployment", {"spec": {"template": {"spec": {"imagePullSecrets": [{"name": "registry"}]}}}})
-    )
-    assert restore(server, backup(tmp_path, ROOT, SHOP, HIGH, WEB), "-n", "shop", "--prune", patch, "-y") == 3
-    assert server.find("secret", "registry", "shop") and not server.find("secret", "added", "shop")
-    assert restore(server, tmp_path / "backup.db", "-n", "shop", "--prune", "--exclude", "deployment/web", "-y") == 3
-    assert server.find("secret", "registry", "shop")
-
-
-def test_the_warnings_about_a_copy_describe_the_patched_objects(
-    server: SmallApiServer, tmp_path: Path, capsys: pytest.CaptureFixture[str]
-) -> None:
-    objects = made("CronJob", "bill", "batch/v1", spec={}), made("ConfigMap", "app", data={"a": "db.shop.svc", "b": ""})
-    patch = patch_file(
-        tmp_path, ("CronJob", {"spec": {"suspend": False}}), ("ConfigMap", {"data": {"a": "db", "b": "db.shop.svc"}})
-    )
-    source = backup(tmp_path, ROOT, SHOP, *objects)
-    assert restore(server, source, "-n", "shop", "--to-namespace", "copy", patch, "--dry-run") == 0
-    said = capsys.readouterr().err
-    assert "is suspended" not in said and "still points to shop in data.b" in said
-
-
-def test_an_export_takes_a_patch_for_fields_that_only_the_backup_has(
-    tmp_path: Path, capsys: pytest.CaptureFixture[str]
-) -> None:
-    source = backup(tmp_path, ROOT, made("Service", "web", spec={"clusterIP": "10.0.0.1"}))
-    for operation, field, status in (("remove", "clusterIP", 0), ("remove", "typo", 2), ("replace", "clusterIP", 0)):
-        patch = patch_file(tmp_path, ("Service", [{"op": operation, "path": f"/spec/{field}", "value": "None"}]))
-        assert run(["kube", "export", str(source), patch, "-o", "-"], {}) == status
-        assert ("clusterIP: None" in capsys.readouterr().out) is (operation == "replace")
-
-
-def test_the_plan_of_an_export_fits_the_terminal(tmp_path: Path) -> None:
-    patch = patch_file(tmp_path, ("ConfigMap", {"data": {"a": "a long value " * 7}}))
-    with terminal_here() as terminal:
-        assert run(["kube", "export", str(backup(tmp_path, CONFIG)), patch, "-o", "-", "--dry-run"], {}) == 0
-    assert "data.a: 1 -> a long" in terminal.getvalue() and max(map(len, terminal.getvalue().splitlines())) <= COLUMNS
