@@ -162,7 +162,9 @@ def conclude(rows: Sequence[HostDiagnosis], hosts_option: Command, unfinished: U
     verdict = verdict.otherwise if isinstance(verdict, Start) else verdict  # the rows of silent hosts come first below
     answer = partial(ClusterDiagnosis, severity=Severity.ERROR, hosts=tuple(rows))
     if isinstance(verdict, Finish):
-        finish: str = fragment("{}{}", recover, Command(" --rollback" if unfinished is Unfinished.ROLLBACK else " --resume"))
+        finish: str = fragment(
+            "{}{}", recover, Command(" --rollback" if unfinished is Unfinished.ROLLBACK else " --resume")
+        )
         if unfinished is None:  # somebody has begun it on that host
             finish = next(row.next_command_by_ssh for row in rows if row.host == verdict.members[0].host)
         return answer(cause=recovery_open.cause, sentence="A recovery is not finished", next_command=finish)
