@@ -88,7 +88,7 @@ class MemberState:
     data: Data = Data.UNKNOWN
     revision: int = 0
     compact_revision: int = -1
-    log: Log = Log()  # noqa: RUF009
+    log: Log = Log()  # noqa: RUF009 - immutable
     hash: DataHash | None = None
     open_break: str = ""
     """The evidence that what it serves does not continue its host's backups, if nobody has accepted that."""
@@ -112,7 +112,7 @@ class Source:
 
     host: str
     name: str
-    options: SourceOptions = SourceOptions()  # noqa: RUF009
+    options: SourceOptions = SourceOptions()  # noqa: RUF009 - immutable
     state: KnownState | None = None
     time: str = ""
     """For people, in ISO 8601. It decides nothing."""

@@ -111,7 +111,7 @@ def _content(entry: JsonObject, directory: Path) -> list[Any] | JsonObject:
         raise ValueError("the patch must be a list of operations, or the fields to merge")
     content = plain(content)
     json.dumps(content, allow_nan=False)  # JSON has no `.inf` and no `.nan`
-    return content  # type: ignore[no-any-return]
+    return content  # type: ignore[no-any-return]  # `plain` keeps a list a list, and a map a map
 
 
 def _target(given: Any) -> Target:
