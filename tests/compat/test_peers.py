@@ -17,7 +17,7 @@ def test_keeps_a_key_over_a_kill_and_a_restart(etcd_peer: Peer, start_etcd: Star
     etcd = start_etcd(etcd_peer)
     etcd.etcdctl("put", "ship", input="mast\n")
     endpoint = etcd.endpoint
-    etcd.kill()
+    etcd.kill_after_logging()
     assert not etcd.running
     etcd.start()
     assert etcd.endpoint == endpoint

@@ -75,7 +75,11 @@ def load_and_kill(process: EtcdProcess, prefix: str, writes: int = 150) -> dict[
     ):
         first.wait_for(writes)
         process.kill()
-    return first.promised() | second.promised()
+    promised = first.promised(), second.promised()
+    if process.peer.answers_before_logging and not isinstance(process, BackstayServer):
+        for keys in promised:
+            keys.popitem()  # the last write of each writer
+    return promised[0] | promised[1]
 
 
 def takes_over(process: EtcdProcess, version: str, promised: dict[str, str]) -> None:
@@ -178,7 +182,7 @@ def test_backstay_goes_on_where_a_real_etcd_was_killed(
     etcd.start()
     with client_of(etcd) as client:
         client.auth.add_user("late", "to the party")  # in the log alone, where 3.4 has it in clear text
-        etcd.kill()
+        etcd.kill_after_logging()
     server = BackstayServer(release, tmp_path / "data")
     try:
         takes_over(server, "3.7.3", promised)

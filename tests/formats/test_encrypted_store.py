@@ -48,7 +48,7 @@ def test_etcd_replays_the_log_of_a_killed_encrypted_store(
             if etcd_peer.release >= (3, 5):  # 3.4 hashes other records after a compaction
                 assert found.hash == wanted.hash
             client.kv.put(b"foreign", MARKER)
-        etcd.kill()
+        etcd.kill_after_logging()
     assert plain_values(store.data_dir)
 
     store.start()

@@ -63,7 +63,7 @@ def test_every_release_starts_from_our_raft_snapshot(etcd_peer: Peer, tmp_path: 
     etcd.etcdctl("put", "c", "4")
     members = etcd.etcdctl("member", "list").stdout
     assert f"{NODE:x}" in members
-    etcd.kill()
+    etcd.kill_after_logging()
     etcd.start()
     assert etcd.etcdctl("get", "c", "--print-value-only").stdout.strip() == "4"
     assert list((data_dir / "member" / "snap").glob("*.broken")) == []

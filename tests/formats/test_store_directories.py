@@ -67,7 +67,7 @@ def test_every_release_starts_on_a_store_and_the_store_continues_afterwards(
     etcd.etcdctl("put", "from", "etcd")
     with pytest.raises(BackstayError, match="in use"):
         open_store(data)
-    etcd.kill()
+    etcd.kill_after_logging()
     store = open_store(data, options=BIG)
     assert keys_of(store) == expected | {"from": "etcd"}
     put(store, "from", "backstay")
@@ -75,7 +75,7 @@ def test_every_release_starts_on_a_store_and_the_store_continues_afterwards(
     etcd.start()
     serves(etcd, expected | {"from": "backstay"}, revision + 2)
     etcd.etcdctl("put", "again", "etcd")
-    etcd.kill()
+    etcd.kill_after_logging()
     etcd.start()
     serves(etcd, expected | {"from": "backstay", "again": "etcd"}, revision + 3)
     etcd.kill()
@@ -201,7 +201,7 @@ def test_every_release_starts_on_a_shortened_log(etcd_peer: Peer, start_etcd: St
     etcd = start_etcd(etcd_peer, data)
     serves(etcd, expected, revision)
     etcd.etcdctl("put", "from", "etcd")
-    etcd.kill()
+    etcd.kill_after_logging()
     etcd.start()
     serves(etcd, expected | {"from": "etcd"}, revision + 1)
     etcd.kill()

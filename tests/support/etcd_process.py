@@ -215,6 +215,12 @@ class EtcdProcess:
             except subprocess.TimeoutExpired:
                 self.kill()
 
+    def kill_after_logging(self) -> None:
+        """Kill it when its log has each acknowledged write. A linearizable read waits for that."""
+        if self.peer.answers_before_logging:
+            self.etcdctl("get", "any-key")
+        self.kill()
+
     def kill(self) -> None:
         """SIGKILL and wait: what a power cut leaves, but for the kernel's own buffers."""
         if self.running and self._process:

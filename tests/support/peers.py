@@ -41,6 +41,11 @@ class Peer:
         major, minor, _ = self.version.split(".")
         return int(major), int(minor)
 
+    @property
+    def answers_before_logging(self) -> bool:
+        """Whether a single member acknowledges a write before its log has it, so that a kill may lose the last one."""
+        return int(self.version.split(".")[2]) < {(3, 4): 21, (3, 5): 5}.get(self.release, 0)
+
     def __str__(self) -> str:
         return f"etcd {self.version}"
 
