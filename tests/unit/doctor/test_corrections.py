@@ -9,8 +9,8 @@ from unittest.mock import Mock
 
 import pytest
 
+from backstay.cluster.flag_values import mistakes, refusal_in_log
 from backstay.doctor.facts import ClosedPath
-from backstay.doctor.flag_values import mistakes
 from backstay.doctor.probes import disks, machine
 from backstay.doctor.repairs.steps import Machine, StopUnit
 from backstay.durable import LocalDisk
@@ -331,3 +331,20 @@ def test_values_are_read_as_etcd_reads_them(tmp_path: Path) -> None:
     assert facts.installation is not None
     assert list(mistakes(facts.installation, frozenset())) == []
     assert "force-new-cluster" not in [finding.code for finding in said(facts).findings]
+
+
+@pytest.mark.parametrize(
+    ("flag", "line", "is_refused"),
+    [
+        ("--snapshot-cout=5", "flag provided but not defined: -snapshot-cout", True),
+        ("--snapshot-count=5", "flag provided but not defined: -snapshot-cout", False),
+        ("--max-wals=many", 'invalid value "many" for flag -max-wals: parse error', True),
+        ("--max-wals=5", 'invalid value "many" for flag -max-wals: parse error', False),
+        ("--enable-pprof=yes", 'invalid boolean value "yes" for -enable-pprof: parse error', True),
+    ],
+)
+def test_a_refusal_in_the_log_counts_only_while_etcd_gets_that_flag(
+    flag: str, line: str, is_refused: bool, tmp_path: Path
+) -> None:
+    etcd = host(tmp_path, unit=f"[Service]\nExecStart=/usr/bin/etcd {flag}\n").installation
+    assert bool(refusal_in_log(etcd, [line])) is is_refused

@@ -12,10 +12,11 @@ import pytest
 
 from backstay.doctor.diagnosis import Diagnosis
 from backstay.doctor.facts import ClosedPath, Facts
-from backstay.doctor.probes import disks, log_files, machine
+from backstay.doctor.probes import disks, machine
 from backstay.host import LocalHost, Process
 from backstay.host.discovery import InstallationKind
 from backstay.host.images import ImageState, NeededImage
+from backstay.host.member.find import read_log
 from tests.support.doctor_k3s import server
 from tests.support.doctor_triggers import down
 from tests.support.doctor_units import UNIT, drop_ins, host, repaired, said
@@ -124,7 +125,7 @@ def test_messages_of_kubernetes_in_the_log_of_k3s_are_not_of_etcd(tmp_path: Path
         "E1224 18:30:07.123456    9 kubelet.go:1] unlinkat /var/lib/kubelet/pods/1/volumes/2: device or resource busy"
     )
     k3s = replace(INSTALLATION, kind=InstallationKind.K3S, manifest=None, unit="k3s.service")
-    assert log_files.of_etcd(Mock(path=LocalHost(tmp_path).path, journal=lambda unit: (line,)), k3s) is None
+    assert read_log(Mock(path=LocalHost(tmp_path).path, journal=lambda unit: (line,)), k3s) is None
 
 
 def test_a_container_whose_port_is_taken_keeps_its_data(tmp_path: Path) -> None:

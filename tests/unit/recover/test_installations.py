@@ -33,7 +33,8 @@ def plane(newest_peer: Peer, tmp_path: Path) -> ControlPlane:
     plane = ControlPlane(tmp_path / "host", newest_peer)
     unit = plane.path("/etc/systemd/system/etcd.service")
     unit.parent.mkdir(parents=True)
-    unit.write_text(f"[Service]\nExecStart=/usr/bin/etcd --data-dir=/var/lib/app --listen-client-urls={APPLICATION}\n")
+    urls = f"--listen-client-urls={APPLICATION} --advertise-client-urls={APPLICATION}"
+    unit.write_text(f"[Service]\nExecStart=/usr/bin/etcd --data-dir=/var/lib/app {urls}\n")
     plane.path("/var/lib/app").mkdir(0o700)
     return plane
 

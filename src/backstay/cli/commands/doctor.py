@@ -22,10 +22,10 @@ from backstay.cli.output import diagnosis as output
 from backstay.cli.output.diagnosis import report_no_repair
 from backstay.cli.output.findings import exit_status
 from backstay.cli.output.sudo import as_typed
+from backstay.cluster.flag_table import minor_of
 from backstay.doctor.checks import ALL
 from backstay.doctor.diagnosis import CAUSES, Diagnosis, diagnose, run_checks
 from backstay.doctor.facts import Facts
-from backstay.doctor.flag_table import minor_of
 from backstay.doctor.probes.gather import Search, gather
 from backstay.doctor.repairs.executor import Executor, Plan, Verdict
 from backstay.doctor.repairs.steps import Machine

@@ -22,6 +22,7 @@ from backstay.host import Host
 from backstay.host.control_plane import KUBELET
 from backstay.host.discovery import EtcdHost
 from backstay.host.images import check_images
+from backstay.host.member.find import read_log
 from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.recover.bootstrap import survivors
 from backstay.recover.bootstrap.survivors import Survivor
@@ -205,7 +206,7 @@ def _of_own_member(facts: Facts, search: Search, probes: Probes, host: Host, pro
         stored = partial(store.of_member, data_dir, etcd.wal_dir, progress, facts.silent_mounts)
         running["stored"] = probes.start("the state of the data", stored, alone)
     if is_down or facts.has_other_cgroup_driver or (facts.live is not None and facts.live.cut_off):
-        running["log"] = probes.start("etcd's log", lambda: log_files.of_etcd(host, etcd), calls_program=True)
+        running["log"] = probes.start("etcd's log", lambda: read_log(host, etcd), calls_program=True)
     if is_down and etcd.manifest is not None:
         running["kubelet_log"] = log_files.journal(KUBELET, facts, probes, host)
     if search.probe:

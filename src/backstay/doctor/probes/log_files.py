@@ -12,15 +12,8 @@ from backstay.doctor.probes.deadline import Probe, Probes
 from backstay.host import Host
 from backstay.host.discovery import Installation
 from backstay.host.logs import Log, parse_log
-from backstay.host.member.find import Members
 from backstay.host.member.static_pod import ETCD_LOGS, POD_LOGS
 from backstay.host.service_commands import show_log
-
-
-def of_etcd(host: Host, etcd: Installation) -> Log | None:
-    """The end of etcd's log; None if it is in none of the usual places."""
-    tail = Members(host).of_installation(etcd).read_log(etcd)
-    return parse_log(tail.place, tail.lines) if tail is not None else None
 
 
 def journal(unit: str, facts: Facts, probes: Probes, host: Host) -> Probe[Log]:

@@ -16,6 +16,7 @@ from typing import TypeAlias
 
 from backstay.doctor.repairs.steps import WriteFile, text_of
 from backstay.host.discovery import HostFiles, Installation, InstallationKind, discover, systemd_unit
+from backstay.server.settings.flag_types import variable_of
 
 Changes: TypeAlias = Mapping[str, str | None]
 """New values by the name of the flag; None deletes the flag."""
@@ -146,11 +147,6 @@ class Draft(HostFiles):
         return next(
             (etcd for etcd in discover(self.root, files=files).found if etcd.found_in == self.etcd.found_in), None
         )
-
-
-def variable_of(name: str) -> str:
-    """The environment variable for the flag `name`."""
-    return f"ETCD_{name.upper().replace('-', '_')}"
 
 
 def in_unit(word: str) -> str:

@@ -6,7 +6,8 @@ import re
 from collections.abc import Iterator, Mapping
 from ipaddress import ip_address
 
-from backstay.doctor import flag_values, recovery, service
+from backstay.cluster import flag_values
+from backstay.doctor import recovery, service
 from backstay.doctor.facts import Facts, StoredFacts
 from backstay.doctor.repairs.steps import Move, Step, StopUnit
 from backstay.doctor.rule import Advice, Decision, check, manual, rule
@@ -16,13 +17,13 @@ from backstay.host.discovery import HostFiles, InstallationKind, etcd_flags, sys
 from backstay.host.discovery.urls import (
     ADVERTISED,
     DEFAULT_PEER_URL,
-    EVERYWHERE,
     LISTEN_FLAGS,
     absent_addresses,
     host_of,
     initial_cluster,
     is_address,
     listening,
+    needs_socket,
     own_address,
     port_of,
     urls_of,
@@ -125,12 +126,11 @@ def addresses(facts: Facts) -> Iterator[Finding]:
             str(etcd.found_in), f"--{name} has {host}, but the addresses of this host are: {here}"
         )
     names = {process.pid: process.name for process in facts.processes}
-    for _, host, port in listening(etcd.flags) if not facts.etcd_processes else ():
-        for other in facts.listeners:
-            is_same = other.port == port and (host in (*EVERYWHERE, other.address) or other.address in EVERYWHERE)
-            if is_same and other.pid is not None and other.pid in names:
-                who = "a second etcd with the PID" if other.pid in facts.strangers else "process"
-                yield PORT_TAKEN.at(f"{other.address}:{port}", f"{who} {other.pid} ({names[other.pid]}) uses this port")
+    for other in facts.listeners if not facts.etcd_processes else ():
+        if other.pid is not None and other.pid in names and needs_socket(etcd.flags, other.address, other.port):
+            who = "a second etcd with the PID" if other.pid in facts.strangers else "process"
+            evidence = f"{who} {other.pid} ({names[other.pid]}) uses this port"
+            yield PORT_TAKEN.at(f"{other.address}:{other.port}", evidence)
 
 
 @check("connections", "connections between the members")

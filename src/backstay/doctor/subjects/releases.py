@@ -7,9 +7,9 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import NamedTuple
 
+from backstay.cluster.flag_table import Minor, minor_of, missing_in
 from backstay.doctor import recovery, service
 from backstay.doctor.facts import Facts, History
-from backstay.doctor.flag_table import Minor, minor_of, missing_in
 from backstay.doctor.rule import Advice, check, rule
 from backstay.doctor.subjects.installation import CHECK_NOT_RUN
 from backstay.doctor.subjects.settings import FLAG_UNKNOWN

@@ -6,18 +6,20 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 
+from backstay.cluster import flag_values
 from backstay.cluster.certificates.inspect import CertificatePaths, read
-from backstay.doctor import flag_values, recovery, service
+from backstay.cluster.flag_table import missing_in, successor_of
+from backstay.cluster.flag_values import OF_SYSTEMD, REDIRECTION, Fault, Mistake
+from backstay.doctor import recovery, service
 from backstay.doctor.facts import Facts
-from backstay.doctor.flag_table import missing_in, successor_of
-from backstay.doctor.flag_values import OF_SYSTEMD, REDIRECTION, Mistake
-from backstay.doctor.repairs.settings import Draft, in_unit, variable_of
+from backstay.doctor.repairs.settings import Draft, in_unit
 from backstay.doctor.repairs.steps import Repair
 from backstay.doctor.rule import Advice, Decision, check, rule
 from backstay.errors.findings import Finding, Severity, declare
 from backstay.errors.suggest import READ_ONLY, suggest
 from backstay.host.discovery import InstallationKind, etcd_flags
 from backstay.host.discovery.urls import ADVERTISED, DEFAULT_PEER_URL
+from backstay.server.settings.flag_types import variable_of
 
 FLAG_UNKNOWN = declare(
     "flag-unknown",
@@ -66,6 +68,12 @@ FORCE_NEW_CLUSTER = declare(
     "delete --force-new-cluster from the manifest, unit or settings file before etcd starts again",
 )
 
+_KINDS = {
+    Fault.UNREADABLE: SETTINGS_UNREADABLE,
+    Fault.SET_TWICE: FLAG_SET_TWICE,
+    Fault.UNKNOWN: FLAG_UNKNOWN,
+    Fault.INVALID: FLAG_INVALID,
+}
 _DISCOVERY = frozenset({"discovery", "discovery-token", "discovery-srv"})
 _GATES = "feature-gates"
 
@@ -81,14 +89,8 @@ def settings(facts: Facts) -> Iterator[Finding]:
         yield FORCE_NEW_CLUSTER.at(where, f"--force-new-cluster={etcd.flags['force-new-cluster']}")
     if facts.serves or etcd.kind is InstallationKind.K3S:
         return
-    if etcd.settings_problem:
-        yield SETTINGS_UNREADABLE.at(etcd.flags.get("config-file", where), etcd.settings_problem)
-    for name in etcd.set_twice:
-        yield FLAG_SET_TWICE.at(where, f"--{name} and {variable_of(name)} are both set")
-    for name, why in missing_in(facts.release, etcd.typed):
-        yield FLAG_UNKNOWN.at(where, f"etcd {facts.release} has no --{name}: {why}")
-    for mistake in flag_values.mistakes(etcd, facts.addresses):
-        yield FLAG_INVALID.at(where, str(mistake))
+    for fault, why in flag_values.refusals(etcd, facts.release, facts.addresses):
+        yield _KINDS[fault].at(etcd.flags.get("config-file", where) if fault is Fault.UNREADABLE else where, why)
     if (unlisted := _membership_mistake(facts)) is not None:
         yield OWN_NAME_MISSING.at(where, str(unlisted))
     for name in sorted(_DISCOVERY & etcd.flags.keys()) if facts.has_no_data else ():

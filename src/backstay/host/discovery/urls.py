@@ -34,6 +34,12 @@ def listening(flags: Mapping[str, str]) -> Iterator[tuple[str, str, int]]:
                 yield name, "127.0.0.1" if host_of(url) == "localhost" else host_of(url), port
 
 
+def needs_socket(flags: Mapping[str, str], address: str, port: int) -> bool:
+    """Whether etcd cannot start while another program listens at this address and port."""
+    hosts = [host for _, host, own in listening(flags) if own == port]
+    return any(host in (*EVERYWHERE, address) or address in EVERYWHERE for host in hosts)
+
+
 def host_of(url: str) -> str:
     """The host of an address; "" if it has none."""
     try:

@@ -13,7 +13,7 @@ from backstay.host.control_plane import API_SERVER, ETCD, STOP_ORDER, Component,
 from backstay.host.discovery import EtcdHost, HostFiles, Installation, InstallationKind, discover, systemd, systemd_unit
 from backstay.host.discovery.k0s_snap import K0S_UNIT
 from backstay.host.discovery.kubelet import USUAL_DIRECTORY
-from backstay.host.logs import parse_log
+from backstay.host.logs import Log, parse_log
 from backstay.host.member.container import ContainerMember
 from backstay.host.member.interface import HostMember
 from backstay.host.member.k0s import K0sMember
@@ -107,13 +107,19 @@ def data_directories_of(etcd: Installation) -> tuple[str, ...]:
     return tuple(dict.fromkeys(name for name in names if name))
 
 
+def read_log(host: Host, etcd: Installation) -> Log | None:
+    """The end of etcd's log; None if it is in none of the usual places."""
+    tail = Members(host).of_installation(etcd).read_log(etcd)
+    return parse_log(tail.place, tail.lines) if tail is not None else None
+
+
 def last_error(host: Host, data_directory: Path, since: datetime) -> str:
     """The last error that the etcd with this directory has logged `since` a start; "" if there is none, or no log."""
     found = discover(host.root, data_dir=data_directory)
     if found.chosen is None or not found.is_selected:
         return ""
-    tail = Members(host).of_installation(found.chosen).read_log(found.chosen)
-    return parse_log(tail.place, tail.lines).error_since(since) if tail is not None else ""
+    log = read_log(host, found.chosen)
+    return log.error_since(since) if log is not None else ""
 
 
 def find_components(

@@ -15,14 +15,19 @@ from pathlib import Path
 from backstay import errors
 from backstay.cluster.certificates import inspect as certificate_files
 from backstay.cluster.certificates.inspect import CertificatePaths
+from backstay.cluster.etcd_search import release_of
+from backstay.cluster.flag_values import refusal_in_log, refusals
+from backstay.errors.suggest import advice
 from backstay.errors.unknown import Unknown
 from backstay.etcd.connection_options import Endpoint
 from backstay.host import Host
-from backstay.host.control_plane import API_SERVER, ETCD, STOP_ORDER, Component, Supervisor
-from backstay.host.discovery import EtcdHost, HostFiles, Installation, etcd_flags
+from backstay.host.control_plane import API_SERVER, ETCD, STOP_ORDER, Component, Supervisor, is_locked
+from backstay.host.discovery import EtcdHost, HostFiles, Installation, InstallationKind, etcd_flags
+from backstay.host.discovery.k0s_snap import K0S_UNIT
 from backstay.host.discovery.pod_manifest import read_pod
+from backstay.host.discovery.urls import needs_socket
 from backstay.host.images import ImageState, check_images
-from backstay.host.member.find import Members
+from backstay.host.member.find import Members, read_log
 from backstay.host.member.interface import Obstacle, obstacle_of
 from backstay.host.member.kubelet import Kubelet, runtime_obstacles
 from backstay.recover.host.new_host import obstacles as new_host_obstacles
@@ -71,6 +76,7 @@ def refuse_obstacles(
         obstacles += runtime_obstacles(images)
     obstacles += _conflicting_programs(host, discovery, etcd, components)
     if not is_new:
+        obstacles += _refused_settings(host, etcd)
         obstacles += _certificate_obstacles(discovery, etcd, _api_server_certificates(files, components), clock.now())
     dangers = [*_dangerous_flags(etcd), *_dangerous_mounts(host, etcd)]
     if log_directory is not None and os.path.ismount(log_directory):
@@ -133,10 +139,25 @@ def _unit_obstacles(host: Host, etcd: Installation, components: tuple[Component,
         )
 
 
+def _refused_settings(host: Host, etcd: Installation) -> Iterator[Obstacle]:
+    """An etcd that has opened its database has accepted them. k0s, and often the script of a pod, write them at each start."""
+    assert etcd.data_dir is not None
+    is_generated = etcd.kind is InstallationKind.STATEFULSET or etcd.unit == K0S_UNIT
+    if is_generated or is_locked(etcd.data_dir / "member" / "snap" / "db"):
+        return
+    release = release_of(etcd)  # unknown for a script or `backstay serve`, which may accept more than etcd
+    reasons = [why for _, why in refusals(etcd, release, host.addresses())] if release else []
+    log = None if reasons else read_log(host, etcd)
+    if log is not None and (logged := refusal_in_log(etcd, log.lines)):
+        reasons.append(f"etcd has logged: {logged}")
+    for why in reasons:
+        yield Obstacle(why, advice("correct the settings of etcd: `sudo backstay doctor` shows how"))
+
+
 def _conflicting_programs(
     host: Host, discovery: EtcdHost, etcd: Installation, components: tuple[Component, ...]
 ) -> Iterator[Obstacle]:
-    """Other programs with the port or the database of etcd.
+    """Other programs with a port or the database of etcd.
 
     An etcd from a copy of the manifest is no obstacle: backstay moves the copy aside.
     """
@@ -146,7 +167,9 @@ def _conflicting_programs(
     listeners = [
         candidate
         for candidate in host.listeners()
-        if candidate.port == endpoint.port and candidate.pid is not None and not etcd.has_own_network
+        if (candidate.port == endpoint.port or needs_socket(etcd.flags, candidate.address, candidate.port))
+        and candidate.pid is not None
+        and not etcd.has_own_network
     ]
     lock = host.lock_holder(etcd.data_dir / "member" / "snap" / "db") if etcd.data_dir is not None else None
     # List the processes after the listeners. Then a listener that is etcd is in `own`, or it has crashed and is not in `names`.
@@ -157,7 +180,7 @@ def _conflicting_programs(
     for listener in listeners:
         if listener.pid is not None and listener.pid not in own and listener.pid in names:
             who = f"process {listener.pid} ({names[listener.pid]})"
-            yield Obstacle(why=f"{who} listens on etcd's port {endpoint.port}", remedy=f"end process {listener.pid}")
+            yield Obstacle(why=f"{who} listens on etcd's port {listener.port}", remedy=f"end process {listener.pid}")
     if lock is not None and lock.pid not in {*own, os.getpid()} and names.get(lock.pid, ETCD) != ETCD:
         yield Obstacle(
             why=f"process {lock.pid} ({names[lock.pid]}) has locked etcd's database", remedy=f"end process {lock.pid}"

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
+from enum import Enum, auto
 from itertools import combinations
 from typing import NamedTuple
 
-from backstay.doctor.flag_table import CIPHER_SUITES, NUMBERS
+from backstay.cluster.flag_table import CIPHER_SUITES, NUMBERS, missing_in
 from backstay.host.discovery import Installation, etcd_flags
 from backstay.host.discovery.urls import (
     ADVERTISED,
@@ -23,11 +24,14 @@ from backstay.host.discovery.urls import (
     with_host,
 )
 from backstay.https.loopback import is_loopback
+from backstay.server.settings.flag_types import variable_of
 
 OF_SYSTEMD = re.compile(r"[A-Z]\w+=")
 """The beginning of a setting in a unit, such as `Restart=on-failure`."""
 REDIRECTION = re.compile(r"[\d&]?[<>]")
 
+_UNDEFINED = re.compile(r"flag provided but not defined: -+([\w.-]+)")
+_INVALID = re.compile(r'invalid (?:boolean )?value "(.*)" for (?:flag )?-+([\w.-]+)')
 _ADVERTISED_AS = {"listen-client-urls": "advertise-client-urls", "listen-peer-urls": ADVERTISED}
 
 
@@ -40,6 +44,37 @@ class Mistake(NamedTuple):
 
     def __str__(self) -> str:
         return f"{self.why}; write --{self.name}={self.right}" if self.right else self.why
+
+
+class Fault(Enum):
+    """Why etcd refuses a setting."""
+
+    UNREADABLE = auto()
+    SET_TWICE = auto()
+    UNKNOWN = auto()
+    INVALID = auto()
+
+
+def refusals(etcd: Installation, release: str, addresses: frozenset[str]) -> Iterator[tuple[Fault, str]]:
+    """Everything in the settings that ends this `release` at each start, whatever its data."""
+    if etcd.settings_problem:
+        yield Fault.UNREADABLE, etcd.settings_problem
+    for name in etcd.set_twice:
+        yield Fault.SET_TWICE, f"--{name} and {variable_of(name)} are both set"
+    for name, why in missing_in(release, etcd.typed):
+        yield Fault.UNKNOWN, f"etcd {release} has no --{name}: {why}"
+    for mistake in mistakes(etcd, addresses):
+        yield Fault.INVALID, str(mistake)
+
+
+def refusal_in_log(etcd: Installation, lines: Iterable[str]) -> str:
+    """The line in which etcd has refused a flag that it still gets; "" if there is none. No table has every mistyped flag."""
+    for line in lines:
+        if (found := _UNDEFINED.search(line)) and found[1] in etcd.typed:
+            return found[0]
+        if (found := _INVALID.search(line)) and found[2] in etcd.typed and etcd.flags.get(found[2]) == found[1]:
+            return found[0]
+    return ""
 
 
 def mistakes(etcd: Installation, addresses: frozenset[str]) -> Iterator[Mistake]:
