@@ -19,14 +19,13 @@ from backstay.history.last_backups import LastBackup
 from backstay.history.relation import may_continue
 from backstay.host.control_plane import is_locked
 from backstay.host.discovery import Installation
-from backstay.recover.bootstrap.old_cluster import known_members, own_member, stored
+from backstay.recover.bootstrap.old_cluster import known_members, members_on_disk, own_member
 from backstay.recover.bootstrap.survivors import end_of_log, uncommitted_entries
 from backstay.recover.peers import accepts, ask_client_port, ask_members, hash_at, with_short_deadline
 from backstay.recover.sources.candidate import MemberFiles
 from backstay.runtime.clock import Clock
 from backstay.snapshot import restore as snapshot_restore
 from backstay.snapshot.hash import hash_kv_of
-from backstay.snapshot.log_members import members_in_log
 from backstay.snapshot.opened import OpenedStore, open_file
 from backstay.sources import Selection
 from backstay.sources.live import LiveSource
@@ -52,7 +51,7 @@ def observe_cluster(
     """The state of the cluster of `etcd`. After an emptied disk, only the members `remembered` from backups may name the others."""
     files = files_of_member(etcd)
     own = ask_own_member(etcd, files, clock)
-    listed = own.lists if own.serves else known_members(etcd, own.lists or members_in_log(files.member, files.log))
+    listed = own.lists if own.serves else known_members(etcd, own.lists)
     others = list(ask_members(_elsewhere(listed, own), etcd, clock))
     if len(own.lists) <= 1:
         forgotten = ask_members(_elsewhere(remembered, own, *others), etcd, clock)
@@ -67,8 +66,8 @@ def files_of_member(etcd: Installation) -> MemberFiles:
 
 
 def ask_own_member(etcd: Installation, files: MemberFiles, clock: Clock) -> MemberState:
-    """This host's member, by its answer or else by the end of its log and the members in its database."""
-    log, members = end_of_log(files.log), stored(files.directory).members
+    """This host's member, by its answer or else by the end of its log and the members in its files."""
+    log, members = end_of_log(files.log), members_on_disk(etcd)
     member = MemberState(
         host=HERE,
         name=etcd.name,

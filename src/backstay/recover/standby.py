@@ -16,7 +16,7 @@ from pathlib import Path
 from backstay import errors
 from backstay.errors.suggest import OWN, advice, suggest
 from backstay.formats.membership import Member
-from backstay.recover.bootstrap.old_cluster import known_members, stored
+from backstay.recover.bootstrap.old_cluster import known_members, members_on_disk
 from backstay.recover.bootstrap.survivors import BOUND, RECOVERING, STANDING_BY, Survivor
 from backstay.recover.host.facts import HostFacts, of_host, stop_title
 from backstay.recover.host.plan import HostPlan, PlannedStep
@@ -147,7 +147,7 @@ def later_than(seen: Iterable[Survivor], began: datetime) -> datetime:
 
 def refuse_unknown_founder(founder: str, facts: HostFacts, remembered: Iterable[Member]) -> None:
     """Raise `USAGE` if `founder` is not among the members that the files or the backups of this host name."""
-    names = {name_of(member) for member in known_members(facts.etcd, stored(facts.data_directory).members)}
+    names = {name_of(member) for member in known_members(facts.etcd, members_on_disk(facts.etcd))}
     names.add(facts.cluster_name)
     if len(names) > 1 and founder not in (*names, *map(name_of, remembered)):
         raise errors.USAGE.error(

@@ -150,17 +150,28 @@ def _use_given_endpoints(connection: ConnectionSettings, root: Path) -> Reached:
     if _gives_certificates(connection) or not any(endpoint.is_tls for endpoint in plain.endpoints):
         return Reached(plain, reasons)
     from backstay.host.discovery import discover
-    from backstay.host.discovery.etcd_flags import hosts_of_cluster
 
     installation = discover(root, endpoints=endpoints).chosen
     if installation is None or installation.problem is not None or not installation.credentials.cert:
         return Reached(plain, reasons)
-    hosts = hosts_of_cluster(installation.flags) | {Endpoint.parse(url).host for url in installation.client_urls}
-    if not all(endpoint.host in hosts for endpoint in plain.endpoints):
+    if not _has_members_on(installation, {endpoint.host for endpoint in plain.endpoints}):
         return Reached(plain, reasons)
     credentials, _ = _complete_credentials(connection, installation.credentials)
     reasons = (*reasons, f"the certificates are those of {installation}, whose cluster this is")
     return Reached(_options(endpoints, credentials, connection), reasons, installation)
+
+
+def _has_members_on(etcd: Installation, hosts: set[str]) -> bool:
+    """Whether all `hosts` belong to the cluster of `etcd`. Its flags name only the members that existed at its first start."""
+    from backstay.host.discovery.etcd_flags import hosts_of_cluster
+
+    unnamed = hosts - hosts_of_cluster(etcd.flags) - {Endpoint.parse(url).host for url in etcd.client_urls}
+    if not unnamed or etcd.data_dir is None:
+        return not unnamed
+    from backstay.host.discovery.urls import host_of
+    from backstay.recover.bootstrap.old_cluster import members_on_disk  # slow to import
+
+    return unnamed <= {host_of(url) for one in members_on_disk(etcd) for url in (*one.peer_urls, *one.client_urls)}
 
 
 def _with_container_addresses(options: ConnectionOptions, root: Path) -> ConnectionOptions:

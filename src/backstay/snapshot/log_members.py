@@ -8,11 +8,18 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 from backstay.errors import BackstayError, FormatError
-from backstay.formats import raft_snapshot
+from backstay.formats import raft_snapshot, requests
 from backstay.formats.membership import Member
 from backstay.formats.raft import ConfChange, ConfChangeType, EntryType, decode_conf_change
+from backstay.store.apply import cluster
 from backstay.store.durable.wal_replay import copied, read_segments
+from backstay.store.request_errors import Refused
+from backstay.store.state import Membership
 from backstay.text.values import MemberId
+
+_PUBLICATION_MARKS = (b"/attributes", b"\xaa\x51")
+"""The path of the v2 request, and the tag of the field `cluster_member_attr_set`."""
+_LONGEST_PUBLICATION = 4096
 
 
 def members_in_log(member_directory: Path, log_directory: Path) -> tuple[Member, ...]:
@@ -29,13 +36,30 @@ def members_in_log(member_directory: Path, log_directory: Path) -> tuple[Member,
         for entry in read_segments(log_directory, index, newest=copied).entries:
             if entry.kind is EntryType.CONF_CHANGE and entry.index > index:
                 _apply(decode_conf_change(entry.data), members)
-    # A member that was added later publishes its name in an ordinary entry, which is not read.
+            elif entry.kind is EntryType.NORMAL and entry.index > index and _may_publish(entry.data):
+                _publish(entry.data, members)
+    # A member that has never started has no name.
     named = (
         replace(one, name=one.name or urlsplit(one.peer_urls[0]).hostname or "")
         for one in members.values()
         if one.peer_urls
     )
     return tuple(member for member in named if not member.is_learner)
+
+
+def _may_publish(data: bytes) -> bool:
+    """Spares decoding the writes of clients."""
+    return len(data) < _LONGEST_PUBLICATION and any(mark in data for mark in _PUBLICATION_MARKS)
+
+
+def _publish(data: bytes, members: dict[MemberId, Member]) -> None:
+    """A member publishes its name at each start."""
+    with suppress(FormatError, Refused):
+        request = requests.decode_request(data).body
+        if isinstance(request, requests.MemberAttributesSet):
+            cluster.set_attributes(Membership(members), request)
+        elif isinstance(request, requests.V2Request):
+            cluster.apply_v2(Membership(members), request)
 
 
 def _apply(change: ConfChange, members: dict[MemberId, Member]) -> None:

@@ -7,8 +7,10 @@ from pathlib import Path
 import pytest
 
 from backstay import errors
+from backstay.cli.app import run
 from backstay.resolve.clusters import host_root, reach
 from backstay.resolve.connection_options import ConnectionSettings, resolve
+from tests.support import golden
 from tests.support.discovery_host import HEALTHCHECK, PKI, Host
 
 
@@ -51,6 +53,18 @@ def test_members_of_the_cluster_that_is_here_get_its_certificates(host: Host) ->
     own = settings(ETCDCTL_ENDPOINTS="https://10.0.0.10:2379", ETCDCTL_CACERT="/own/ca.crt")
     assert reach(own, root=host.root).options.credentials.cacert == "/own/ca.crt"
     assert reach(own, root=host.root).options.credentials.cert == ""
+
+
+def test_a_member_that_only_the_data_names_gets_the_certificates_too(host: Host, tmp_path: Path) -> None:
+    host.kubeadm()
+    later = settings(ETCDCTL_ENDPOINTS="https://10.0.0.99:2379")
+    assert reach(later, root=host.root).options.credentials.cert == ""
+    (tmp_path / "backup.db").write_bytes(golden.snapshot("3.5.35"))
+    own = "https://10.0.0.10:2380"
+    words = ["--name=a", f"--initial-advertise-peer-urls={own}", f"--initial-cluster=a={own},b=https://10.0.0.99:2380"]
+    data = tmp_path / "var/lib/etcd"
+    assert run(["snapshot", "restore", str(tmp_path / "backup.db"), f"--data-dir={data}", *words], {}) == 0
+    assert reach(later, root=host.root).options.credentials.cert == host.path(HEALTHCHECK[0])
 
 
 def test_explicit_certificates_and_timeouts_override_discovered_ones(host: Host) -> None:

@@ -19,6 +19,7 @@ from backstay.errors.findings import Severity, worst
 from backstay.formats import bbolt, hashkv, membership, schema, wal
 from backstay.formats.mvcc import KeyValue
 from backstay.formats.raft import EntryType, LogEntry
+from backstay.snapshot.log_members import members_in_log
 from backstay.snapshot.opened import OpenedStore, open_directory
 from backstay.text.values import Revision
 from tests.support import golden
@@ -88,6 +89,13 @@ def check_access(store: OpenedStore, expected: dict[str, Any]) -> None:
     auth = dict(store.bucket_items(schema.AUTH))
     assert (auth.get(schema.AUTH_ENABLED) == b"\1") == expected["auth"]["enabled"]
     assert int.from_bytes(auth[schema.AUTH_REVISION], "big") == expected["auth"]["revision"]
+
+
+@pytest.mark.parametrize("name", DIRECTORIES)
+def test_the_log_has_what_the_members_have_published(name: str, tmp_path: Path) -> None:
+    member = golden.unpack(name, tmp_path / "data") / "member"
+    found = [(each.name, list(each.client_urls)) for each in members_in_log(member, member / "wal")]
+    assert found == [(each["name"], each["clientURLs"]) for each in golden.expectation(name)["members"]]
 
 
 def check_members(store: OpenedStore, expected: dict[str, Any]) -> None:

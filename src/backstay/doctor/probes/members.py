@@ -32,14 +32,13 @@ from backstay.host import Host
 from backstay.host.discovery import Installation
 from backstay.host.discovery.urls import ADVERTISED, DEFAULT_PEER_URL, host_of, urls_of
 from backstay.recover import JoinPlan, RecoverPlan
-from backstay.recover.bootstrap.old_cluster import known_members, present_store, still_belongs
+from backstay.recover.bootstrap.old_cluster import known_members, members_on_disk, present_store, still_belongs
 from backstay.recover.observation import files_of_member, read_member, with_data
 from backstay.recover.peers import accepts, ask_member, client_hash_at, client_url_of
 from backstay.recover.states import (
     State,
 )
 from backstay.runtime.clock import Clock
-from backstay.snapshot.log_members import members_in_log
 from backstay.snapshot.opened import open_file
 from backstay.text.values import MemberId
 from backstay.verdict.membership import name_of
@@ -166,9 +165,7 @@ def ask_peers(facts: Facts, probes: Probes, host: Host, clock: Clock) -> tuple[P
 
 def _in_data(etcd: Installation, data_dir: Path, clock: Clock) -> tuple[Member, ...]:
     """The members in the data, else in the settings. If the data has one, and the settings list it too, it may be another host."""
-    present = present_store(etcd, data_dir, clock).members or members_in_log(
-        data_dir / "member", files_of_member(etcd).log
-    )
+    present = present_store(etcd, data_dir, clock).members or members_on_disk(etcd)
     urls = {url for member in present for url in member.peer_urls}
     return known_members(etcd, present) or tuple(m for m in known_members(etcd, ()) if urls & {*m.peer_urls})
 

@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 from backstay.cluster.peer_handshake import FailedHandshake, Fault, try_peer
 from backstay.doctor.facts import Facts
 from backstay.host.discovery import HostFiles
-from backstay.recover.bootstrap.old_cluster import known_members, own_member, stored
+from backstay.recover.bootstrap.old_cluster import known_members, members_on_disk, own_member
 
 
 def wrong_certificates(facts: Facts) -> tuple[FailedHandshake, ...]:
@@ -17,7 +17,7 @@ def wrong_certificates(facts: Facts) -> tuple[FailedHandshake, ...]:
         return ()
     if facts.serves and not any(health.problem for health in healths):
         return ()
-    members = known_members(etcd, stored(etcd.data_dir).members)
+    members = known_members(etcd, members_on_disk(etcd))
     own = own_member(etcd, members)
     others = [one.peer_urls for one in members if one.name != own.name and {*one.peer_urls}.isdisjoint(own.peer_urls)]
     with ThreadPoolExecutor(thread_name_prefix="backstay-peer-ports") as pool:

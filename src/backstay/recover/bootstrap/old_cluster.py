@@ -26,6 +26,7 @@ from backstay.recover.bootstrap.survivors import NO_LOG, Survivor, end_of_log, w
 from backstay.recover.host.facts import HostFacts
 from backstay.recover.peers import accepts, ask_members, with_short_deadline
 from backstay.runtime.clock import Clock
+from backstay.snapshot.log_members import members_in_log
 from backstay.snapshot.members import members_of, removed_members_of
 from backstay.snapshot.opened import open_file
 from backstay.snapshot.restore import Fence
@@ -93,7 +94,8 @@ def find_old_cluster(
     etcd = facts.etcd
     store = present_store(etcd, facts.data_directory, clock)
     present, was_emptied = store.members, _was_emptied(store, source_members, source_revision, is_new=is_new)
-    known = known_members(etcd, () if was_emptied else present, source_members)
+    logged = _several(members_on_disk(etcd)) if not present else ()  # the source may be older than a member's join
+    known = known_members(etcd, () if was_emptied else present, (*_several(source_members), *logged))
     log = end_of_log(wal_directory_of(facts)).owner
     own = own_member(etcd, known)
     own = replace(own, id=log.node_id or own.id)  # etcd takes its id from the log
@@ -206,6 +208,13 @@ def present_store(etcd: Installation, data_directory: Path, clock: Clock) -> Pre
         for member in listed
     ]
     return PresentStore(tuple(members), revision)
+
+
+def members_on_disk(etcd: Installation) -> tuple[Member, ...]:
+    """The members in the database of `etcd`, or in its log if the database cannot be read."""
+    assert etcd.data_dir is not None
+    member = etcd.data_dir / "member"
+    return stored(etcd.data_dir).members or members_in_log(member, etcd.wal_dir or member / "wal")
 
 
 def stored(data_directory: Path) -> PresentStore:

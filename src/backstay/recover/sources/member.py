@@ -18,7 +18,7 @@ from backstay.formats.membership import Member
 from backstay.host.control_plane import API_SERVER
 from backstay.host.discovery import EtcdHost, HostFiles, Installation
 from backstay.host.discovery.static_pod import read_api_server
-from backstay.recover.bootstrap.old_cluster import known_members, own_member, stored
+from backstay.recover.bootstrap.old_cluster import known_members, members_on_disk, own_member
 from backstay.recover.sources.authority import AUTHORITY_FLAG, PUBLISHED, certificates_in
 from backstay.recover.sources.candidate import MemberFiles
 from backstay.snapshot.members import members_of
@@ -62,7 +62,7 @@ def local_member(etcd: Installation | None, found: EtcdHost, files: HostFiles) -
         return LocalMember()
     directory = etcd.data_dir.resolve()
     log = etcd.wal_dir.resolve() if etcd.wal_dir is not None else directory / "member" / "wal"
-    present = stored(directory).members
+    present = members_on_disk(etcd)
     known = known_members(etcd, present)
     own = (own_member(etcd, known),) if "initial-advertise-peer-urls" in etcd.flags else ()
     members = (*own, *(member for member in (*present, *known) if member.name != etcd.name or not own))
