@@ -138,6 +138,18 @@ def test_a_killed_recovery_ends_although_pods_start_meanwhile(
 
 
 @pytest.mark.integration
+@pytest.mark.parametrize("pods", [{"replicas": 1}], indirect=True)
+def test_a_pod_that_does_not_start_shows_the_last_error_of_etcd(pods: SimulatedStatefulSet) -> None:
+    with pods.crashed():
+        damage(pods, 0)
+        pods.container["env"].append({"name": "ETCD_AUTO_COMPACTION_MODE", "value": "weekly"})
+    status, error = pods.run("recover", "--yes")
+    assert (status != 0, "etcd's last error" in error["why"], "weekly" in error["why"]) == (True, True, True), error
+    pods.container["env"].pop()
+    assert pods.run("recover", "--resume", "--yes")[0] == 0
+    assert_whole(pods, "saved", "later")
+
+
 def test_the_pods_that_serve_show_that_a_silent_one_was_removed() -> None:
     silent = HostDiagnosis(
         host="b", member="b", state=DOWN, cause="member-unreachable", sentence="", severity=Severity.ERROR

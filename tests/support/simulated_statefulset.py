@@ -90,7 +90,7 @@ class SimulatedStatefulSet:
                 with contextlib.suppress(OSError):
                     self.send_response_only(404 if answer is None else 200)
                     self.end_headers()
-                    self.wfile.write(json.dumps(answer).encode())
+                    self.wfile.write(answer if isinstance(answer, bytes) else json.dumps(answer).encode())
 
             do_POST = do_PATCH = do_DELETE = do_GET
 
@@ -198,6 +198,8 @@ class SimulatedStatefulSet:
                 self.jobs.remove(name)
             case "GET", "pods" if not name:
                 return {"items": [{"metadata": {"name": path.rpartition("%3D")[2]}, **self.job_pod}]}
+            case "GET", "pods" if name.endswith("/log"):
+                return (self.place / name.replace("/log", ".log")).read_bytes()
             case "GET", "pods":
                 return self.pods.get(name)
             case "POST", "pods":

@@ -37,6 +37,11 @@ def ways_on(journal: RecoveryJournal) -> str:
     )
 
 
+def add_last_error(problem: errors.BackstayError, logged: str) -> None:
+    """Add what etcd has `logged` to the error of a start that has failed."""
+    problem.why = "; ".join(filter(None, (problem.why.rstrip("."), f"etcd's last error: {logged}")))
+
+
 @contextlib.contextmanager
 def record_failure(
     journal: RecoveryJournal, step: str, host: Host, clock: Clock, *, has_driver: bool
@@ -50,7 +55,7 @@ def record_failure(
             step in (ETCD, "start", "rollback") and isinstance(problem, _OF_A_START) and not isinstance(problem, _FINAL)
         )
         if is_start and (logged := last_error(host, journal.plan.data_directory, began)):
-            problem.why = "; ".join(filter(None, (problem.why.rstrip("."), f"etcd's last error: {logged}")))
+            add_last_error(problem, logged)
             problem.next_step = advice("correct that error; `sudo backstay doctor` may know its reason")
         _add_failure(journal, step, problem)
         if has_driver:

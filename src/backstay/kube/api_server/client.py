@@ -46,10 +46,14 @@ class TypeUnavailable(errors.ApiUnreachable):
 
 
 class Answer(NamedTuple):
-    """An answer. `body` is an object, a list of objects, or a `Status` that describes a failure."""
+    """An answer. `body` is an object, a list of objects, or a `Status` that describes a failure.
+
+    `text` is an answer that is no JSON, such as a log.
+    """
 
     status: int
     body: JsonObject
+    text: str = ""
 
     @property
     def is_success(self) -> bool:
@@ -180,10 +184,10 @@ class ApiServer(Closing):
             body = json.loads(text)
         except ValueError:
             body = None
-        if not isinstance(body, dict):
-            body = {"message": text[:1000].decode("utf-8", "replace")}
+        plain = "" if isinstance(body, dict) else text.decode("utf-8", "replace")
+        answer = Answer(response.status, body if isinstance(body, dict) else {"message": plain[:1000]}, plain)
         after = response.headers.get("Retry-After", "")
-        return Answer(response.status, body), float(after) if after.isdigit() else 0.0
+        return answer, float(after) if after.isdigit() else 0.0
 
     def _connection(self, number: int, context: ssl.SSLContext | None) -> http.client.HTTPConnection:
         """This thread's connection. If the credentials have a new `number`, because they were renewed, opens a new connection."""

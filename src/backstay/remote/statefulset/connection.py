@@ -22,6 +22,7 @@ from backstay.kube.api_server.client import ApiServer
 from backstay.kube.api_server.kubeconfig import read_access
 from backstay.kube.safe_access import mapping, mappings, text
 from backstay.kube.values import JsonObject
+from backstay.recover.step_errors import add_last_error
 from backstay.remote.hosts import Hosts
 from backstay.remote.ssh import Caller, RemoteHost
 from backstay.remote.statefulset.backups import BackupCronJob, find_cronjob
@@ -88,6 +89,12 @@ class _JobSession(RemoteHost):
     def _carry_out(self, request: str) -> None:
         actions = {PodRequest.STOP: self._control.stop, PodRequest.START: self._control.start}
         actions[PodRequest(request)](self.name)
+
+    def _error_of(self, fields: Mapping[str, str]) -> BackstayError:
+        problem = super()._error_of(fields)
+        if problem.kind in _OF_A_START and (logged := self._control.last_error(self.name)):
+            add_last_error(problem, logged)
+        return problem
 
     def _located(self, kind: errors.ErrorKind, step: str) -> str:
         """The commands of a pod are typed on this machine."""

@@ -7,10 +7,13 @@ also ends the kubelet's pauses between the starts of a failing container.
 
 from __future__ import annotations
 
+import contextlib
 import threading
+from datetime import datetime
 
 from backstay import errors
 from backstay.errors.suggest import READ_ONLY, suggest
+from backstay.host.logs import parse_log
 from backstay.kube.safe_access import has_condition, mapping, text
 from backstay.kube.values import JsonObject
 from backstay.remote.statefulset.workload import DRY_RUN, StatefulSet
@@ -21,6 +24,7 @@ PARKED = "backstay/parked"
 POD_SECONDS = 300.0
 POLL_SECONDS = 1.0
 
+_LOG_LINES = 500
 _STRATEGIC_PATCH = "application/strategic-merge-patch+json"
 _OVERTAKEN = (404, 409)
 """The statuses for a pod that the controller has deleted or created meanwhile."""
@@ -34,6 +38,7 @@ class PodControl:
         self.nodes: dict[str, str] = {}
         self._set, self._image, self._clock = statefulset, image, clock
         self._changing = threading.Lock()
+        self._started: dict[str, datetime] = {}
 
     def require_permissions(self) -> None:
         """Try each kind of change as a dry run. Raises `API_FORBIDDEN`."""
@@ -73,6 +78,7 @@ class PodControl:
 
     def start(self, name: str) -> None:
         """Let the pod run, and wait a while for its container. The caller finds out whether etcd serves."""
+        self._started[name] = self._clock.now()
         needed = self._set.pod_names.index(name) + 1
         with self._changing:
             old = self._set.pod(name)
@@ -92,6 +98,17 @@ class PodControl:
                 if {"running", "terminated"} & {*mapping(status, "state"), *mapping(status, "lastState")}:
                     return
                 self._refuse_other_node(name, text(pod, "spec", "nodeName"))
+
+    def last_error(self, name: str) -> str:
+        """The last error that etcd has logged since `start`; "" if there is none, or if this user may not read the log."""
+        query = f"container={self._set.container['name']}&timestamps=true&tailLines={_LOG_LINES}"
+        for previous in ("false", "true") if name in self._started else ():  # the kubelet may just have restarted it
+            with contextlib.suppress(errors.BackstayError):
+                answer = self._set.api.call("GET", f"{self._set.path('pods', name)}/log?{query}&previous={previous}")
+                log = parse_log(name, answer.text.splitlines() if answer.is_success else ())
+                if error := log.error_since(self._started[name]):
+                    return error
+        return ""
 
     def _park_held(self) -> None:
         """Scaling up creates the pods with lower numbers too."""
