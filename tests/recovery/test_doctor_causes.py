@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import subprocess
 import tempfile
 import time
@@ -24,6 +25,7 @@ from tests.support.recoveries import save
 from tests.support.refusing_etcd import LOGS, SKIPPED, Scene, type_on
 from tests.support.sampling import also_in_integration
 from tests.support.three_hosts import Hosts, command
+from tests.support.ways_in import commands_in
 
 WORDS_SECONDS = 30.0
 
@@ -121,6 +123,10 @@ def test_one_broken_member_of_three_is_advised_to_join_and_not_to_restore(cause:
     before = count(hosts["cp1"])
     done = type_on(broken, said["next_command"])
     assert done.returncode in (0, 3), done.stderr
+    assert bool(said["decision"]) is cause.is_a_choice
+    if cause.is_a_choice:
+        done = type_on(broken, commands_in(said["decision"])[0])
+        assert done.returncode == 0, done.stderr
     broken.wait_for(lambda: count(broken) == before, f"writes are missing after {said['next_command']}")
     assert before == count(hosts["cp1"])
 
@@ -190,6 +196,10 @@ def test_hosts_that_each_restored_a_backup_become_one_cluster_again(later_keys: 
         _wait_serving(apart)
         write(apart, "later", later_keys)
         assert _doctor(cp1, "--endpoints", ",".join(each.endpoint for each in apart))["cause"] == "two-clusters"
+        refusal = type_on(cp2, f"backstay recover --join {cp1.endpoint} --cluster-name cp2").stderr
+        (correction,) = re.findall(r"on the host of cp1, run `(.*?)`", refusal)
+        type_on(cp1, correction)
+        assert "peer-url-default" not in {each["code"] for each in _doctor(cp1)["findings"]}
         for plane in (cp2, cp3):
             assert _doctor(cp1)["cause"] == "two-clusters"
             said = _doctor(plane)
@@ -197,8 +207,6 @@ def test_hosts_that_each_restored_a_backup_become_one_cluster_again(later_keys: 
             assert "backstay recover --join" in said["decision"]
             done = type_on(plane, f"backstay recover --join {cp1.endpoint} --cluster-name {plane.name}")
             assert done.returncode == 0, done.stderr
-        assert type_on(cp1, _doctor(cp1)["next_command"]).returncode in (0, 3)
-        assert "peer-url-default" not in {each["code"] for each in _doctor(cp1)["findings"]}
         assert [_doctor(plane)["cause"] for plane in apart] == ["none"] * 3
         assert apart.voters() == ["cp1", "cp2", "cp3"]
         assert [count(plane) for plane in apart] == [30 + later_keys] * 3

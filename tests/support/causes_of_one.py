@@ -29,6 +29,8 @@ class OneOfThree(NamedTuple):
     cause: str
     in_log: str
     without_log: bool = True
+    is_a_choice: bool = False
+    """Whether a person must say which data is right. The next command then only looks."""
 
     def __str__(self) -> str:
         return f"{self.number}-{self.title.replace(' ', '-')}"
@@ -185,6 +187,14 @@ CAUSES = (
     OneOfThree(31, "emptied and other members named", lose_disk_and_members, "database-damaged", "validating peerURLs"),
     OneOfThree(34, "removed", remove, "member-removed", "removed"),
     OneOfThree(35, "restored alone", restore_alone, "data-apart", "cluster ID mismatch"),
-    OneOfThree(36, "data differs", change_a_value, "data-apart", "data inconsistency with peers", without_log=False),
+    OneOfThree(
+        36,
+        "data differs",
+        change_a_value,
+        "data-apart",
+        "data inconsistency with peers",
+        without_log=False,
+        is_a_choice=True,
+    ),
     OneOfThree(38, "learner", join_as_learner, "learner-waits", "ready to serve client requests"),
 )

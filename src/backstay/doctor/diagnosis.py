@@ -11,7 +11,7 @@ from backstay.doctor.facts import Facts
 from backstay.doctor.priority import RULES, SYMPTOMS, order_for
 from backstay.doctor.repairs.steps import Repair
 from backstay.doctor.rule import Advice, Check, Decision, Rule
-from backstay.doctor.subjects import disk, installation, quota
+from backstay.doctor.subjects import disk, installation, members, quota
 from backstay.errors.findings import Finding, Severity
 from backstay.errors.known_values import known, selecting
 from backstay.errors.suggest import NO_COMMAND, OWN, Command, advice, options, suggest
@@ -94,6 +94,8 @@ def _diagnose(findings: tuple[Finding, ...], facts: Facts) -> Diagnosis:
 def repair_for(diagnosis: Diagnosis, facts: Facts, *, cause: str, is_unattended: bool) -> Repair | None:
     """What `--fix` does. If `cause` is named, only its repair. Without it, and without a person, only the safe repairs."""
     own = diagnosis.repair
+    if cause == members.default_address.cause != diagnosis.cause:  # nobody can join it before, so it cannot wait
+        return members.address_repair(facts)
     if cause:
         return own if cause == diagnosis.cause else None
     if own is not None and not own.is_safe and not is_unattended:

@@ -188,7 +188,7 @@ PEER_URL_DEFAULT = declare(
     "The cluster lists this member with the peer URL http://localhost:2380, so members on other hosts cannot connect to it. "
     "Usually somebody has restored a backup without --initial-cluster. If that was done on several hosts, each of them now runs "
     "a separate cluster.",
-    "correct the address with `sudo backstay doctor --fix`, then run doctor on the other hosts",
+    "correct the address with `sudo backstay doctor --fix --cause server-address-old`, then run doctor on the other hosts",
 )
 SERVER_ADDRESS_OLD = declare(
     "server-address-old",
@@ -455,10 +455,16 @@ def learner_not_started(facts: Facts, proof: Finding) -> Advice:
     return Repair("remove the learner, unless its host is joining right now", steps)
 
 
-def _correct_address(facts: Facts, proof: Finding) -> Advice:
+def address_repair(facts: Facts) -> Repair | None:
+    """None if the cluster lists this member at the address in its settings."""
     step = _outdated_address(facts)
-    assert step is not None
-    return Repair("correct this member's address in the cluster", (step,))
+    return Repair("correct this member's address in the cluster", (step,)) if step is not None else None
+
+
+def _correct_address(facts: Facts, proof: Finding) -> Advice:
+    repair = address_repair(facts)
+    assert repair is not None
+    return repair
 
 
 old_server_address = rule("server-address-old", SERVER_ADDRESS_OLD)(_correct_address)

@@ -93,6 +93,8 @@ def handshake_obstacles(cluster: Sequence[PeerSettings], etcd: Installation, fil
                 Fault.THEIR_CERTIFICATE: _new_certificate_for(member.name),
             }
             why = f"{etcd.name} cannot connect to {member.name} at {failed.url}: {failed.why}"
+            if failed.url == DEFAULT_PEER_URL:
+                remedies[Fault.SILENT] = _new_peer_url_for(member)
             yield Obstacle(why, remedies.get(failed.fault, _SAME_AUTHORITY))
 
 
@@ -114,6 +116,12 @@ def refuse_unreachable(
 
 def _new_certificate_for(name: str) -> str:
     return advice("give {} a new peer certificate: `sudo backstay doctor` on its host shows how", name)
+
+
+def _new_peer_url_for(member: PeerSettings) -> str:
+    if member.urls == (DEFAULT_PEER_URL,) and not member.listen_urls:  # the list of a cluster that a restore has made
+        return advice("on the host of {}, run `sudo backstay doctor --fix --cause server-address-old`", member.name)
+    return advice("give {} a peer URL with an address of its host: `sudo backstay doctor` there shows how", member.name)
 
 
 def _of_start(member: PeerSettings) -> Iterator[Obstacle]:
@@ -168,9 +176,7 @@ def _of_connection(member: PeerSettings, other: PeerSettings) -> Iterator[Obstac
     elif _is_local(member) and other.urls and not _is_local(other):
         yield Obstacle(
             f"no other host can reach {member.name} at its peer URL {member.urls[0]}",
-            advice(
-                "give {} a peer URL with an address of its host: `sudo backstay doctor` there shows how", member.name
-            ),
+            _new_peer_url_for(member),
         )
     if (chain := _presented(member)) and other.authorities and not is_trusted(chain, _parse(other.authorities)):
         yield Obstacle(f"{other.name} does not trust the CA of the peer certificate of {member.name}", _SAME_AUTHORITY)
