@@ -68,6 +68,13 @@ def explain(
     if endpoint.is_tls:
         if _speaks_plain_text(endpoint):
             return _plain_text(endpoint, "the port answered plain HTTP/2")
+        if not _is_listening(endpoint):
+            return errors.ENDPOINT_UNREACHABLE.error(
+                f"{endpoint} has stopped listening",
+                where=str(endpoint),
+                why=why,
+                next_step="read etcd's log on that host: the process may end at each start",
+            )
         if not credentials.cert:
             return _client_certificate_missing(endpoint, why)
         return _tls_failed(endpoint, why)
@@ -113,6 +120,16 @@ def unexpected_tls(endpoint: Endpoint) -> errors.BackstayError | None:
         why="the port answered a TLS handshake",
         next_step=OtherScheme.of("write https:// and give --cacert, --cert and --key", [f"https://{endpoint.address}"]),
     )
+
+
+def _is_listening(endpoint: Endpoint) -> bool:
+    try:
+        connect(endpoint, timeouts.PROBE).close()
+    except ConnectionRefusedError:
+        return False
+    except OSError:
+        pass
+    return True
 
 
 def _speaks_tls(endpoint: Endpoint) -> bool:
