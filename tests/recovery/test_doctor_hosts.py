@@ -61,6 +61,10 @@ def test_next_repairs_every_half_repaired_cluster(renewed: tuple[str, ...], host
     assert words[:4] == ["backstay", "doctor", "--hosts", laptop.hosts]
     repaired = laptop.json("doctor", *SKIPPED, *words[4:], "--yes", status=WARNED)
     assert ([repair["host"] for repair in repaired["repairs"]], repaired["cause"]) == (expired, "none")
+    for name in expired:
+        hosts[
+            name
+        ].issue_certificates()  # the test's own client has that of an API server, which these hosts do not run
     hosts.same_everywhere()
 
 

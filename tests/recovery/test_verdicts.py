@@ -9,6 +9,8 @@ import ast
 import shlex
 import shutil
 import signal
+import subprocess
+import sys
 from collections.abc import Iterator, Mapping
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
@@ -19,6 +21,7 @@ import pytest
 from backstay.etcd.client import Client
 from backstay.etcd.messages.results import AlarmType
 from backstay.host.control_plane import API_SERVER, CONTROLLERS
+from backstay.recover.peers import accepts as listens
 from tests.support import peers
 from tests.support.kubelet import ControlPlane
 from tests.support.laptop import Laptop
@@ -197,10 +200,46 @@ def test_an_expired_certificate_is_renewed_and_no_data_is_replaced(hosts: Hosts,
     assert_no_data_was_replaced(hosts)
 
 
+@pytest.mark.parametrize(
+    ("flag", "refusal"), [("--snapshot-cout=5000", "not defined"), ("--election-timeout=100", "at least as 5 times")]
+)
+def test_a_refused_flag_is_no_reason_to_replace_data(hosts: Hosts, ssh: OverSsh, flag: str, refusal: str) -> None:
+    cp2 = hosts["cp2"]
+    right = (cp2.manifests / "etcd.yaml").read_text()
+    halt(cp2)
+    cp2.write_manifest("etcd", cp2.etcd_command(flag))
+    log = cp2.path("/var/log/pods/kube-system_etcd-cp2_1/etcd/0.log")
+    log.parent.mkdir(parents=True)
+    log.symlink_to(cp2.root / "etcd.log")
+    hosts.power_on()
+    cp2.wait_for(lambda: refusal in log.read_text(), "etcd does not refuse its flag")
+    for way in (OnHost(cp2), ssh):
+        cause, _, plan = way.look()
+        assert (cause, plan) == ("settings-wrong", "start-prevented")
+    (cp2.manifests / "etcd.yaml").write_text(right)
+    write(cp2, "later")
+    assert_serve(hosts, {*FIRST, "later"})
+    assert_no_data_was_replaced(hosts)
+
+
+def test_nothing_is_stopped_while_another_program_has_the_peer_port(hosts: Hosts) -> None:
+    cp2 = hosts["cp2"]
+    halt(cp2)
+    listen = f"import socket, signal; s = socket.create_server(('{cp2.address}', {cp2.ports.peer})); signal.pause()"
+    program = cp2.path("/usr/local/bin/other")
+    program.symlink_to(Path(sys.executable).resolve())
+    with subprocess.Popen([program, "-I", "-S", "-c", listen]) as other:
+        try:
+            cp2.wait_for(lambda: listens(cp2.peer_url), "the other program does not listen")
+            assert OnHost(cp2).look() == Look("port-taken", "decision", "start-prevented")
+        finally:
+            other.kill()
+
+
 def test_a_stray_cluster_joins_only_with_its_name(hosts: Hosts, ssh: OverSsh) -> None:
     stray = let_first_host_stray(hosts)
     assert ssh.look() == Look("two-clusters", "recover", "source-unclear")
-    assert stray.look() == Look("two-clusters", "decision", "cluster-healthy")
+    assert stray.look() == Look("two-clusters", "decision", "source-unclear")
     join, _ = commands_in(stray.doctor()["decision"])
     assert stray.type(join.removesuffix(" --cluster-name cp1")).code == "cluster-healthy"
     assert stray.type(join).status == 0
@@ -210,7 +249,8 @@ def test_a_stray_cluster_joins_only_with_its_name(hosts: Hosts, ssh: OverSsh) ->
 
 def test_votes_can_keep_the_smaller_of_two_clusters(hosts: Hosts) -> None:
     stray, *others = let_first_host_stray(hosts), OnHost(hosts["cp2"]), OnHost(hosts["cp3"])
-    _, keep = commands_in(stray.doctor()["decision"])
+    _, own_sources = commands_in(stray.doctor()["decision"])
+    (keep,) = (command for command in stray.type(own_sources).commands if str(stray.plane.data) in command)
     assert "sudo backstay recover --stand-by --for cp1" in stray.type(keep).commands
     assert stray.type(keep, *votes_for(stray, *others), "--cluster-name", "cp1").status == 0
     assert [way.follow() for way in others] == ["healthy"] * 2
@@ -352,6 +392,18 @@ def test_an_alarm_is_repaired_and_not_recovered(hosts: Hosts, ssh: OverSsh) -> N
         write(hosts["cp1"], "later")
     assert_serve(hosts, {*FIRST, "later"})
     assert_no_data_was_replaced(hosts)
+
+
+def test_an_api_server_that_is_not_ready_is_no_healthy_cluster(hosts: Hosts, ssh: OverSsh) -> None:
+    cp1 = hosts["cp1"]
+    cp1.write_manifest(API_SERVER, [*cp1.commands()[API_SERVER], "--etcd-cafile=/nowhere"])
+    for way in (OnHost(cp1), ssh):
+        refusal = way.run("recover", "--plan")
+        assert (refusal.code, "API server of cp1 is not ready" in refusal.data["what"]) == ("cluster-healthy", True)
+    damage(hosts, "cp2")
+    report = ssh.run("recover", "--yes")
+    assert (report.status, report.data["problem"]) == (4, "the API server of cp1 is not ready")
+    assert ssh.doctor()["cause"] != "none"
 
 
 def test_a_healthy_cluster_is_left_alone(hosts: Hosts, ssh: OverSsh) -> None:

@@ -296,9 +296,8 @@ def from_survivors(facts: Facts) -> tuple[str, Advice]:
         )
     gone = options("--gone", sorted({peer.name for peer in facts.peers} - set(lines)))
     has_newest_log = all(line.log.last <= chosen.log.last for line in others if line.data == DAMAGED)
-    source = options(
-        "--from", [facts.data_dir] if chosen.is_whole and has_newest_log and facts.data_dir is not None else []
-    )
+    own_dir = facts.data_dir if chosen is facts.survivors[0] else None  # another host may have another path
+    source = options("--from", [own_dir] if chosen.is_whole and has_newest_log and own_dir is not None else [])
     then = "the report ends with the command for the other hosts"
     command = suggest(OWN, "sudo backstay recover{}{}{}", source, gone, options("--seen", map(str, others)), note=then)
     return summary, _on(chosen, facts, command)

@@ -10,6 +10,7 @@ import contextlib
 import math
 import ssl
 from collections.abc import Mapping
+from http import HTTPStatus
 from pathlib import Path
 
 from backstay.https.connection import HTTP_FAILURES, http_connection, send_once
@@ -49,6 +50,11 @@ class Refusals:
     def have_lasted(self) -> bool:
         """Whether the server has refused for so long that waiting is of no use."""
         return self._seconds >= CLOSED_SECONDS
+
+
+def is_working(status: int | None) -> bool:
+    """Whether a result of `readiness` shows an API server that works."""
+    return status is not None and status < HTTPStatus.INTERNAL_SERVER_ERROR
 
 
 def address_of(flags: Mapping[str, str]) -> str:

@@ -214,7 +214,7 @@ def _urgency(row: HostDiagnosis) -> tuple[int, ...]:
     """A host that can repair itself comes first. One that only misses another member comes after that member."""
     is_consequence = row.state in (API_SERVER_ONLY, SERVES) or row.cause == "member-unreachable"
     own = (not row.repair, is_consequence, row.needs_other_hosts, rank_of(row.cause), bool(row.decision))
-    return -row.severity, *own
+    return -row.severity, row.cause == NONE, *own
 
 
 def _member_of(host: str, facts: Facts, diagnosis: Diagnosis, *, needs_other_hosts: bool) -> MemberState:

@@ -10,13 +10,18 @@ from backstay.history.fingerprint import Fingerprint
 from backstay.history.heads import find_heads
 from backstay.history.relation import Relation, compare
 from backstay.repository.points.source import RecordIndex
-from backstay.verdict.state import ClusterState, Source
+from backstay.verdict.state import ClusterState, Data, Source
 
 
 def usable_sources(state: ClusterState) -> list[Source]:
-    """The readable sources that somebody might want. Of equal ones, served data comes first, and then the longest log."""
+    """The readable sources that somebody might want.
+
+    Of equal ones, served data comes first, then the longest log, then a member whose files are not damaged.
+    """
     served = {member.host for member in state.members if member.serves}
     usable = [source for source in state.sources if source.state is not None and not _is_given_up(source, state)]
+    damaged = {member.host for member in state.members if member.data is Data.DAMAGED}
+    usable.sort(key=lambda source: source.host in damaged)
     usable.sort(key=lambda source: (source.is_own and source.host in served, *_preference(source)), reverse=True)
     return [source for source in usable if not source.is_last_resort] or usable
 

@@ -15,6 +15,7 @@ from backstay.doctor.subjects.installation import CHECK_NOT_RUN
 from backstay.errors.findings import Finding, Severity, declare
 from backstay.errors.suggest import READ_ONLY, advice, suggest
 from backstay.errors.unknown import Unknown
+from backstay.host.api_server_readiness import is_working
 from backstay.host.control_plane import API_SERVER
 from backstay.host.discovery import HostFiles, Installation, static_pod, systemd
 from backstay.host.discovery.urls import host_of, port_of
@@ -58,7 +59,7 @@ def readiness(facts: Facts) -> Iterator[Finding]:
         )
     elif server.ready is None:
         yield API_SERVER_NOT_READY.at("API server", "the API server runs, but does not answer at /readyz")
-    elif server.ready >= HTTPStatus.INTERNAL_SERVER_ERROR:
+    elif not is_working(server.ready):
         yield API_SERVER_NOT_READY.at("API server", f"/readyz answers with HTTP status {server.ready}")
 
 

@@ -28,7 +28,7 @@ from backstay.recover.bootstrap.old_cluster import OldCluster, find_old_cluster,
 from backstay.recover.bootstrap.survivors import Survivor, agrees, look
 from backstay.recover.earlier_recoveries import highest_revision
 from backstay.recover.first_member import Vote, Voter
-from backstay.recover.host.facts import HostFacts, gather_host
+from backstay.recover.host.facts import HostFacts, gather_host, why_api_server_unready
 from backstay.recover.host.new_host import FilesOfNewHost
 from backstay.recover.host.plan import HostPlan
 from backstay.recover.host.reachability import PeerSettings, find_obstacles, read_peer_settings, refuse_unreachable
@@ -239,18 +239,26 @@ def _refuse_serving(found: HostFacts, clock: Clock, choice: Choice) -> None:
                 "give credentials that etcd accepts (--cacert, --cert and --key, or --user), or run `sudo backstay doctor`"
             ),
         )
-    if health is not None and not health.alarms:  # a recovery ends an alarm, if the guard allows it
-        data = "this data already" if choice.is_named or choice.why_not_newest else "the newest data"
+    if health is None or (health.alarms and len(choice.facts.members) <= 1):
+        return  # a recovery ends the alarm of a single member, if the guard allows it
+    if refusal := refusal_of(health) or why_api_server_unready(found, clock):
         raise errors.CLUSTER_HEALTHY.error(
-            f"there is nothing to recover: the cluster of `{found.cluster_name}` is healthy, and has {data}",
+            f"there is nothing to recover: the cluster of `{found.cluster_name}` serves, but {refusal}",
             where=found.etcd.endpoint,
-            why="; but ".join(filter(None, (_describe_health(health), choice.why_not_newest))),
-            next_step=advice(
-                "to return to other data, specify it with --from or --at. To keep this data after a loss, make a backup, "
-                "and remove the hold that `backstay status` then names"
-            )
-            + (". To compare the backups that need a key, add --identity" if choice.needs_key else ""),
+            why=choice.why_not_newest,
+            next_step=advice("run `sudo backstay doctor`. To return to other data, specify it with --from or --at"),
         )
+    data = "this data already" if choice.is_named or choice.why_not_newest else "the newest data"
+    raise errors.CLUSTER_HEALTHY.error(
+        f"there is nothing to recover: the cluster of `{found.cluster_name}` is healthy, and has {data}",
+        where=found.etcd.endpoint,
+        why="; but ".join(filter(None, (_describe_health(health), choice.why_not_newest))),
+        next_step=advice(
+            "to return to other data, specify it with --from or --at. To keep this data after a loss, make a backup, "
+            "and remove the hold that `backstay status` then names"
+        )
+        + (". To compare the backups that need a key, add --identity" if choice.needs_key else ""),
+    )
 
 
 def _refuse_running(found: HostFacts, clock: Clock, choice: Choice | None) -> None:

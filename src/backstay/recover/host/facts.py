@@ -15,10 +15,11 @@ from typing import Any
 
 from backstay import errors
 from backstay.cluster.api_server import serves_kubernetes
+from backstay.cluster.start_timeouts import ELECTION_SECONDS
 from backstay.etcd.connection_options import NO_CREDENTIALS, Credentials, Endpoint
 from backstay.host import DiskSpace, Host
 from backstay.host.accounts import ids_of
-from backstay.host.api_server_readiness import DEFAULT_PORT, LOOPBACK, address_of
+from backstay.host.api_server_readiness import DEFAULT_PORT, LOOPBACK, address_of, is_working, readiness
 from backstay.host.control_plane import API_SERVER, Component, Supervisor
 from backstay.host.discovery import (
     EtcdHost,
@@ -37,6 +38,7 @@ from backstay.recover.host.eligibility import choose_etcd, refuse_silent_mount, 
 from backstay.recover.host.plan import ID_FORMAT, HostPlan, Owner
 from backstay.recover.host.preflight import refuse_obstacles
 from backstay.runtime.clock import Clock
+from backstay.runtime.wait import poll
 
 DATA_MODE = 0o700
 _LOOPBACK = ("127.0.0.1", "localhost", "::1")
@@ -248,6 +250,16 @@ def find_api_server(files: HostFiles, components: tuple[Component, ...]) -> tupl
             ) from problem
     port = flags.get("secure-port", "")
     return int(port) if port.isdigit() else DEFAULT_PORT, address_of(flags)
+
+
+def why_api_server_unready(facts: HostFacts, clock: Clock) -> str:
+    """Empty if this host has no API server, or if it answers within the time of an election."""
+    if facts.api_server_port is None:
+        return ""
+    answers = (
+        readiness(facts.api_server_port, facts.api_server_address) for _ in poll(clock, timeout=ELECTION_SECONDS)
+    )
+    return "" if any(map(is_working, answers)) else f"the API server of {facts.cluster_name} is not ready"
 
 
 def _rivals(discovery: EtcdHost, components: tuple[Component, ...]) -> Iterator[Path]:

@@ -15,7 +15,7 @@ from backstay.recover import JoinPlan, peers
 from backstay.recover.bootstrap.old_cluster import known_members, stored
 from backstay.recover.bootstrap.survivors import IN_USE, Survivor, look, wal_directory_of, why_log_may_be_cut
 from backstay.recover.host.eligibility import external_etcd
-from backstay.recover.host.facts import HostFacts
+from backstay.recover.host.facts import HostFacts, why_api_server_unready
 from backstay.recover.host.new_host import is_new
 from backstay.recover.host.reachability import PeerSettings, read_peer_settings
 from backstay.recover.host.relocation import node_name
@@ -89,6 +89,11 @@ def inspect_host(session: Session, request: Request, name: str) -> HostState:
     )
     settings = replace(read_peer_settings(facts.etcd, session.host), urls=member.peer_urls)
     return HostState(role=Role.MEMBER, member=member, settings=settings, line=line)
+
+
+def find_refusal(session: Session, request: Request) -> str:
+    """Why the clients of a member that serves cannot use its host."""
+    return why_api_server_unready(this_host(session, request).facts(), session.clock)
 
 
 def is_serving(session: Session, request: Request, patience: float) -> bool:

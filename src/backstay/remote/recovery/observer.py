@@ -16,6 +16,7 @@ from backstay.remote.recovery.inspection import (
     HostState,
     Role,
     ask_members,
+    find_refusal,
     hash_own_member,
     inspect_host,
     list_sources,
@@ -96,6 +97,8 @@ def observe_members(hosts: Hosts, request: Request) -> Observation:
         ):
             answers = hosts[cluster[0].host].call(ask_members, request, unmatched)
             elsewhere |= {one.name: replace(one, host=f"the host of {one.name}") for one in answers}
+    if members and all(member.serves for member in members):  # otherwise, an API server has a reason not to be ready
+        found |= _with_refusals(hosts, request, {member.host: found[member.host] for member in members})
     return Observation(found, tuple(elsewhere.values()))
 
 
@@ -120,3 +123,9 @@ def _with_hashes(hosts: Hosts, request: Request, cluster: Mapping[str, HostState
         return {}
     hashes = hosts.run(lambda host: host.call(hash_own_member, request, cluster[host.name].member, revision), cluster)
     return {name: replace(state, member=replace(state.member, hash=hashes[name])) for name, state in cluster.items()}
+
+
+def _with_refusals(hosts: Hosts, request: Request, serving: Mapping[str, HostState]) -> dict[str, HostState]:
+    unalarmed = {name: state for name, state in serving.items() if not state.member.refusal}
+    refusals = hosts.run(lambda host: host.call(find_refusal, request), unalarmed)
+    return {name: replace(one, member=replace(one.member, refusal=refusals[name])) for name, one in unalarmed.items()}

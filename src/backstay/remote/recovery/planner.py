@@ -36,7 +36,7 @@ from backstay.text.notices import notice_fields, notices_of
 from backstay.text.values import MemberId, hex_id
 from backstay.verdict import description, table, verdicts
 from backstay.verdict.guard import members_to_confirm
-from backstay.verdict.membership import name_of
+from backstay.verdict.membership import name_of, serving_clusters
 from backstay.verdict.source_options import SourceOptions
 from backstay.verdict.state import ClusterState, MemberState, Source
 from backstay.verdict.verdicts import Members, Verdict
@@ -112,8 +112,12 @@ class Planner:
     def _places_of(self, wanted: SourceOptions) -> tuple[list[str], SourceOptions]:
         """The hosts on which to look for the source, the best one first. --from HOST:SOURCE names one."""
         state = self._seen.state
+        ends = {member.host: member.log.last for member in state.members}
+        # The logs of a serving cluster differ only by the moment at which each was read. The plan must not change by that.
+        for cluster in () if wanted.rolls_forward else serving_clusters(state.members):
+            ends |= dict.fromkeys((member.host for member in cluster), max(member.log.last for member in cluster))
         members = sorted(
-            self._seen.having(Role.MEMBER), key=lambda one: (not state.is_empty(one), one.log.last), reverse=True
+            self._seen.having(Role.MEMBER), key=lambda one: (not state.is_empty(one), ends[one.host]), reverse=True
         )
         places = [member.host for member in (*members, *self._seen.having(Role.NEW))]
         for name in places:

@@ -41,6 +41,7 @@ from backstay.resolve.recovery_host import RecoveryHost
 from backstay.resolve.repositories import SYSTEM_STATE
 from backstay.resolve.sources import Sources
 from backstay.verdict.description import describe, names_of
+from backstay.verdict.membership import serve_together
 from backstay.verdict.table import decide
 from backstay.verdict.verdicts import Choose, Conflict, Join, Start
 
@@ -177,8 +178,8 @@ _PATH = click.Path(path_type=Path, readable=False)
 @switch_option("--skip-hash-check", help="Do not compare the SHA-256; needed for a bare `member/snap/db`.")
 @switch_option(
     "--skip-preflight",
-    help="Continue although the control plane may not start again, because of an image, the container runtime, the kubelet or "
-    "a certificate. With --statefulset: you have paused the operator, Argo CD or Flux.",
+    help="Continue although the control plane may not start again, because of an image, the container runtime, the kubelet, "
+    "a setting or a certificate. With --statefulset: you have paused the operator, Argo CD or Flux.",
 )
 @source_options
 def command(
@@ -340,8 +341,9 @@ def _url_to_join(here: RecoveryHost, distribution: Distribution | None) -> str |
                 hosts,
             ),
         )
-    serving = tuple(member for member in state.members[1:] if member.serves)
-    if distribution is not None and serving and not state.members[0].serves:
+    own, *others = state.members
+    serving = tuple(member for member in others if member.serves and not (own.serves and serve_together(own, member)))
+    if distribution is not None and serving and not own.serves:
         # Only backstay's own steps pass the guard, so printed ones must not replace a cluster unless a person names the data.
         raise errors.CLUSTER_HEALTHY.error(
             f"the cluster still works on {names_of(serving)}, but this host has data that it lacks",
@@ -350,6 +352,15 @@ def _url_to_join(here: RecoveryHost, distribution: Distribution | None) -> str |
                 "the right data with --from",
                 join_url_of(serving[0]),
             ),
+        )
+    if isinstance(verdict, Choose) and serving and not serving[0].open_break:
+        here.reporter.warn(
+            advice(
+                "etcd on {} serves other data than this host has. To keep that data instead, run `sudo backstay recover "
+                "--join {}`",
+                names_of(serving),
+                join_url_of(serving[0]),
+            )
         )
     return None
 
