@@ -55,6 +55,9 @@ _START_SECONDS = 0.5
 _API_SERVER_SECONDS = 2.0
 _RENAME_SECONDS = 0.05
 """A drill does not measure these. They hold if the kubelet or systemd reacts at once."""
+_K0S_STOP_SECONDS = 35.0
+_K0S_API_SERVER_SECONDS = 15.0
+"""k0s waits for an API server that has lost its etcd, and starts its programs one after the other."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -337,7 +340,8 @@ def _steps(
     check = PlannedStep(
         "check", f"check that {restore.source} is unchanged and that there is room for it", _RENAME_SECONDS
     )
-    stop = PlannedStep("stop", stop_title(facts, aside), _STOP_SECONDS)
+    is_k0s = facts.etcd.unit == K0S_UNIT
+    stop = PlannedStep("stop", stop_title(facts, aside), _K0S_STOP_SECONDS if is_k0s else _STOP_SECONDS)
     steps = [
         PlannedStep(
             "restore",
@@ -367,9 +371,8 @@ def _steps(
     )
     if API_SERVER in names:
         where = f"https://{facts.api_server_address}:{facts.api_server_port}/readyz"
-        steps.append(
-            PlannedStep(API_SERVER, f"start {API_SERVER} and wait until {where} returns 200", _API_SERVER_SECONDS)
-        )
+        seconds = _K0S_API_SERVER_SECONDS if is_k0s else _API_SERVER_SECONDS
+        steps.append(PlannedStep(API_SERVER, f"start {API_SERVER} and wait until {where} returns 200", seconds))
     if rest := [name for name in CONTROLLERS if name in names]:
         steps.append(PlannedStep("controllers", f"start {' and '.join(rest)}", _RENAME_SECONDS))
     return steps
