@@ -8,6 +8,7 @@ On the administrator's machine:
     selinux       whether a Job may mount a volume
     pod_control   stops and starts single pods
     interference  what would undo a recovery
+    start_script  warns of Bitnami's newest start script
     driver        what a recovery of pods adds to one of hosts
     diagnosis     one cause, and advice that fits pods
 In each Job:

@@ -17,6 +17,7 @@ from backstay.remote.ssh import RemoteHost
 from backstay.remote.statefulset.backups import start_backup
 from backstay.remote.statefulset.connection import Volumes
 from backstay.remote.statefulset.interference import refuse_interference
+from backstay.remote.statefulset.start_script import login_notices
 from backstay.remote.statefulset.volume import UPLOADS, append_to_upload
 from backstay.snapshot.opened import source_error
 from backstay.verdict.source_options import SourceOptions
@@ -43,6 +44,10 @@ class StatefulSetDriver(Driver):
     def checked(self, plan: ClusterPlan) -> ClusterPlan:
         refuse_interference(self._volumes, plan, is_paused=self._request.skip_preflight)
         self._volumes.control.require_permissions()
+        first = self._set.pod_names[0]
+        starts_first = any(part.host == first for part in plan.doing(Action.BOOTSTRAP, Action.JOIN))
+        if starts_first and self._volumes.states[first].lacks_etcdctl_user:
+            plan = replace(plan, notices=(*plan.notices, *login_notices(first, self._set.container["image"])))
         if plan.source is None:
             return plan
         notices = [

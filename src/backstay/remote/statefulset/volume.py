@@ -48,11 +48,15 @@ class PodDescription:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class VolumeState:
-    """`restores_itself` is true if the start script replaces the data whenever the cluster has no quorum."""
+    """`restores_itself` is true if the start script replaces the data whenever the cluster has no quorum.
+
+    `lacks_etcdctl_user` is true if the pod has the password of root, but an etcdctl without options would not use it.
+    """
 
     peer_urls: tuple[str, ...]
     is_held: bool
     restores_itself: bool
+    lacks_etcdctl_user: bool
 
 
 def enter_pod(session: Session, pod: PodDescription) -> VolumeState:
@@ -70,13 +74,16 @@ def enter_pod(session: Session, pod: PodDescription) -> VolumeState:
     if etcd.wal_dir is not None:
         _volume_of(etcd, "wal-dir", pod)
     session.host = PodHost(host.root, volume, session.request)
-    session.environment = _with_credentials(session, etcd, flags)
+    password = _root_password(session, flags)
+    lacks_etcdctl_user = bool(password) and "ETCDCTL_USER" not in session.environment
+    session.environment = _with_credentials(session, etcd, password)
     peer_urls = own_member(etcd, ()).peer_urls
     _require_reachable(session, etcd.data_dir, etcd.endpoint)
     return VolumeState(
         peer_urls=peer_urls,
         is_held=hold_file.is_held(etcd.data_dir),
         restores_itself=flags.get("disaster-recovery", "").lower() in ("yes", "true", "1"),
+        lacks_etcdctl_user=lacks_etcdctl_user,
     )
 
 
@@ -123,13 +130,17 @@ def _volume_of(etcd: Installation, flag: str, pod: PodDescription) -> str:
     return max(volumes, key=len)
 
 
-def _with_credentials(session: Session, etcd: Installation, flags: Mapping[str, str]) -> dict[str, str]:
-    """The variables of etcdctl are meant for etcd's own pod. Bitnami's have the password of root."""
-    environment = {name: value for name, value in session.environment.items() if not name.startswith("ETCDCTL_")}
-    password = environment.get("ETCD_ROOT_PASSWORD", "")
+def _root_password(session: Session, flags: Mapping[str, str]) -> str:
+    """The password of root from Bitnami's variables; "" if there is none."""
     if file := flags.get("root-password-file"):
         with contextlib.suppress(OSError):
-            password = session.host.path(file).read_text(encoding="utf-8").rstrip("\n")
+            return session.host.path(file).read_text(encoding="utf-8").rstrip("\n")
+    return session.environment.get("ETCD_ROOT_PASSWORD", "")
+
+
+def _with_credentials(session: Session, etcd: Installation, password: str) -> dict[str, str]:
+    """The variables of etcdctl are meant for etcd's own pod."""
+    environment = {name: value for name, value in session.environment.items() if not name.startswith("ETCDCTL_")}
     if password:
         environment |= {"BACKSTAY_USER": "root", "BACKSTAY_PASSWORD": password}
     if cluster := find_configured_backups(etcd.client_urls, environment, session.host).cluster:
