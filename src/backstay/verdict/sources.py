@@ -8,7 +8,7 @@ from dataclasses import replace
 
 from backstay.history.fingerprint import Fingerprint
 from backstay.history.heads import find_heads
-from backstay.history.relation import Relation, compare
+from backstay.history.relation import Relation, compare, missing_keys
 from backstay.repository.points.source import RecordIndex
 from backstay.verdict.state import ClusterState, Data, Source
 
@@ -55,10 +55,30 @@ def has_overruled(later: Source, cut_off: Source) -> bool:
     return compare(later.fingerprint, committed).contains
 
 
+def replaces_salvage(state: ClusterState, whole: Source, salvage: Source) -> bool:
+    """Whether `whole` has all writes of a member's salvage. Revisions cannot show that, because a salvage estimates some of them.
+
+    The entries of one term come from one leader, so the longer log has all of the shorter one. An emptied cluster may reach the
+    same term, so the keys must agree too. A directory that backstay has set aside has no place in the present log.
+    """
+    if whole.state is None or salvage.state is None or whole.log is None:
+        return False
+    if not salvage.state.is_partial or not whole.is_complete or whole.fingerprint.is_empty:
+        return False
+    if salvage.is_own:
+        term, index = state.member_on(salvage.host).log.last
+        is_later = whole.log.last[0] == term and whole.log.last[1] >= index
+    else:
+        is_later = salvage.is_set_aside and whole.fingerprint.revision > salvage.fingerprint.revision
+    return is_later and missing_keys(whole.fingerprint, salvage.fingerprint) == 0
+
+
 def _is_given_up(source: Source, state: ClusterState) -> bool:
     assert source.state is not None
     members = [other for other in state.sources if other.is_own and other.state is not None]
     if source.is_replaced or (source.fingerprint.is_empty and not source.is_accepted):
+        return True
+    if any(replaces_salvage(state, other, source) for other in members):
         return True
     if source.is_own:
         return any(has_overruled(other, source) for other in members)

@@ -12,7 +12,8 @@ from backstay.history.heads import KnownState
 from backstay.repository.points.source import RecordIndex
 from backstay.verdict import verdicts
 from backstay.verdict.guard import members_to_confirm
-from backstay.verdict.state import ClusterState, Log
+from backstay.verdict.sources import best_sources
+from backstay.verdict.state import ClusterState, Log, Source
 from backstay.verdict.table import Request, decide
 from tests.support.cluster_model import (
     DELETION,
@@ -100,3 +101,33 @@ def test_an_emptied_member_that_serves_alone_joins_a_majority_without_keys_unles
     world = World.of((S, S, Condition.ALONE), store, backup)
     world = replace(world, hosts=(*world.hosts[:2], replace(world.hosts[2], history=())))
     assert isinstance(decide(seen_by_hosts(world)), expected)
+
+
+@pytest.mark.parametrize(
+    ("writes", "changed", "is_replaced"),
+    [
+        ((), {"log": Log((2, 9))}, True),
+        ((), {"log": Log((2, 10))}, False),
+        ((), {"log": Log((3, 8))}, False),
+        (("only-here",), {"log": Log((2, 9))}, False),
+        ((), {"is_set_aside": True}, True),
+        (("only-here",), {"is_set_aside": True}, False),
+        ((), {}, False),
+    ],
+)
+def test_a_salvage_with_estimated_revisions_is_no_rival_of_a_member_with_its_whole_log(
+    writes: tuple[str, ...], changed: dict[str, Any], is_replaced: bool
+) -> None:
+    state = seen_by_hosts(World.of((Condition.DAMAGED,) * 3, Store.FILLED, Backup.NONE))
+    whole = Source(
+        host="cp1",
+        name="whole",
+        state=KnownState(fingerprint=fingerprint(("a", "b", "c", "d"))),
+        log=Log((2, 9)),
+        is_own=True,
+        is_complete=True,
+    )
+    estimated = KnownState(fingerprint=fingerprint(("a", "c", *writes)), is_partial=True)
+    salvage = Source(host="cp2", name="salvage", state=estimated, is_own="log" in changed, **changed)
+    state = with_member(state, "cp2", log=salvage.log or Log())
+    assert (best_sources(replace(state, sources=(whole, salvage))) == [whole]) is is_replaced

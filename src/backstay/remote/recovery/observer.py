@@ -23,7 +23,7 @@ from backstay.remote.recovery.inspection import (
 )
 from backstay.remote.recovery.request import Request
 from backstay.verdict.membership import name_of, serving_clusters
-from backstay.verdict.sources import has_overruled, usable_sources
+from backstay.verdict.sources import has_overruled, replaces_salvage, usable_sources
 from backstay.verdict.state import ClusterState, MemberState
 
 
@@ -65,7 +65,7 @@ class Observation:
             return result
         relations = {
             state.member_on(other.host).name: Relation.AHEAD
-            if has_overruled(own, other)
+            if has_overruled(own, other) or replaces_salvage(state, own, other)
             else own.state.relation_to(other.state)
             for other in of_members
             if other is not own and other.state is not None
