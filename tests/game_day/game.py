@@ -94,6 +94,7 @@ class _Game:
 
     def _suffer(self, accident: Accident) -> None:
         self._shell.jump(timedelta(hours=1))
+        self._referee.note_revival()
         self._victims = self._accidents.strike(accident)
         is_unwritten = accident.kind in _LEAVE_ONE_UNTIL_WRITTEN and accident.is_noticed and not accident.writes
         self._is_ordinary &= accident.kind in _LEAVE_ONE_HISTORY or is_unwritten

@@ -35,7 +35,7 @@ class Referee:
         self.finished: frozenset[int] = frozenset()
         """The writes of a queue that the clients have finished, with its deletion."""
         self.was_revived = False
-        """Whether an accident or an earlier choice had brought that queue back when the administrator came."""
+        """Whether an accident or an earlier choice had brought that queue back before the administrator came."""
 
     def require(self, condition: object, fault: str) -> None:
         if not condition and fault not in self.faults:
@@ -55,7 +55,11 @@ class Referee:
             if disk.has_database or self._rolls_forward(disk):
                 self._copies[f"the disk of {host.name}"] = disk.state
                 self._copies[f"the history on {host.name}"] = disk.before_deletion
-        self.was_revived = any(disk.state.kept & self.finished for disk in self._cluster.disks.values())
+        self.note_revival()
+
+    def note_revival(self) -> None:
+        """Before an accident too: after a mass deletion, only the history has the queue."""
+        self.was_revived |= any(disk.state.kept & self.finished for disk in self._cluster.disks.values())
 
     def _rolls_forward(self, disk: Disk) -> bool:
         if disk.log_begins is None or disk.log_begins == EMPTY:

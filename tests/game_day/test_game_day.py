@@ -62,6 +62,9 @@ STORIES = {
         accidents=(Accident(kind="zeroed-page", victims=3),),
     ),
     "finished-queue": Case(keys="finished-queue", near="absent", accidents=(Accident(kind="destroyed-database"),)),
+    "finished-queue-on-a-lost-host": Case(
+        keys="finished-queue", near="absent", accidents=(Accident(kind="lost-host"),)
+    ),
     "queue-finished-on-another-host": Case(
         members=3,
         keys="finished-queue",

@@ -251,8 +251,8 @@ def test_votes_can_keep_the_smaller_of_two_clusters(hosts: Hosts) -> None:
     stray, *others = let_first_host_stray(hosts), OnHost(hosts["cp2"]), OnHost(hosts["cp3"])
     _, own_sources = commands_in(stray.doctor()["decision"])
     (keep,) = (command for command in stray.type(own_sources).commands if str(stray.plane.data) in command)
-    assert "sudo backstay recover --stand-by --for cp1" in stray.type(keep).commands
-    assert stray.type(keep, *votes_for(stray, *others), "--cluster-name", "cp1").status == 0
+    assert stray.type(keep).commands[0] == f"sudo backstay recover --join {stray.plane.endpoint}"
+    assert stray.type(keep, *votes_for(stray, stray, *others)[2:], "--cluster-name", "cp1").status == 0
     assert [way.follow() for way in others] == ["healthy"] * 2
     assert_serve(hosts, {"stray"})
 

@@ -8,8 +8,10 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import NamedTuple, Self
 
+from backstay import errors
 from backstay.cluster.etcd_search import find_etcd_on
 from backstay.cluster.start_timeouts import ELECTION_SECONDS
+from backstay.errors.suggest import advice
 from backstay.host.discovery import EtcdHost, discover
 from backstay.recover import (
     HostFacts,
@@ -39,6 +41,8 @@ from backstay.resolve.recovery_choice import SourceChooser, SourceRequest
 from backstay.resolve.sources import Sources
 from backstay.runtime.wait import poll
 from backstay.telemetry import Reporter
+from backstay.verdict.description import names_of
+from backstay.verdict.membership import serving_apart
 from backstay.verdict.state import ClusterState
 from backstay.verdict.table import decide
 from backstay.verdict.verdicts import Healthy, Refusing, Verdict
@@ -148,7 +152,7 @@ class RecoveryHost:
         # The time is taken first, so that any later recovery makes this plan invalid.
         began = later_than(asked.seen, recovery.moment())
         with self.chooser(request) as chooser:
-            with recovery.planning(ignores_join=tools.has_driver):
+            with recovery.planning(ignores_join=tools.has_driver), self._naming_other_cluster():
                 stopped = recovery.stopped()
                 options = chooser.for_host(replace(self.options(asked), program=found), stopped)
                 facts = gather_facts(options, tools.host, tools.clock, tools.progress, stopped)
@@ -174,3 +178,19 @@ class RecoveryHost:
                 facts = gather_join(options, tools.host, tools.clock, tools.progress, recovery.stopped())
                 plan = plan_join(facts, began, tools.host.root)
             yield plan, facts
+
+    @contextmanager
+    def _naming_other_cluster(self) -> Iterator[None]:
+        """This host may serve the wanted data already. That is no healthy cluster while other members serve without it."""
+        try:
+            yield
+        except errors.ClusterHealthy as problem:
+            state = None if self.tools.has_driver else self.observe()
+            if state is not None and (own := state.members[0]).serves and (apart := serving_apart(own, state.members)):
+                problem.what = f"{own.name} serves this data already, but etcd on {names_of(apart)} serves other data"
+                problem.next_step = advice(
+                    "to give that other data up, run `sudo backstay recover --join {}` on each of those hosts. Or {}",
+                    self.facts().join_url,
+                    problem.next_step,
+                )
+            raise

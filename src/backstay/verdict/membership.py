@@ -38,6 +38,12 @@ def serve_together(one: MemberState, other: MemberState) -> bool:
     return has_common_id and not set(map(name_of, one.lists)).isdisjoint(map(name_of, other.lists))
 
 
+def serving_apart(member: MemberState, members: Iterable[MemberState]) -> Members:
+    """Those of `members` that serve without `member`."""
+    others = (other for other in members if other is not member and other.serves)
+    return tuple(other for other in others if not (member.serves and serve_together(member, other)))
+
+
 def is_listed_by(member: MemberState, other: MemberState) -> bool:
     """Whether raft takes `member` for a member of the cluster of `other`."""
     return member.cluster_id == other.cluster_id and any(listed.id == member.id for listed in other.lists)

@@ -37,6 +37,7 @@ def sources_of(comparison: Comparison, candidates: Sequence[Candidate], host: st
     own = [one for one in comparison.states if comparison.is_own(one) and one not in comparison.unreadable]
     is_settled = all(_is_released(comparison, head) for head in heads)
     accepted = [one for one in own if is_settled and _is_empty_on_purpose(comparison, one)]
+    accepted = accepted or (_accepted_backup(comparison, heads) if is_settled else [])
     heads = accepted or heads or comparison.heads(candidates)
     if len(heads) == 1:
         heads += _unreachable_histories(comparison, heads[0])
@@ -134,9 +135,21 @@ def _is_released(comparison: Comparison, candidate: Candidate) -> bool:
     )
 
 
-def _is_empty_on_purpose(comparison: Comparison, own: Candidate) -> bool:
+def _accepted_backup(comparison: Comparison, released: Sequence[Candidate]) -> list[Candidate]:
+    """The newest backup after the deletion for which a person has `released` all other sources. Their keys must not return."""
+    states = comparison.states
+    later = [
+        one
+        for one, state in states.items()
+        if released and one.kind in (Kind.BACKUP, Kind.FILE) and one not in comparison.unreadable
+        if _is_empty_on_purpose(comparison, one) and all(state.relation_to(states[old]).contains for old in released)
+    ]
+    return sorted(later, key=lambda one: states[one].fingerprint.revision)[-1:]
+
+
+def _is_empty_on_purpose(comparison: Comparison, candidate: Candidate) -> bool:
     """Whether the empty state was backed up, by any host, and no location is silent that may have a hold for it."""
-    state = comparison.states[own]
+    state = comparison.states[candidate]
     backups = (known for one, known in comparison.states.items() if one.remembered or one.kind is Kind.BACKUP)
     saved = (known for known in backups if known.fingerprint.is_empty)
     is_saved = any(one.fingerprint.revision > FIRST_REVISION and state.relation_to(one).contains for one in saved)
