@@ -123,6 +123,12 @@ class Comparison:
             if candidate.files is not None and any(differing_values(state.fingerprint, other) for other in backups):
                 self.states[candidate] = self.reader.rebuild(candidate).state
 
+    def settled_revisions(self, state: KnownState) -> tuple[int, int]:
+        """Between these revisions of its history, backups were compared with each other, and no deletion awaits a decision."""
+        backups, held = self._backups_in(state)
+        first = min((other.compared_since for other in backups if other.compared_since), default=0)
+        return first, max((other.fingerprint.revision for other in held or backups), default=0)
+
     def is_own(self, candidate: Candidate) -> bool:
         """Whether `candidate` is the data directory of this host's member."""
         return candidate.files is not None and candidate.files == self.member.files
@@ -230,15 +236,18 @@ class Comparison:
         whole = candidate.backup
         return self.is_own(candidate) or candidate.remembered is not None or bool(whole and self._has_origin(whole))
 
+    def _backups_in(self, state: KnownState) -> tuple[list[KnownState], list[KnownState]]:
+        """The backups in the history of `state`, and the held ones among them."""
+        backups = [other for other in self.states.values() if other.is_backup and state.relation_to(other).contains]
+        return backups, [other for other in backups if other.is_before_loss and other is not state]
+
     def _add_state_before_deletion(self, candidate: Candidate) -> None:
         """A deletion between two backups counts only if it has caused a hold."""
         state = self.states[candidate]
         if candidate.is_before_deletion or self.left_out.get(candidate, EMPTY) is not EMPTY:
             return
-        backups = [other for other in self.states.values() if other.is_backup and state.relation_to(other).contains]
-        held = [other for other in backups if other.is_before_loss and other is not state]
-        since = max((other.fingerprint.revision for other in held or backups), default=0)
-        compared_since = min((other.compared_since for other in backups if other.compared_since), default=0)
+        backups, held = self._backups_in(state)
+        compared_since, since = self.settled_revisions(state)
         has_uncompared_past = max(1, state.fingerprint.compact_revision) < compared_since
         if (since >= state.fingerprint.revision and not has_uncompared_past) or candidate in self._searched:
             return

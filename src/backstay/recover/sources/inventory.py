@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
 
+from backstay.history.heads import KnownState
 from backstay.history.relation import Relation, unique_keys
 from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.recover.bootstrap.survivors import uncommitted_entries
@@ -28,6 +29,15 @@ class Inventory:
     compared: tuple[str, ...] = ()
     problems: tuple[str, ...] = ()
     max_key_loss: float = MAX_KEY_LOSS
+    settled_revisions: tuple[int, int] = (0, 0)
+    """For the data of its member, as `Comparison.settled_revisions`."""
+
+    def has_settled(self, before_deletion: KnownState) -> bool:
+        """Whether the backups of this host show that nobody wants this state back."""
+        first, last = self.settled_revisions
+        own = (source.state for source in self.sources if source.is_own and source.state is not None)
+        is_in_range = first <= before_deletion.fingerprint.revision < last
+        return is_in_range and any(state.relation_to(before_deletion).contains for state in own)
 
 
 def sources_of(comparison: Comparison, candidates: Sequence[Candidate], host: str) -> dict[Source, Candidate]:
@@ -72,6 +82,8 @@ def merge(inventories: Collection[Inventory]) -> tuple[Source, ...]:
     def counts(source: Source) -> bool:
         if source.state is None:
             return source.shared_name not in known
+        if source.state.is_before_loss and not source.is_held:  # a host without backups knows only etcd's history
+            return not any(inventory.has_settled(source.state) for inventory in inventories)
         return source.is_own or source.state.is_before_loss or source.shared_name not in dismissed
 
     return tuple(source for inventory in inventories for source in inventory.sources if counts(source))

@@ -138,6 +138,9 @@ def list_sources(session: Session, request: Request, member: MemberState) -> Inv
                 f"{one.name}: {comparison.problem_of(one)}" for one in {**comparison.unreadable, **comparison.left_out}
             ),
             max_key_loss=comparison.max_key_loss,
+            settled_revisions=next(
+                (comparison.settled_revisions(states[one]) for one in states if comparison.is_own(one)), (0, 0)
+            ),
         )
 
 
