@@ -506,8 +506,7 @@ def test_pods_that_differ_are_a_choice(pods: SimulatedStatefulSet) -> None:
 def test_a_pod_that_is_ahead_is_a_choice(pods: SimulatedStatefulSet) -> None:
     with pods.crashed():
         disks = copy_disks(pods.place, pods.data(0), pods.data(1))
-    write_in_pod(pods, 2, "only-in-2")
-    pods.ask(2, lambda client: client.maintenance.hash_kv())
+    write_in_pod(pods, 2, "only-in-2", "next")  # a log marks an entry as committed only with the next one
     with pods.crashed():
         put_back(disks)
         waiting = {"containers": [{**pods.container, "image": "cannot-be-pulled"}]}
