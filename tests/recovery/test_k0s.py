@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import signal
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -21,9 +22,17 @@ def back_up_and_write(controllers: Sequence[Controller]) -> None:
     first = controllers[0]
     add_namespace(controllers, "early")
     first.type("k0s kubectl create secret generic saved -n early")
-    first.type("backstay config init --to /var/lib/near --to /var/lib/far && backstay run --once")
+    for controller in controllers:  # the log of a member that has joined is of no use without a backup
+        controller.type("backstay config init --to /var/lib/near --to /var/lib/far && backstay run --once")
     add_namespace(controllers, "late")
     first.type("k0s kubectl create secret generic unsaved -n late")
+
+
+def save_snapshot_and_write(controllers: Sequence[Controller]) -> None:
+    """old.db on the first controller has the Secret `saved`, and lacks `newer`."""
+    add_namespace(controllers, "early")
+    controllers[0].type("k0s kubectl create secret generic saved -n early && backstay snapshot save old.db")
+    controllers[0].type("k0s kubectl create secret generic newer -n early")
 
 
 def assert_nothing_missing(controllers: Sequence[Controller], marker: str) -> None:
@@ -32,6 +41,12 @@ def assert_nothing_missing(controllers: Sequence[Controller], marker: str) -> No
         add_namespace(controllers, f"{marker}-{number}")
     for controller in controllers:
         assert (controller.secrets("early"), controller.secrets("late")) == ({"saved"}, {"unsaved"})
+
+
+def assert_all_serve(controllers: Sequence[Controller], secrets: set[str]) -> None:
+    for controller in controllers:
+        controller.wait_for("k0s kubectl get namespace early")
+        assert controller.secrets("early") == secrets
 
 
 def test_the_printed_steps_and_one_command_each_repair_a_damaged_database(is_real: bool, tmp_path: Path) -> None:
@@ -57,9 +72,7 @@ def test_the_printed_steps_and_one_command_each_repair_a_damaged_database(is_rea
 
 def test_after_the_printed_steps_older_data_is_no_accident(is_real: bool, tmp_path: Path) -> None:
     with k0s_cluster(tmp_path, 1, is_real=is_real) as (controller,):
-        add_namespace([controller], "early")
-        controller.type("k0s kubectl create secret generic saved -n early && backstay snapshot save old.db")
-        controller.type("k0s kubectl create secret generic unwanted -n early")
+        save_snapshot_and_write([controller])
         controller.type("backstay config init --to /var/lib/near --to /var/lib/far && backstay run --once")
         way = json.loads(controller.type("backstay recover --from old.db --for k0s -o json", ExitStatus.WARNINGS))
         controller.type(" && ".join(step["command"] for step in way["steps"]))
@@ -81,7 +94,32 @@ def test_one_command_repairs_one_of_three_controllers_and_then_all(is_real: bool
         for controller in controllers:
             controller.break_database()
         assert "--hosts" in controllers[0].attempt("backstay recover --yes --apply").stderr
-        report = laptop.json("recover", "--yes", "--identity", controllers[0].root / "etc/backstay/operator.key")
+        keys = (f"--identity={controller.root}/etc/backstay/operator.key" for controller in controllers)
+        report = laptop.json("recover", "--yes", *keys)
         assert report["recovered"]["lost_nothing"]
         assert [len(joined["members"]) for joined in report["joined"]] == [2, 3]
         assert_nothing_missing(controllers, "recovered")
+
+
+def test_a_killed_recovery_of_one_controller_is_resumed_and_rolled_back(is_real: bool, tmp_path: Path) -> None:
+    with k0s_cluster(tmp_path, 1, is_real=is_real) as (controller,):
+        save_snapshot_and_write([controller])
+        controller.interrupt_next_start()
+        controller.type("backstay recover --from old.db --apply --yes --cluster-name cp1", 128 + signal.SIGKILL)
+        controller.type("backstay recover --resume --yes")
+        assert_all_serve([controller], {"saved"})
+        controller.type("backstay recover --rollback --yes")
+        assert_all_serve([controller], {"saved", "newer"})
+
+
+def test_a_killed_recovery_of_three_controllers_is_resumed_and_rolled_back(is_real: bool, tmp_path: Path) -> None:
+    with k0s_cluster(tmp_path, 3, is_real=is_real) as controllers:
+        laptop = laptop_for(controllers, tmp_path)
+        save_snapshot_and_write(controllers)
+        controllers[2].interrupt_next_start()
+        error = laptop.error("recover", "--from", "cp1:/etc/backstay/old.db", "--yes", "--cluster-name", "cp1")
+        assert "--resume" in error["next"]
+        laptop.json("recover", "--resume", "--yes")
+        assert_all_serve(controllers, {"saved"})
+        laptop.json("recover", "--rollback", "--yes")
+        assert_all_serve(controllers, {"saved", "newer"})

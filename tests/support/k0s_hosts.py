@@ -53,6 +53,7 @@ case "$*" in
 *start\\ k0scontroller*)
   if grep -qs '^AssertPathExists=!/$' $unit.d/*; then echo "Assertion failed on job" >&2; exit 1; fi
   test $state = active && exit
+  if rm /run/kill-caller 2>/dev/null; then kill -9 $PPID; exit 1; fi
   rm -f /run/stopping; touch /run/unit; setsid systemctl supervise </dev/null >>/var/log/k0s.log 2>&1 &
   until test -s /run/unit; do sleep 0.1; done;;
 supervise)
@@ -130,6 +131,11 @@ class Controller:
         self.type("ln -s ../k0scontroller.service /etc/systemd/system/multi-user.target.wants/ && k0s start")
         self.wait_for("k0s kubectl get secrets -n default -o name")
 
+    def create_token(self) -> str:
+        """k0s refuses that until it has started all its components."""
+        self.wait_for("k0s token create --role=controller")
+        return self.type("k0s token create --role=controller")
+
     def break_database(self) -> None:
         """The file is replaced, so that the etcd which has it open cannot mend it."""
         database = "/var/lib/k0s/etcd/member/snap/db"
@@ -137,6 +143,10 @@ class Controller:
             f"cp -a {database} {database}.new && dd if=/dev/zero of={database}.new bs=4096 count=64 conv=notrunc && "
             f"mv {database}.new {database} && kill -9 $(cat /run/k0s/etcd.pid)"
         )
+
+    def interrupt_next_start(self) -> None:
+        """The next program that wants to start k0s is killed instead."""
+        self.write("/run/kill-caller", "")
 
     def secrets(self, namespace: str) -> set[str]:
         return {
@@ -181,7 +191,7 @@ def k0s_cluster(place: Path, count: int, *, is_real: bool) -> Iterator[list[Cont
             controller = Controller(name, address, pid)
             running.callback(_save_log, controller, place / name)
             controller.type(f"ip address add {address}/24 dev eth0 && ip link set eth0 up")
-            controller.install(controllers[0].type("k0s token create --role=controller") if controllers else "")
+            controller.install(controllers[0].create_token() if controllers else "")
             controllers.append(controller)
         for controller in controllers:
             controller.type("rm -f /run/k0s/tokens; test ! -e /etc/k0s/token || echo expired > /etc/k0s/token")
