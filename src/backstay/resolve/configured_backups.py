@@ -10,12 +10,13 @@ from pathlib import Path
 from backstay import errors
 from backstay.config.model import Cluster, Configuration, Form, RepositoryEntry
 from backstay.config.parser import load
-from backstay.config.search_path import SYSTEM, VARIABLE, find
+from backstay.config.search_path import SYSTEM, VARIABLE
 from backstay.errors.suggest import Command, fragment, options
 from backstay.host import Host
 from backstay.host.discovery import discover, systemd_syntax
 from backstay.host.silent_mounts import Mount, is_below
 from backstay.repository.object_names import DESCRIPTION
+from backstay.resolve.repository_names import configuration_file
 
 
 @dataclass(frozen=True, slots=True)
@@ -119,14 +120,16 @@ def _plain(url: str) -> str:
 
 def host_configuration(given: str, environment: Mapping[str, str], host: Host) -> tuple[Path, Configuration] | None:
     """The path and the content of backstay.toml; None if `host` has none. `given` is the value of --config. Raises as `load`."""
-    try:
-        file = find(given, environment, Path())
-    except errors.ConfigurationNotFound:
-        if given or environment.get(VARIABLE):
-            raise
-        if not (file := host.path(SYSTEM)).is_file():
-            return None
-    return file, load(file)
+    given = config_of_host(given, environment, host)
+    file = configuration_file(given, environment, Path())
+    return (file, load(file)) if file is not None else None
+
+
+def config_of_host(given: str, environment: Mapping[str, str], host: Host) -> str:
+    """The value of --config. Without one, the file of `host` counts also if its root is not `/`."""
+    if given or environment.get(VARIABLE) or configuration_file("", environment, Path()) is not None:
+        return given
+    return str(file) if (file := host.path(SYSTEM)).is_file() else ""
 
 
 def with_saved_variables(environment: Mapping[str, str], host: Host) -> Mapping[str, str]:

@@ -49,6 +49,7 @@ from backstay.resolve.buckets import download_snapshot, explain_address, is_addr
 from backstay.resolve.clusters import reach_and_report
 from backstay.resolve.configured_backups import (
     clusters_at,
+    config_of_host,
     folder_of,
     host_configuration,
     possible_clusters,
@@ -104,7 +105,8 @@ class RecoverySources(Closing):
 
     def __init__(self, sources: Sources, host: Host, clock: Clock, reporter: Reporter, progress: Progress) -> None:
         environment = with_saved_variables(sources.access.environment, host)
-        self._sources = replace(sources, access=replace(sources.access, environment=environment))
+        config = config_of_host(sources.access.config, environment, host)
+        self._sources = replace(sources, access=replace(sources.access, environment=environment, config=config))
         self._host, self._clock, self._reporter, self._progress = host, clock, reporter, progress
         self._opened = ExitStack()
         self.own_backups: list[list[LastBackup]] = []

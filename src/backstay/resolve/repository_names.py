@@ -6,6 +6,7 @@ directory or file. If neither exists, the error suggests the nearest name.
 
 from __future__ import annotations
 
+import os
 from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
@@ -77,7 +78,7 @@ def configuration_file(config: str, environment: Mapping[str, str], directory: P
 
     if config or environment.get("BACKSTAY_CONFIG"):
         return find(config, environment, directory)
-    return next((path for path in candidates(environment, directory) if path.is_file()), None)
+    return next((path for path in candidates(environment, directory) if os.path.isfile(path)), None)
 
 
 def _unknown(text: str, configuration: Configuration, file: Path) -> errors.BackstayError:
