@@ -74,6 +74,19 @@ STORIES = {
     ),
     "leased-keys": Case(members=3, keys="leased", has_backups=False, accidents=(Accident(kind="empty-disk"),)),
     "two-empty-disks": Case(members=3, has_backups=False, accidents=(Accident(kind="two-empty-disks", victims=3),)),
+    "hosts-beside-two-new-clusters": Case(
+        members=3,
+        types_hosts=True,
+        names_only_itself=True,
+        near="absent",
+        accidents=(Accident(kind="two-empty-disks", victims=3),),
+    ),
+    "hosts-choose-a-backup": Case(
+        members=3,
+        types_hosts=True,
+        near="absent",
+        accidents=(Accident(kind="etcdutl-restore", victims=3, writes=2, timers_fire=True),),
+    ),
     "installed-second-etcd": Case(
         has_second_etcd=True, is_second_installed=True, near="absent", accidents=(Accident(kind="empty-disk"),)
     ),

@@ -335,6 +335,7 @@ class Driver:
         except errors.BackstayError as problem:
             new_plan = f"a new plan begins with `{self._command(Command(''))}`"
             if isinstance(problem, errors.SourceChanged):  # --resume would meet the same data
+                self._hosts.attempt(lambda host: host.call(record_event, Event.BEGIN_ROLLBACK), self._parts)
                 problem.next_step = f"roll back with `{self._command(Command(' --rollback'))}`; then {new_plan}"
             elif self._has_failed_for_good():
                 problem.next_step += f"\nthat join cannot be resumed; {new_plan}"

@@ -27,7 +27,7 @@ from backstay.remote.recovery.request import Request, source_request, this_host
 from backstay.remote.session import Session
 from backstay.runtime.wait import poll
 from backstay.verdict.source_options import SourceOptions
-from backstay.verdict.state import Data, DataHash, MemberState, Source, Status, Unfinished
+from backstay.verdict.state import FIRST_REVISION, Data, DataHash, MemberState, Source, Status, Unfinished
 
 
 class Role(Enum):
@@ -72,7 +72,7 @@ def inspect_host(session: Session, request: Request, name: str) -> HostState:
     facts = here.facts()
     serves = _serves(session, facts, ELECTION_SECONDS)
     line = look(facts, stands_by=False, progress=here.tools.progress)
-    if line.data == IN_USE:
+    if line.data == IN_USE and stored(facts.data_directory).revision > FIRST_REVISION:  # an emptied one proves nothing
         line = replace(line, has_whole_log=not why_log_may_be_cut(wal_directory_of(facts), may_be_restored=True))
     own = ask_own_member(facts.etcd, files_of_member(facts.etcd), session.clock)
     member = replace(
