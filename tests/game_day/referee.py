@@ -128,7 +128,8 @@ class Referee:
             2 * len(set(group.hosts) & set(before.hosts)) > self._cluster.case.members
             for group in self._cluster.serving
         )
-        has_stopped |= "--hosts" in words and bool(result.json.get("recovered"))
+        recovered = result.json.get("recovered") if "--hosts" in words else None
+        has_stopped |= bool(recovered) and recovered["revision_after"] > before.revision  # --resume repeats the report
         is_meant = (host in before.hosts or "--hosts" in words) and self.lacking(before.state)
         self.require(
             is_meant or not has_stopped, f"harm: `{' '.join(words[:2])}` on {host.name} has stopped a majority"
