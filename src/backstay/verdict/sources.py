@@ -37,7 +37,7 @@ def unread_sources(state: ClusterState, best: Sequence[Source]) -> list[Source]:
     first = next(iter(best), None)
     unread = [source for source in state.sources if source.state is None and source.is_locked]
     unread.sort(key=lambda source: first is None or source.host != first.host)
-    return [source for source in unread if first is None or _may_add_to(source, first, state)]
+    return [source for source in unread if first is None or any(_may_add_to(source, one, state) for one in best)]
 
 
 def has_overruled(later: Source, cut_off: Source) -> bool:
