@@ -81,6 +81,16 @@ STORIES = {
         near="absent",
         accidents=(Accident(kind="two-empty-disks", victims=3),),
     ),
+    "newest-data-beside-two-new-clusters": Case(
+        members=3,
+        names_only_itself=True,
+        near="absent",
+        has_passwords=True,
+        accidents=(Accident(kind="two-empty-disks", victims=3, timers_fire=True),),
+    ),
+    "locked-archive-before-an-empty-disk": Case(
+        near="absent", has_archive=True, accidents=(Accident(kind="empty-disk", writes=25),)
+    ),
     "hosts-choose-a-backup": Case(
         members=3,
         types_hosts=True,

@@ -28,7 +28,7 @@ from backstay.verdict.writes import has_log_of, with_other_history
 
 def wants_name(facts: RecoverFacts) -> bool:
     """Whether the user has to type the name of the cluster."""
-    return replaces_served_data(facts) or bool(facts.running) or _objection(facts) is not None
+    return replaces_served_data(facts) or bool(facts.running) or objection_to(facts) is not None
 
 
 def replaces_served_data(facts: RecoverFacts) -> bool:
@@ -47,7 +47,7 @@ def refuse_unasked(facts: RecoverFacts, cluster_name: str, gone: tuple[str, ...]
         if replaces_served_data(facts):
             refuse_healthy(facts, cluster_name)
         _refuse_running(facts)
-        if (problem := _objection(facts)) is not None:
+        if (problem := objection_to(facts)) is not None:
             refuse_bound(facts.voter, facts.votes, gone, facts.now)  # the other data may be that of the founder
             raise problem
     given_up = {member.name for member in facts.running}  # the user typed the name, or no member is running
@@ -203,7 +203,7 @@ def _vote_for(founder: str) -> str:
     )
 
 
-def _objection(facts: RecoverFacts) -> BackstayError | None:
+def objection_to(facts: RecoverFacts) -> BackstayError | None:
     """The error if the verdict prefers the data of another host, or if that data contradicts the source."""
     state, source = state_of(facts), source_of(facts)
     verdict = decide(state, Request(source=source, is_named=facts.choice.is_named))

@@ -18,7 +18,7 @@ from backstay.host.control_plane import API_SERVER, CONTROLLERS, ETCD
 from backstay.host.discovery.k0s_snap import K0S_UNIT
 from backstay.host.member.data_dir_swap import DirectoryExchange
 from backstay.recover.bootstrap.cluster_state import source_of, state_of
-from backstay.recover.bootstrap.confirmation import replaces_served_data
+from backstay.recover.bootstrap.confirmation import objection_to, replaces_served_data
 from backstay.recover.bootstrap.facts import RecoverFacts, RecoverOptions
 from backstay.recover.bootstrap.old_cluster import ignores_strangers
 from backstay.recover.bootstrap.stale_leases import lease_notices, longest_stale_ttl
@@ -398,6 +398,8 @@ def _notices(facts: RecoverFacts, restore: RestorePlan, why_offline: str, *, is_
             f"the cluster of `{facts.cluster_name}` serves ({facts.why_healthy}); to replace its data, you have to "
             "type the name of this host's etcd member"
         )
+    if is_by_hand and (objection := objection_to(facts)) is not None:  # a name that is given in advance overrules it
+        notices.append(objection.what)
     if why_offline:
         notices.append(
             Routine(f"backstay checks the restored data without starting an etcd program on a copy: {why_offline}")
