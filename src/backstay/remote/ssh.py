@@ -48,7 +48,7 @@ _SSH_OPTIONS = (
 )
 _OF_THE_CALLER = frozenset((
     errors.USAGE, errors.HOST_REFUSED, errors.HOSTS_DIFFER, errors.NO_ETCD_FOUND, errors.KEY_UNAVAILABLE, errors.MEMBERS_RUNNING,
-    errors.ROLLBACK_REFUSED,
+    errors.ROLLBACK_REFUSED, errors.SOURCE_UNCLEAR,
 ))  # fmt: skip
 """The remedy of these errors is to change the command that has called the host."""
 _LOGIN_SECONDS = 300.0

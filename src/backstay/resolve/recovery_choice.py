@@ -27,7 +27,16 @@ from backstay.recover.host.facts import HostFacts, files_of
 from backstay.recover.host.new_host import FilesOfNewHost
 from backstay.recover.host.plan import HostPlan
 from backstay.recover.sources.candidate import Candidate, Kind
-from backstay.recover.sources.choice import NO_OTHER_HOSTS, Ask, Choice, OtherHostSources, choose, find_best
+from backstay.recover.sources.choice import (
+    NO_OTHER_HOSTS,
+    Ask,
+    Choice,
+    CommandFor,
+    OtherHostSources,
+    choose,
+    command_on_this_host,
+    find_best,
+)
 from backstay.recover.sources.comparison import Comparison
 from backstay.recover.sources.directories import find_directories
 from backstay.recover.sources.member import LocalMember, local_member
@@ -51,6 +60,7 @@ class SourceRequest:
     sources: Sources
     rolls_forward: bool = False
     ask: Ask = lambda sources: None
+    command_for: CommandFor = command_on_this_host
     elsewhere: OtherHostSources = NO_OTHER_HOSTS
     defers: bool = False
     """Whether the choice may be an `UnreadBackup`."""
@@ -152,7 +162,9 @@ class SourceChooser(Closing):
         comparison = self._gather(found, member, etcd, beside, skip_hash_check=options.skip_hash_check)
         reader, named = comparison.reader, self._named
         if named is None:
-            reading = comparison.open(find_best(comparison, reader.candidates, self._request.ask))
+            reading = comparison.open(
+                find_best(comparison, reader.candidates, self._request.ask, self._request.command_for)
+            )
         else:
             is_own = member.files is not None and options.snapshot.resolve().is_relative_to(member.files.directory)
             if is_own and self._is_plain_path() and not options.is_stopped_first:
@@ -216,7 +228,7 @@ class SourceChooser(Closing):
         as_on_new_host = Comparison(comparison.reader, LocalMember(), (), comparison.max_key_loss)
         for attempt in (comparison, as_on_new_host):
             with contextlib.suppress(errors.SourceNotFound):
-                return find_best(attempt, candidates, self._request.ask)
+                return find_best(attempt, candidates, self._request.ask, self._request.command_for)
         return next(candidate for candidate in candidates if candidate.kind is not Kind.LOCATION)
 
     def _is_plain_path(self) -> bool:

@@ -43,6 +43,8 @@ RUNNERS_UP = 4
 
 Ask = Callable[[Sequence[str]], int | None]
 """Shows a line for each source, and returns the position of the one that a person chooses; None if nobody answers."""
+CommandFor = Callable[[SourceOptions], Command]
+"""The command that chooses a source, for the way in that the person has taken."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -105,7 +107,12 @@ class Choice:
     """The condition of the member's own directory. An empty cluster counts as no data."""
 
 
-def find_best(comparison: Comparison, candidates: Sequence[Candidate], ask: Ask) -> Candidate:
+def command_on_this_host(options: SourceOptions) -> Command:
+    """The command that chooses a source."""
+    return suggest(OWN, "sudo backstay recover {}", options.typed)
+
+
+def find_best(comparison: Comparison, candidates: Sequence[Candidate], ask: Ask, command_for: CommandFor) -> Candidate:
     """The source that the verdict names for this host alone, or that a person chooses.
 
     Raises `SOURCE_NOT_FOUND`, `SOURCE_UNCLEAR`, and the error of a source that needs a key if that source may be the best.
@@ -122,10 +129,10 @@ def find_best(comparison: Comparison, candidates: Sequence[Candidate], ask: Ask)
         case Choose(sources=offered) if len(offered) > 1:
             lines = [describe(source, offered) for source in offered]
             if (answer := ask(lines)) is None:
-                raise source_unclear(lines, [_command_for(source.options) for source in offered])
+                raise source_unclear(lines, [command_for(source.options) for source in offered])
             return sources[offered[answer]]
         case NeedsKey(locked=locked):
-            raise _missing_key(comparison, sources[locked], candidates)
+            raise _missing_key(comparison, sources[locked], candidates, command_for)
     if served is None:
         raise _nothing_found(comparison)
     return served  # the plan refuses to recover it
@@ -225,10 +232,12 @@ def source_unclear(
     )
 
 
-def _missing_key(comparison: Comparison, locked: Candidate, candidates: Sequence[Candidate]) -> BackstayError:
+def _missing_key(
+    comparison: Comparison, locked: Candidate, candidates: Sequence[Candidate], command_for: CommandFor
+) -> BackstayError:
     problem = comparison.unreadable[locked]
     readable = comparison.heads([one for one in candidates if not one.is_last_resort], skip_locked=True)
-    commands = " or ".join(f"`{_command_for(options_of(comparison, head))}`" for head in readable)
+    commands = " or ".join(f"`{command_for(options_of(comparison, head))}`" for head in readable)
     return problem.kind.error(
         f"{locked.name} may be the best source to recover from, but backstay needs a key to decrypt it",
         where=problem.where,
@@ -248,10 +257,6 @@ def _nothing_found(comparison: Comparison) -> BackstayError:
             "members with data, `sudo backstay doctor` shows whether this host can join them"
         ),
     )
-
-
-def _command_for(options: SourceOptions) -> Command:
-    return suggest(OWN, "sudo backstay recover {}", options.typed)
 
 
 def _own_data(comparison: Comparison) -> Data:

@@ -99,7 +99,11 @@ class Planner:
             self._seen = with_sources(self._seen, self._hosts, self._request, [host])
 
     def _ask(self, verdict: verdicts.Choose, ask: Ask) -> Source:
-        verdict = replace(verdict, sources=tuple(source for source in verdict.sources if source.options.text))
+        offered: dict[object, Source] = {}
+        for source in (source for source in verdict.sources if source.options.text):
+            # Each host lists what it cannot read in a shared repository.
+            offered.setdefault(source if source.state is not None else (source.options, source.time), source)
+        verdict = replace(verdict, sources=tuple(offered.values()))
         served = {member.host for member in self._seen.having(Role.MEMBER) if member.serves}
         lines = [
             describe(source, verdict.sources) + (", serves now" if source.is_own and source.host in served else "")
@@ -285,7 +289,8 @@ class Planner:
             other.line for name, other in self._seen.hosts.items() if name != host.name and other.line is not None
         )
         elsewhere, accounted_for = self._seen.seen_from(host.name), self._plan_of({}).accounted_for
-        return host.call(preview_bootstrap, self._request_for(host.name), wanted, elsewhere, lines, accounted_for)
+        request, selection = self._request_for(host.name), self._refusals.selection
+        return host.call(preview_bootstrap, request, wanted, elsewhere, lines, accounted_for, host.name, selection)
 
     def _preview_others(self, plan: ClusterPlan, first: str, source: SourceOptions) -> tuple[str, ...]:
         """Let every host that will be stopped check that it can start again."""

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Collection
+from dataclasses import replace
 from pathlib import Path
 from typing import NamedTuple
 
 from backstay import errors
 from backstay.backup.companions.collect import collect
 from backstay.backup.companions.places import layout_of
-from backstay.errors.suggest import options
+from backstay.errors.suggest import OWN, Command, options, suggest
 from backstay.host.discovery import HostFiles, InstallationKind
 from backstay.recover import JoinOptions, RecoverOptions, RecoverPlan
 from backstay.recover.bootstrap.facts import RecoverFacts
@@ -41,11 +42,21 @@ def preview_bootstrap(
     elsewhere: OtherHostSources,
     seen: tuple[Survivor, ...],
     accounted_for: tuple[str, ...],
+    name: str,
+    selection: str,
 ) -> Preview:
-    """The plan as it will be when the hosts in `seen` have stopped. Raises as `recover` does on one host."""
+    """The plan as it will be when the hosts in `seen` have stopped. Raises as `recover` does on one host.
+
+    The administrator knows this host by its `name`, and has named the cluster with the options in `selection`.
+    """
+
+    def command_for(choice: SourceOptions) -> Command:
+        return suggest(OWN, "backstay recover {} {}", Command(selection), choice.on(name))
+
     here = this_host(session, request)
     asked = bootstrap_options(request, source, seen, is_preview=True)
-    with here.plan_bootstrap(source_request(here, source, elsewhere), asked) as planned:
+    wanted = replace(source_request(here, source, elsewhere), command_for=command_for)
+    with here.plan_bootstrap(wanted, asked) as planned:
         refuse_missing_members(planned.facts, accounted_for)
         return Preview(planned.plan, planned.facts.choice.options)
 

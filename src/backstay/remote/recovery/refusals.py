@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from backstay import errors
 from backstay.errors import BackstayError
-from backstay.errors.suggest import OWN, Command, advice, on_host, options, suggest
+from backstay.errors.suggest import OWN, Command, advice, fragment, on_host, options, suggest
 from backstay.recover.sources.choice import source_unclear
 from backstay.recover.sources.inventory import name_with_host
 from backstay.remote.hosts import Hosts
@@ -99,7 +99,12 @@ class Refusals:
 
     def command(self, more: Command) -> Command:
         """This command, with `more` options."""
-        return suggest(OWN, "backstay recover {}{} {}", self.hosts.option, options("--gone", self.gone), more)
+        return suggest(OWN, "backstay recover {} {}", self.selection, more)
+
+    @property
+    def selection(self) -> Command:
+        """The options of this command that name the cluster."""
+        return fragment("{}{}", self.hosts.option, options("--gone", self.gone))
 
     def _unaccounted(self, missing: tuple[MemberState, ...], *, serves: bool) -> BackstayError:
         include = "scale the StatefulSet up" if self.hosts.statefulset else "add its host to --hosts"
