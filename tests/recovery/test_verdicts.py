@@ -25,7 +25,7 @@ from backstay.recover.peers import accepts as listens
 from tests.support import peers
 from tests.support.kubelet import ControlPlane
 from tests.support.laptop import Laptop
-from tests.support.recoveries import break_database
+from tests.support.recoveries import break_database, save
 from tests.support.released_program import ROOT
 from tests.support.simulated_statefulset import SimulatedStatefulSet
 from tests.support.three_hosts import Hosts, accepts, killed, quickly
@@ -184,6 +184,20 @@ def test_a_killed_command_for_all_hosts_is_resumed(hosts: Hosts, ssh: OverSsh) -
     assert ssh.look() == Look("recovery-open", "recover --resume", "recovery-unfinished")
     assert ssh.follow() == "healthy"
     assert_serve(hosts, FIRST)
+
+
+def test_a_plan_whose_source_has_changed_is_rolled_back(hosts: Hosts, ssh: OverSsh, tmp_path: Path) -> None:
+    backup = save(hosts["cp1"], tmp_path / "backup.db")
+    write(hosts["cp1"], "later")
+    other = save(hosts["cp1"], tmp_path / "other.db")
+    words = ("recover", "--yes", "--from", f"cp1:{backup}", "--cluster-name", "cp1")
+    assert ssh.laptop.run(*words, KILL="cp2:store_plan").returncode == -signal.SIGKILL
+    other.replace(backup)
+    assert ssh.run("recover", "--resume", "--yes", "--cluster-name", "cp1").code == "source-changed"
+    rollback = ssh.doctor()["next_command"]
+    assert (ssh.words_of(rollback), ssh.type(rollback).status) == (["recover", "--rollback"], 0)
+    write(hosts["cp1"])
+    assert_serve(hosts, {*FIRST, "later"})
 
 
 def test_an_expired_certificate_is_renewed_and_no_data_is_replaced(hosts: Hosts, ssh: OverSsh) -> None:
