@@ -126,8 +126,8 @@ def test_no_acknowledged_write_is_missing_after_the_database_is_destroyed(
     etcd_peer: Peer, start_etcd: StartEtcd, disaster: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     """A limit on the size of files fills the disk: a write to the preallocated log ends in the middle of a record."""
-    if etcd_peer.version == "3.5.1":
-        pytest.skip("a single member of etcd 3.5.1 answers before it writes its log")
+    if etcd_peer.answers_before_logging:
+        pytest.skip(f"a single member of {etcd_peer} answers before it writes its log")
     quick = ("--heartbeat-interval=10", "--election-timeout=50")
     etcd = start_etcd(etcd_peer, extra_args=quick)
     with (
