@@ -85,7 +85,7 @@ def test_a_backup_replaces_the_lost_data_of_all_pods(pods: BitnamiChart) -> None
     assert_whole(pods, "saved")
 
 
-@pytest.mark.parametrize("pods", [CHART_10], indirect=True, ids=str)
+@pytest.mark.parametrize("pods", [CHART_10, NEWEST], indirect=True, ids=str)
 def test_the_last_pod_has_the_only_data(pods: BitnamiChart) -> None:
     with pods.restarted():
         for index in (0, 1):

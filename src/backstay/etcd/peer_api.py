@@ -19,11 +19,11 @@ _FAILURES = (*HTTP_FAILURES, FormatError, ValueError, KeyError, TypeError, Attri
 
 
 class PeerAnswer(NamedTuple):
-    """`serves` is true if a linearizable read works. etcd 3.4 has no request for that."""
+    """`serves` says whether a linearizable read works. It is None for etcd 3.4, which has no request for that."""
 
     cluster_id: int
     members: tuple[Member, ...]
-    serves: bool
+    serves: bool | None
 
 
 class PeerHash(NamedTuple):
@@ -48,9 +48,10 @@ def ask_peer(url: str, credentials: Credentials) -> PeerAnswer | None:
     except _FAILURES:
         return None
     try:
-        return answer._replace(serves=_get(url, "/downgrade/enabled", credentials).status == 200)
+        status = _get(url, "/downgrade/enabled", credentials).status
     except _FAILURES:
         return answer
+    return answer._replace(serves=None if status == 404 else status == 200)
 
 
 def hash_of_peer(url: str, credentials: Credentials, revision: int) -> PeerHash | None:

@@ -188,6 +188,12 @@ def accepts(url: str) -> bool:
     return True
 
 
+def waits_for_quorum(peer_urls: Iterable[str], etcd: Installation) -> bool:
+    """Whether the member at `peer_urls` answers there, but cannot read. False if that is unknown."""
+    answers = (ask_peer(url, _peer_credentials(etcd)) for url in peer_urls)
+    return any(answer is not None and answer.serves is False for answer in answers)
+
+
 def _ask_peer_port(member: MemberState, etcd: Installation) -> MemberState | None:
     """Only a member that serves counts as an answer, because one that keeps failing also lists its members for a moment."""
     for url in member.peer_urls:

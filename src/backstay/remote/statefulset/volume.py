@@ -7,7 +7,7 @@ import json
 import os
 from collections.abc import Mapping
 from dataclasses import dataclass
-from pathlib import Path, PurePosixPath
+from pathlib import PurePosixPath
 
 from backstay import errors
 from backstay.durable import translated
@@ -18,7 +18,7 @@ from backstay.host.discovery.statefulset_pod import FILE, PodSettings
 from backstay.host.member import hold_file
 from backstay.host.pod import PodHost
 from backstay.recover.bootstrap.old_cluster import own_member
-from backstay.recover.peers import accepts
+from backstay.recover.peers import accepts, waits_for_quorum
 from backstay.remote.session import Session
 from backstay.remote.statefulset.lifetime import hold_open
 from backstay.resolve.configured_backups import find_configured_backups
@@ -78,7 +78,7 @@ def enter_pod(session: Session, pod: PodDescription) -> VolumeState:
     lacks_etcdctl_user = bool(password) and "ETCDCTL_USER" not in session.environment
     session.environment = _with_credentials(session, etcd, password)
     peer_urls = own_member(etcd, ()).peer_urls
-    _require_reachable(session, etcd.data_dir, etcd.endpoint)
+    _require_reachable(session, etcd, peer_urls)
     return VolumeState(
         peer_urls=peer_urls,
         is_held=hold_file.is_held(etcd.data_dir),
@@ -149,13 +149,21 @@ def _with_credentials(session: Session, etcd: Installation, password: str) -> di
     return environment
 
 
-def _require_reachable(session: Session, data_directory: Path, url: str) -> None:
-    """An etcd behind a NetworkPolicy must not look like one that is down. etcd opens its port before its database."""
-    database = data_directory / "member/snap/db"
-    if not wait_until(lambda: not is_locked(database) or accepts(url), session.clock, timeout=_REACH_SECONDS):
+def _require_reachable(session: Session, etcd: Installation, peer_urls: tuple[str, ...]) -> None:
+    """An etcd behind a NetworkPolicy must not look like one that is down. etcd opens its ports before its database.
+
+    Bitnami's newest script admits only local clients until there is a quorum. Then the peer port shows that etcd does not serve.
+    """
+    assert etcd.data_dir is not None
+    database = etcd.data_dir / "member/snap/db"
+
+    def is_state_known() -> bool:
+        return not is_locked(database) or accepts(etcd.endpoint) or waits_for_quorum(peer_urls, etcd)
+
+    if not wait_until(is_state_known, session.clock, timeout=_REACH_SECONDS):
         raise errors.HOST_UNREACHABLE.error(
             "etcd runs, but backstay's pod cannot connect to it",
-            where=url,
+            where=etcd.endpoint,
             next_step="let the NetworkPolicy admit pods with the label app.kubernetes.io/name=backstay, and set "
             "publishNotReadyAddresses in the headless Service",
         )
