@@ -19,7 +19,7 @@ from backstay.history.last_backups import LastBackup
 from backstay.history.relation import may_continue
 from backstay.host.control_plane import is_locked
 from backstay.host.discovery import Installation
-from backstay.recover.bootstrap.old_cluster import known_members, members_on_disk, own_member
+from backstay.recover.bootstrap.old_cluster import known_members, members_on_disk, own_member, still_belongs
 from backstay.recover.bootstrap.survivors import end_of_log, uncommitted_entries
 from backstay.recover.peers import accepts, ask_client_port, ask_members, hash_at, with_short_deadline
 from backstay.recover.sources.candidate import MemberFiles
@@ -31,7 +31,7 @@ from backstay.sources import Selection
 from backstay.sources.live import LiveSource
 from backstay.telemetry import SilentProgress
 from backstay.text.values import Revision
-from backstay.verdict.membership import serving_clusters
+from backstay.verdict.membership import name_of, serving_clusters
 from backstay.verdict.state import (
     FIRST_REVISION,
     HERE,
@@ -55,7 +55,12 @@ def observe_cluster(
     others = list(ask_members(_elsewhere(listed, own), etcd, clock))
     if len(own.lists) <= 1:
         forgotten = ask_members(_elsewhere(remembered, own, *others), etcd, clock)
-        others += (member for member in forgotten if any(_is_same(entry, own) for entry in member.lists))
+        present, is_alone = list(map(name_of, remembered)), own.serves
+        others += (
+            member
+            for member in forgotten
+            if still_belongs(list(map(name_of, member.lists)), own.name, present, is_alone=is_alone)
+        )
     return with_data((own, *others), etcd, clock, last_backups)
 
 

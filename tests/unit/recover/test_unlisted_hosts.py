@@ -7,7 +7,7 @@ import pytest
 from backstay.formats.membership import Member
 from backstay.recover import parse_survivor
 from backstay.recover.bootstrap import old_cluster
-from backstay.recover.bootstrap.old_cluster import OldCluster, with_remembered
+from backstay.recover.bootstrap.old_cluster import OldCluster, still_belongs, with_remembered
 from backstay.runtime.clock import SystemClock
 from backstay.text.values import MemberId
 from backstay.verdict.state import MemberState, Status
@@ -37,3 +37,20 @@ def test_a_remembered_member_that_runs_alone_belongs_unless_it_has_left(
         old_cluster, "who_runs", lambda *_: (MemberState(host="cp3", name="cp3", status=Status.SERVES, lists=(THIRD,)),)
     )
     assert with_remembered(OLD, (THIRD,), former, (), None, SystemClock()).others == others
+
+
+@pytest.mark.parametrize(
+    ("lists", "is_alone", "belongs"),
+    [
+        (["cp1", "cp2"], False, True),
+        (["cp2"], True, True),
+        (["cp2", "cp3"], True, True),
+        (["cp2", "cp3"], False, False),
+        (["cp2", "stranger"], True, False),
+        ([], True, False),
+    ],
+)
+def test_emptied_hosts_that_have_joined_each_other_belong_with_the_one_that_is_still_alone(
+    lists: list[str], is_alone: bool, belongs: bool
+) -> None:
+    assert still_belongs(lists, "cp1", {"cp1", "cp2", "cp3"}, is_alone=is_alone) is belongs

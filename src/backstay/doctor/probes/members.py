@@ -148,11 +148,12 @@ def ask_peers(facts: Facts, probes: Probes, host: Host, clock: Clock) -> tuple[P
     # After an emptied disk, only the backups may name the others.
     remembered = _elsewhere(facts.remembered_members, etcd, [*listed, *configured])
     runs_alone = bool(remembered) and len(in_data) <= 1 and accepts(etcd.endpoint)
+    present_names = set(map(name_of, facts.remembered_members)) - facts.former_members
     waiting = [
         peer
         for peer in asked(remembered)
         if isinstance(peer.answer, Answer)
-        and still_belongs(peer.name, peer.answer.names, etcd.name, facts.former_members, is_alone=runs_alone)
+        and still_belongs(peer.answer.names, etcd.name, present_names, is_alone=runs_alone)
     ]
     peers += waiting
     configured += [member for member in remembered if any(peer.name == name_of(member) for peer in waiting)]

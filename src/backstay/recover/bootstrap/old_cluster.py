@@ -132,10 +132,11 @@ def with_remembered(
     forgotten = [member for member in _once_each([*listed, *remembered]) if member not in listed]
     running = who_runs(forgotten, etcd, clock)
     is_alone = old.was_emptied or not old.others
+    present = set(map(name_of, remembered)).difference(former)
     names = {
         one.name
         for one in running
-        if still_belongs(one.name, list(map(name_of, one.lists)), old.own.name, former, is_alone=is_alone)
+        if still_belongs(list(map(name_of, one.lists)), old.own.name, present, is_alone=is_alone)
     }
     if not old.others:
         names |= {line.name for line in seen}
@@ -152,13 +153,13 @@ def with_remembered(
     )
 
 
-def still_belongs(name: str, lists: Collection[str], own: str, former: Collection[str], *, is_alone: bool) -> bool:
-    """Whether the member `name`, which only a backup names and which `lists` these members, belongs with the member `own`.
+def still_belongs(lists: Collection[str], own: str, present: Collection[str], *, is_alone: bool) -> bool:
+    """Whether a member which only a backup names, and which `lists` these members, belongs with the member `own`.
 
-    It does if it lists `own`. If all disks are emptied, each host may found a cluster of its own. So it also does if both are
-    alone, unless it is a `former` member, whose host may have another job by now.
+    It does if it lists `own`. If all disks are emptied, each host may found a cluster of its own, and others may join one of these.
+    So it also does if `own` is alone, and it lists only `present` members: the host of a former one may have another job by now.
     """
-    return own in lists or (is_alone and set(lists) == {name} and name not in former)
+    return own in lists or (is_alone and bool(lists) and set(lists) <= set(present))
 
 
 def ignores_strangers(version: str) -> bool:
