@@ -345,16 +345,9 @@ def _with_options(source: RestoreSource) -> Command:
 
 
 def _which_etcd(facts: Facts) -> Command:
-    """The options that select one of two etcds, and that give up a cluster without a key. If it has keys, `recover` asks."""
+    """The option that selects one of two etcds."""
     found = [etcd for etcd in facts.discovery.found if etcd.data_dir is not None] if facts.discovery is not None else []
-    which = options("--data-dir", [facts.data_dir] if len(found) > 1 and facts.data_dir is not None else [])
-    is_alone = (
-        not facts.peers and len(facts.remembered_members) <= 1
-    )  # the name also gives up the data of other members
-    is_empty = is_alone and facts.serves and facts.revision == FIRST_REVISION
-    return fragment(
-        "{}{}", which, options("--cluster-name", [facts.installation.name] if is_empty and facts.installation else [])
-    )
+    return options("--data-dir", [facts.data_dir] if len(found) > 1 and facts.data_dir is not None else [])
 
 
 def _on(survivor: Survivor, facts: Facts, command: Command) -> Command:
