@@ -111,3 +111,18 @@ def test_the_last_backup_of_this_host_decides_whatever_its_date(
     last = LastBackup(id="a-1", name="a-1", cluster="own", location="near", time=time, members=(), state=state)
     earlier = found(backup, serving(revision, log), remembered=(last,))
     assert (earlier and earlier.source) == ("a-1 in near" if is_lost else None)
+
+
+@pytest.mark.parametrize(
+    ("newer", "source"),
+    [(Fingerprint(revision=90, raft_index=100), "a-2 in far"), (Fingerprint(revision=10**6, raft_index=9), None)],
+    ids=["continued", "given-up"],
+)
+def test_the_older_backup_in_a_silent_storage_excuses_nothing_that_a_later_one_shows(
+    newer: Fingerprint, source: str | None, backup: Path
+) -> None:
+    older = Fingerprint(revision=50, raft_index=60)
+    near = LastBackup(id="a-1", name="a-1", cluster="own", location="near", time=INSTALLED, members=(), state=older)
+    far = replace(near, id="a-2", name="a-2", location="far", state=newer)
+    earlier = found(backup, serving(70, 90), remembered=(near, far))
+    assert (earlier and earlier.source) == source

@@ -19,8 +19,10 @@ from backstay.doctor.facts import Answer, EarlierHistory, Facts, LargeKey, Store
 from backstay.doctor.probes import store
 from backstay.errors import BackstayError
 from backstay.etcd.client import Client
-from backstay.history.breaks import find_break
+from backstay.history.breaks import find_break, has_lost_keys
 from backstay.history.fingerprint import Fingerprint, KeyTable, fingerprint_of, recoveries_of
+from backstay.history.last_backups import LastBackup
+from backstay.history.relation import may_continue
 from backstay.host.discovery import Installation
 from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.recover.sources.authority import AUTHORITY_FLAG, PUBLISHED
@@ -65,10 +67,9 @@ def earlier_history(
         return None
     running = _running_state(facts, own)
     if facts.last_backups:  # once a backup follows the break, its hold reports it
-        newest = max(facts.last_backups, key=lambda backup: backup.time)
-        breaks = {
-            last.location: find_break(running, last.fingerprint(), last.id, max_key_loss) for last in facts.last_backups
-        }
+        latest = _not_continued(facts.last_backups, max_key_loss)
+        newest = max(latest, key=lambda backup: backup.time)
+        breaks = {last.location: find_break(running, saved, last.id, max_key_loss) for last, saved in latest.items()}
         # A backup of backstay 0.3.0 has no id here, so a deliberate restore after it cannot be told from a loss.
         if not all(breaks.values()) or (own.is_restored and not newest.id) or newest.name in read_released():
             return None
@@ -93,6 +94,20 @@ def earlier_history(
 def is_etcd_empty(facts: Facts) -> bool:
     """Whether the running etcd is known to have only what a control plane writes by itself."""
     return facts.own_answer is not None and _running_state(facts, facts.own_answer).is_empty
+
+
+def _not_continued(backups: Iterable[LastBackup], max_key_loss: float) -> dict[LastBackup, Fingerprint]:
+    """The `backups` that no other one continues. A storage that is out of reach keeps an older one, which shows fewer losses."""
+    states = {backup: backup.fingerprint() for backup in backups}
+
+    def is_continued(backup: LastBackup) -> bool:
+        later = (state for state in states.values() if state.revision > backup.state.revision)
+        return any(
+            may_continue(state, states[backup]) and not has_lost_keys(state, states[backup], max_key_loss)
+            for state in later
+        )
+
+    return {backup: state for backup, state in states.items() if not is_continued(backup)}
 
 
 def _running_state(facts: Facts, own: Answer) -> Fingerprint:
