@@ -79,6 +79,8 @@ def test_a_peer_certificate_for_an_old_address_stops_no_host_and_is_signed_again
     assert f"cp3 cannot connect to cp1 at {first.peer_url}" in refused(
         third, "--join", second.endpoint, "--cluster-name", "cp3"
     )
+    assert f"not valid for {first.address}" in refused(first, "--stand-by", "--for", "cp2")
+    assert f"cp3 cannot connect to cp1 at {first.peer_url}" in refused(third, "--stand-by", "--for", "cp1")
     hosts.power_cut()
     hosts.power_on("cp1")
     before = first.path(f"{PKI}/etcd/peer.crt").read_bytes()

@@ -15,13 +15,25 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.errors.suggest import OWN, advice, suggest
+from backstay.etcd.health import serves_reads
 from backstay.formats.membership import Member
+from backstay.host import Host
+from backstay.host.discovery import HostFiles
 from backstay.recover.bootstrap.old_cluster import known_members, members_on_disk
 from backstay.recover.bootstrap.survivors import BOUND, RECOVERING, STANDING_BY, Survivor
 from backstay.recover.host.facts import HostFacts, of_host, stop_title
 from backstay.recover.host.plan import HostPlan, PlannedStep
+from backstay.recover.host.reachability import (
+    PeerSettings,
+    find_obstacles,
+    handshake_obstacles,
+    read_peer_settings,
+    refuse_unreachable,
+)
+from backstay.recover.peers import accepts, with_short_deadline
 from backstay.recover.remove_member import LeavePlan
 from backstay.recover.votes import seconds_of
+from backstay.runtime.clock import Clock
 from backstay.verdict.membership import name_of
 
 
@@ -153,6 +165,20 @@ def refuse_unknown_founder(founder: str, facts: HostFacts, remembered: Iterable[
         raise errors.USAGE.error(
             f"the cluster has no member `{founder}`", where="--for", why=f"its members are {', '.join(sorted(names))}"
         )
+
+
+def refuse_unable_to_join(founder: str, facts: HostFacts, host: Host, clock: Clock) -> None:
+    """Raise `START_PREVENTED` if the member of this host serves, and could not join `founder` afterwards.
+
+    A member that serves nobody may always vote: the cluster then comes back before this host is repaired.
+    """
+    etcd = facts.etcd
+    listed = (member for member in known_members(etcd, members_on_disk(etcd)) if name_of(member) == founder)
+    running = [PeerSettings(name=founder, urls=one.peer_urls) for one in listed if any(map(accepts, one.peer_urls))]
+    obstacles = find_obstacles([PeerSettings(name=founder)], [read_peer_settings(etcd, host)], clock.now())
+    obstacles = obstacles or list(handshake_obstacles(running, etcd, HostFiles(host.root)))
+    if obstacles and serves_reads(with_short_deadline([etcd.endpoint], etcd.credentials), clock=clock):
+        refuse_unreachable(obstacles, skip=False)
 
 
 def report_of(plan: StandByPlan, survivor: str, journal: Path) -> StandByReport:

@@ -47,7 +47,7 @@ from backstay.recover.bootstrap.facts import RecoverFacts
 from backstay.recover.bootstrap.plan import RecoverPlan
 from backstay.recover.bootstrap.report import SAVE_NOW
 from backstay.recover.sources.reader import caught
-from backstay.recover.standby import later_than, refuse_unknown_founder
+from backstay.recover.standby import later_than, refuse_unable_to_join, refuse_unknown_founder
 from backstay.recover.states import Task
 from backstay.recover.votes import NO_ANSWERS, Answers
 from backstay.recover.watch import watch_recovery
@@ -172,6 +172,8 @@ class Conversation:
                 founder, facts, remembered_members(own_backups(facts.etcd, self.here.sources.access, host.root))
             )
             self.recovery.refuse_founding()
+            if founder != facts.cluster_name and not self.here.tools.skip_preflight:
+                refuse_unable_to_join(founder, facts, host, self.call.clock)
         bound = self.recovery.voter(facts.cluster_name).founder
         plan = plan_stand_by(
             facts, began, host.root, self.recovery.aside(), leave_plan, self.recovery.recovered(), founder or bound,
