@@ -305,6 +305,8 @@ def test_a_member_that_is_ahead_is_neither_started_nor_joined(hosts: Hosts, ssh:
     votes = votes_for(cp3, cp3, cp1, cp2)[2:]
     hosts.power_on("cp3")
     assert cp3.type(keep, *votes).code == "directory-outdone", "the others have a write that cp3 lacks"
+    notices = cp3.type(keep, *votes, "--cluster-name", "cp3", "--plan").data["notices"]
+    assert any("the data " in notice and "cp1" in notice for notice in notices), "a name hides no objection"
     report = cp3.type(keep, *votes, "--cluster-name", "cp3")
     assert (report.status, report.data["lost_nothing"]) == (0, False)
     assert [way.follow() for way in (cp1, cp2)] == ["healthy"] * 2

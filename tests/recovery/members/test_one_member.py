@@ -52,8 +52,10 @@ def test_one_member_is_replaced_while_others_write(trouble: object, hosts: Hosts
     plane.kubelet.kill_all()
     trouble(plane)
     plane.kubelet.go_on()
+    # A member that has moved connects to the others, and may serve again. Then the guard wants its name.
+    more = {replace: ["--replaces", "cp2"], move: ["--cluster-name", "cp2"]}.get(trouble, [])
     with watched(living) as seen:
-        joined = recover(plane, "--join", living.endpoint, *(["--replaces", "cp2"] if trouble is replace else []))
+        joined = recover(plane, "--join", living.endpoint, *more)
     tell(
         f"5 one member: {trouble.__name__}",
         f"voter after {joined['seconds_to_voter']:.1f} s, API ready after {joined['seconds_to_ready']:.1f} s; longest wait of a "

@@ -20,8 +20,10 @@ from cryptography.x509.oid import NameOID
 from backstay import errors
 from backstay.errors import BackstayError
 from backstay.etcd.client import Client
-from backstay.etcd.connection_options import ConnectionOptions, Credentials
+from backstay.etcd.connection_options import ConnectionOptions, Credentials, Endpoint
 from backstay.etcd.transport.client_tls import check
+from backstay.etcd.transport.diagnosis import explain
+from backstay.etcd.transport.handshake import NoGreeting
 from tests.support.sample_repository import SetClock
 
 
@@ -84,3 +86,10 @@ def test_an_expired_ca_is_not_renewed_like_a_certificate(tmp_path: Path) -> None
     with pytest.raises(BackstayError, match="has expired") as caught:
         check(Credentials(cert=path, key=path), clock)
     assert "kubeadm certs renew all" in caught.value.next_step
+
+
+def test_an_etcd_that_ends_during_the_handshake_is_not_blamed_on_a_certificate() -> None:
+    with socket.create_server(("127.0.0.1", 0)) as listening:
+        endpoint = Endpoint.parse(f"https://127.0.0.1:{listening.getsockname()[1]}")
+    problem = explain(endpoint, Credentials(), NoGreeting("the connection was closed"), SetClock())
+    assert (problem.kind, problem.what) == (errors.ENDPOINT_UNREACHABLE, f"{endpoint} has stopped listening")
