@@ -33,9 +33,8 @@ def test_a_lease_is_stale_if_it_lasts_at_most_an_hour_or_less_than_the_age(age: 
     assert longest_stale_ttl(source(30, 3600, 3601, DAY), span, is_complete=False) == longest
 
 
-def test_complete_data_and_that_of_kubernetes_keep_their_leases() -> None:
+def test_complete_data_and_long_leases_are_kept() -> None:
     assert longest_stale_ttl(source(30), None, is_complete=True) == 0
-    assert longest_stale_ttl(replace(source(30), kubernetes_prefix="/registry/"), None, is_complete=False) == 0
     assert longest_stale_ttl(source(DAY), None, is_complete=False) == 0
 
 

@@ -29,6 +29,7 @@ from backstay.snapshot import restore as snapshot_restore
 from backstay.snapshot.opened.folder import glance
 from backstay.snapshot.restore import Changes, NewCluster, RestoreResult, Target
 from backstay.snapshot.restore.directories import DIRECTORY_MODE
+from backstay.snapshot.restore.leases import describe_dropped
 from backstay.snapshot.restore.wal import write_log
 from backstay.telemetry import Progress
 
@@ -117,7 +118,8 @@ def _restore_source(work: Work[RecoverPlan]) -> Result:
         restored = snapshot_restore.restore(
             store, restore_plan, cluster, plan.targets, disk=work.disk, progress=work.progress
         )
-    return _result(restored, record, plan.data_target, why_not_all(plan.local, why_incomplete, plan.own))
+    result = _result(restored, record, plan.data_target, why_not_all(plan.local, why_incomplete, plan.own))
+    return {**result, "notes": describe_dropped(source.lease_groups, plan.dropped_ttl)}
 
 
 def _changes(plan: RecoverPlan) -> Changes:

@@ -21,7 +21,7 @@ from backstay.recover.bootstrap.cluster_state import source_of, state_of
 from backstay.recover.bootstrap.confirmation import objection_to, replaces_served_data
 from backstay.recover.bootstrap.facts import RecoverFacts, RecoverOptions
 from backstay.recover.bootstrap.old_cluster import ignores_strangers
-from backstay.recover.bootstrap.stale_leases import lease_notices, longest_stale_ttl
+from backstay.recover.bootstrap.stale_leases import foreign_lease_notices, lease_notices, longest_stale_ttl
 from backstay.recover.host import new_host
 from backstay.recover.host.facts import HostFacts, of_host, stop_title
 from backstay.recover.host.plan import (
@@ -183,6 +183,7 @@ def make_plan(facts: RecoverFacts, options: RecoverOptions, began: datetime, hos
     steps = _steps(facts, restore, program, exchanges, host["aside"], times)
     notices = _notices(facts, restore, why_offline, is_by_hand=not options.is_stopped_first)
     notices += lease_notices(facts.source, stale_ttl, is_complete=not why_incomplete, keeps_all=options.keeps_leases)
+    notices += foreign_lease_notices(choice.foreign_leased_keys, is_complete=not why_incomplete)
     if options.new_files is not None:
         steps = new_host.with_installation(steps, files, before="stop")
         notices += new_host.notices(options.new_files, facts.etcd, began)

@@ -122,7 +122,8 @@ def report(work: Work[RecoverPlan]) -> RecoverReport:
         if aside.is_dir() and any(aside.iterdir())
         else []
     )
-    restored = journal.result("restore") or {}  # earlier releases did not write the next two fields
+    restored = journal.result("restore") or {}  # earlier releases did not write the next three fields
+    notes += restored.get("notes", ())
     before, after = restored.get("revisions", (plan.revision_before, plan.revision_after))
     why_incomplete = restored.get("why_incomplete", plan.why_incomplete) or plan.why_others_unknown
     is_k0s = any(component.supervisor is Supervisor.K0S for component in plan.components)

@@ -2,17 +2,19 @@
 
 A restored lease runs for its whole TTL again. If the lock has changed hands in the writes that are missing, its earlier owner then
 acts as the leader: Patroni, for example, promotes an outdated database. A dropped lease looks like an expired one, which every
-client must handle. Kubernetes has its locks in objects, and uses leases only to let data expire.
+client must handle. Kubernetes has its locks in objects, and uses leases only to let data expire, so its data has no
+`lease_groups`.
 """
 
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from datetime import timedelta
 
 from backstay.snapshot.restore import SourceFacts
-from backstay.snapshot.restore.leases import describe_leases
+from backstay.snapshot.restore.leases import describe_leases, list_keys
+from backstay.text.plural import counted
 from backstay.text.values import span_text
 
 LOCK_SECONDS = 3600
@@ -21,7 +23,7 @@ LOCK_SECONDS = 3600
 
 def longest_stale_ttl(source: SourceFacts, age: timedelta | None, *, is_complete: bool) -> int:
     """Leases with at most this TTL are stale; 0 if none is. `age` is None if it is unknown."""
-    if is_complete or source.kubernetes_prefix:
+    if is_complete:
         return 0
     longest = max(LOCK_SECONDS, math.ceil(age.total_seconds()) - 1 if age is not None else 0)
     return max((group.ttl for group in source.lease_groups if group.ttl <= longest), default=0)
@@ -42,3 +44,13 @@ def lease_notices(source: SourceFacts, stale_ttl: int, *, is_complete: bool, kee
         )
     if others:
         yield f"keeps {describe_leases(others)}: the TTL is {span_text(timedelta(seconds=others[0].ttl))} or longer"
+
+
+def foreign_lease_notices(keys: Sequence[str], *, is_complete: bool) -> Iterator[str]:
+    """The warning for an etcd that Kubernetes shares with other programs. `keys` are the keys of theirs that have leases."""
+    if keys and not is_complete:
+        yield (
+            f"keeps all leases, because the data is that of Kubernetes, and with them {counted(len(keys), 'key')} of other "
+            f"programs ({list_keys(keys, len(keys))}): a lock among them returns to its owner at the time of the source. Stop "
+            "these programs first, and start them only after their locks have expired"
+        )

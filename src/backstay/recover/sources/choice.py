@@ -15,8 +15,9 @@ from pathlib import Path
 from backstay import errors
 from backstay.errors import BackstayError
 from backstay.errors.suggest import OWN, Command, advice, suggest
+from backstay.formats.kubernetes_storage import KUBERNETES_PREFIXES
 from backstay.formats.recovery_record import RecoveryRecord
-from backstay.history.fingerprint import LASTING
+from backstay.history.fingerprint import LASTING, KeyKind
 from backstay.history.heads import KnownState
 from backstay.history.relation import Relation, differing_values, missing_keys
 from backstay.policy.key_loss import MAX_KEY_LOSS
@@ -31,6 +32,8 @@ from backstay.recover.sources.unread_backup import UnreadBackup
 from backstay.repository.points.companions import CompanionFile
 from backstay.snapshot.opened import OpenedStore
 from backstay.snapshot.restore import SourceFacts
+from backstay.sources.source import NEWEST
+from backstay.sources.stored import StoredSource
 from backstay.text.notices import Routine
 from backstay.text.plural import counted
 from backstay.verdict.source_options import SourceOptions
@@ -105,6 +108,8 @@ class Choice:
     elsewhere: OtherHostSources = NO_OTHER_HOSTS
     own_data: Data = Data.UNKNOWN
     """The condition of the member's own directory. An empty cluster counts as no data."""
+    foreign_leased_keys: tuple[str, ...] = ()
+    """In the data of Kubernetes: the keys of other programs that have leases."""
 
 
 def command_on_this_host(options: SourceOptions) -> Command:
@@ -188,6 +193,7 @@ def choose(comparison: Comparison, reading: Reading, *, is_named: bool, elsewher
         max_key_loss=comparison.max_key_loss,
         elsewhere=elsewhere,
         own_data=_own_data(comparison),
+        foreign_leased_keys=() if facts.lease_groups else _foreign_leased_keys(reading),
     )
 
 
@@ -265,6 +271,14 @@ def _own_data(comparison: Comparison) -> Data:
         return Data.DAMAGED
     state = comparison.states.get(own) if own is not None else None
     return Data.NONE if own is None or (state is not None and state.fingerprint.is_empty) else Data.UNKNOWN
+
+
+def _foreign_leased_keys(reading: Reading) -> tuple[str, ...]:
+    keys = reading.state.fingerprint.keys
+    if keys is None or not keys.count(KeyKind.USER_EXPIRING):
+        return ()
+    leased = (key for key, _, _, _, lease, _ in StoredSource(reading.store).key_fields(NEWEST) if lease)
+    return tuple(key.decode("utf-8", "backslashreplace") for key in leased if not key.startswith(KUBERNETES_PREFIXES))
 
 
 def _short_problem(comparison: Comparison, candidate: Candidate) -> str:

@@ -29,7 +29,7 @@ from backstay.durable import LocalDisk, require_room, scratch_directory, transla
 from backstay.errors import BackstayError
 from backstay.formats.mvcc import Record
 from backstay.formats.wal import parse_segment_name
-from backstay.history.fingerprint import Fingerprint, before_unused_bump, fingerprint_of
+from backstay.history.fingerprint import Fingerprint, KeyKind, before_unused_bump, fingerprint_of
 from backstay.history.heads import KnownState
 from backstay.history.relation import may_continue
 from backstay.host.control_plane import is_locked
@@ -171,6 +171,8 @@ class Reader(Closing):
         remembered = self._recall(backup)
         if backup in self._read or backup.open_unread is None or remembered is None or remembered.is_empty:
             return self.read(backup)
+        if remembered.keys is not None and remembered.keys.count(KeyKind.USER_EXPIRING):
+            return self.read(backup)  # the plan must name these keys, because they may be locks
         if backup not in self._unread:
             state = _state_of(backup, remembered)
             unread = caught(backup.open_unread)

@@ -6,12 +6,13 @@ Its manifest, its small buckets and the fingerprint on this host have everything
 from __future__ import annotations
 
 import os
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
 from backstay.durable import Disk
 from backstay.etcd.messages.transactions import prefix_end
 from backstay.formats import mvcc, schema
-from backstay.formats.kubernetes_storage import KUBERNETES_PREFIXES
+from backstay.formats.kubernetes_storage import KUBERNETES_PREFIXES, OBJECT_PREFIXES
 from backstay.recover.sources.authority import PUBLISHED
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.points.key_reader import PointView
@@ -69,8 +70,8 @@ def open_unread(repository: Repository, manifest: Manifest) -> UnreadBackup | No
         revision=Revision(recorded.revision),
         compact_revision=Revision(recorded.compact_revision),
     )
-    facts = replace(facts, kubernetes_prefix=_kubernetes_prefix(PointView(point)))
-    if facts.lease_count and not facts.kubernetes_prefix:
+    facts = replace(facts, kubernetes_prefix=_first_used(PointView(point), KUBERNETES_PREFIXES))
+    if facts.lease_count and not _first_used(PointView(point), OBJECT_PREFIXES):
         return None  # the plan must name the keys of the leases that it drops
     authority = mvcc.decode_key_value(published.value).value if published is not None else b""
     return UnreadBackup(
@@ -78,7 +79,7 @@ def open_unread(repository: Repository, manifest: Manifest) -> UnreadBackup | No
     )
 
 
-def _kubernetes_prefix(view: PointView) -> str:
+def _first_used(view: PointView, prefixes: Sequence[bytes]) -> str:
     """This opens every run, so it also notices a missing file."""
-    used = (prefix for prefix in KUBERNETES_PREFIXES if any(view.records(prefix, prefix_end(prefix))))
+    used = (prefix for prefix in prefixes if any(view.records(prefix, prefix_end(prefix))))
     return next(used, b"").decode()

@@ -60,6 +60,17 @@ def describe_leases(groups: Sequence[LeaseGroup]) -> str:
     """Such as `2 leases with 3 keys (a, b, c)`."""
     leases = counted(sum(group.lease_count for group in groups), "lease")
     count = sum(group.key_count for group in groups)
-    listed = sorted(key for group in groups for key in group.first_keys)[:_LISTED]
-    more = f", and {count - len(listed):,} more" if count > len(listed) else ""
-    return f"{leases} with {counted(count, 'key')} ({', '.join(listed)}{more})" if count else f"{leases} without keys"
+    listed = list_keys((key for group in groups for key in group.first_keys), count)
+    return f"{leases} with {counted(count, 'key')} ({listed})" if count else f"{leases} without keys"
+
+
+def describe_dropped(groups: Sequence[LeaseGroup], dropped_ttl: int) -> list[str]:
+    """A line about the leases with at most this TTL; none if no lease is dropped."""
+    dropped = [group for group in groups if group.ttl <= dropped_ttl]
+    return [f"dropped, as if they had expired: {describe_leases(dropped)}"] if dropped_ttl else []
+
+
+def list_keys(keys: Iterable[str], count: int) -> str:
+    """The first of `keys`, and how many of `count` keys remain."""
+    listed = heapq.nsmallest(_LISTED, keys)
+    return ", ".join(listed) + (f", and {count - len(listed):,} more" if count > len(listed) else "")

@@ -16,7 +16,7 @@ from backstay.runtime.quick_dataclass import dataclass
 from backstay.snapshot.consistency import SALVAGED
 from backstay.snapshot.inspect import Trailer
 from backstay.snapshot.opened.store import LOG_BEYOND_COMMIT
-from backstay.snapshot.restore.leases import MISSING_LEASE_SECONDS, describe_leases
+from backstay.snapshot.restore.leases import MISSING_LEASE_SECONDS, describe_dropped, describe_leases
 from backstay.snapshot.restore.members import NewCluster
 from backstay.snapshot.restore.source_check import SourceFacts
 from backstay.text.notices import Routine
@@ -212,9 +212,7 @@ def _changes(facts: SourceFacts, changes: Changes, cluster: NewCluster, bump: in
         )
     if changes.leases is LeaseTreatment.REFRESH and facts.lease_count:
         done.append(f"{counted(facts.lease_count, 'lease')} refreshed: each starts with its full TTL")
-    if changes.dropped_ttl:
-        dropped = [group for group in facts.lease_groups if group.ttl <= changes.dropped_ttl]
-        done.append(f"dropped, as if they had expired: {describe_leases(dropped)}")
+    done += describe_dropped(facts.lease_groups, changes.dropped_ttl)
     if _recreated(facts, changes):
         done.append(
             f"{counted(len(facts.missing_leases), 'lease')} missing in the source: created again with a TTL of "

@@ -7,7 +7,7 @@ any damage, and users would notice the loss only weeks later.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from pathlib import Path
 from types import TracebackType
@@ -18,7 +18,7 @@ from backstay.errors.findings import Finding, Severity
 from backstay.errors.suggest import OWN, suggest
 from backstay.formats import schema
 from backstay.formats.hashkv import RecordPage, user_key
-from backstay.formats.kubernetes_storage import KUBERNETES_PREFIXES
+from backstay.formats.kubernetes_storage import KUBERNETES_PREFIXES, OBJECT_PREFIXES
 from backstay.formats.membership import Member
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.snapshot.contents import Contents
@@ -185,6 +185,7 @@ def examine(
         compact_revision=store.compact_revision,
     )
     prefix = find_kubernetes_prefix(store.pages())
+    has_objects = prefix and find_kubernetes_prefix(store.pages(), OBJECT_PREFIXES)
     records = store.all_elements() if inspection.attached_leases else ()
     return replace(
         facts,
@@ -192,7 +193,7 @@ def examine(
         trailer=inspection.trailer,
         needed_bytes=inspection.element_bytes,
         kubernetes_prefix=prefix,
-        lease_groups=() if prefix else group_leases(contents.leases, records),
+        lease_groups=() if has_objects else group_leases(contents.leases, records),
         attached_lease_count=len(inspection.attached_leases),
         missing_leases=tuple(sorted(inspection.attached_leases - contents.leases.keys())),
         findings=found,
@@ -261,11 +262,11 @@ def _contents(store: OpenedStore) -> Contents:
     return contents
 
 
-def find_kubernetes_prefix(pages: Iterable[RecordPage]) -> str:
-    """The prefix of the keys of Kubernetes objects in `pages`; empty if `pages` has no such objects."""
+def find_kubernetes_prefix(pages: Iterable[RecordPage], prefixes: Sequence[bytes] = KUBERNETES_PREFIXES) -> str:
+    """The first of `prefixes` that a key in `pages` has; empty if there is none."""
     for data, spans in pages:
         # Most pages without Kubernetes keys contain none of the prefixes, so their records need not be read one by one.
-        present = [prefix for prefix in KUBERNETES_PREFIXES if data.find(prefix) >= 0]
+        present = [prefix for prefix in prefixes if data.find(prefix) >= 0]
         if not present:
             continue
         for _, _, value, end in spans:
