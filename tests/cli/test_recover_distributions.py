@@ -148,6 +148,24 @@ def test_the_host_that_has_the_file_is_the_one_that_is_reset(
     assert joins <= {"sudo backstay recover --join 'https://[fd00::2]:2379'"}
 
 
+@pytest.mark.parametrize(("name", "data"), [("k0s", "srv/k0s/etcd"), ("k3s", "srv/k3s/server/db/etcd")])
+def test_the_steps_also_stop_the_hosts_that_have_joined_after_the_backup(
+    name: str, data: str, tmp_path: Path, snapshot: Path, capsys: Capture
+) -> None:
+    """They would go on as the old cluster, beside the restored one."""
+    root = HOSTS[name]().write(tmp_path / "host")
+    write(root, {"/etc/hostname": "gold"})
+    shutil.rmtree(root / data)
+    own = ("--name=gold", "--initial-advertise-peer-urls=http://127.0.0.1:1")
+    members = "--initial-cluster=gold=http://127.0.0.1:1,later=http://127.0.0.2:1"
+    assert run(["snapshot", "restore", str(snapshot), f"--data-dir={root / data}", *own, members], {}) == 0
+    capsys.readouterr()
+    steps = prepared(root, capsys, "--from", snapshot, "--for", name)["steps"]
+    stop, join = (step["command"] for step in steps if step["where"] == "later")
+    assert "systemctl stop" in stop and "--join" in join
+    assert {step["where"] for step in steps} == {"gold", "later"}
+
+
 def test_a_k3s_reset_names_its_obstacles(tmp_path: Path, snapshot: Path, capsys: pytest.CaptureFixture[str]) -> None:
     """It refuses while `server:` is set, and looks for a local file in S3 where snapshots go there."""
     settings = tmp_path / "etc/rancher/k3s/config.yaml"

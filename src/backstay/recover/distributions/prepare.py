@@ -88,13 +88,16 @@ def prepare(
     files = HostFiles(root)
     discovery = discover(root)
     source, choice = options.snapshot, options.choice
-    own = local_member(discovery.chosen, discovery, files).files
+    present = local_member(discovery.chosen, discovery, files)
+    own = present.files
     unpacking = unpacking_for(options.unpacking, adopts_log=(source / "member").is_dir())
     with snapshot_restore.open_source(source, skip_hash_check=options.skip_hash_check, unpacking=unpacking) as store:
         facts = snapshot_restore.examine(store, skip_hash_check=options.skip_hash_check, progress=progress)
         is_on_node = distribution_of(discovery) is distribution
         is_remote = not is_on_node and distribution in (Distribution.OPENSHIFT, Distribution.TALOS)
         nodes = _nodes(facts.members, None if is_remote else _this_node(discovery, files))
+        if is_on_node and discovery.chosen is not None:
+            nodes = _with_later(nodes, [member for member in present.members if member.name != discovery.chosen.name])
         local = choice.local if choice is not None else LocalSource(source)  # before rolling forward
         reset = Reset(
             distribution=distribution,
@@ -172,13 +175,29 @@ def _this_node(discovery: EtcdHost, files: HostFiles) -> Node:
 
 def _nodes(members: Sequence[Member], here: Node | None) -> list[Node]:
     """The hosts of the members in the source, and this host first, because it has the file."""
-    nodes = []
-    for member in sorted(members, key=lambda member: member.name):
-        urls = (*member.peer_urls, *member.client_urls)  # the client URL of k0s is a loopback address
-        address = next((host for url in urls if (host := urlsplit(url).hostname)), "")
-        nodes.append(Node(member.name or address, address))
+    nodes = sorted(map(_node_of, members))
     if here is None or not here.name:
         return nodes or [Node("the first host", "IP1"), Node("each other host", "IP2")]
-    own = re.compile(rf"{re.escape(here.name)}(-[0-9a-f]{{8}})?", re.IGNORECASE)  # k3s and RKE2 append eight digits
-    first = next((node for node in nodes if own.fullmatch(node.name) or node.address == here.address), here)
+    first = next((node for node in nodes if _is_same_host(node, here)), here)
     return [first, *(node for node in nodes if node != first)] if nodes else [here, Node("each other host", "IP2")]
+
+
+def _with_later(nodes: Sequence[Node], members: Sequence[Member]) -> list[Node]:
+    """`nodes`, and the hosts of those `members` that the source does not list. Unless they stop, they continue the old cluster."""
+    known = list(nodes)
+    for node in map(_node_of, members):
+        if not any(_is_same_host(node, other) for other in known):
+            known.append(node)
+    return known
+
+
+def _node_of(member: Member) -> Node:
+    urls = (*member.peer_urls, *member.client_urls)  # the client URL of k0s is a loopback address
+    address = next((host for url in urls if (host := urlsplit(url).hostname)), "")
+    return Node(member.name or address, address)
+
+
+def _is_same_host(one: Node, other: Node) -> bool:
+    """k3s and RKE2 append eight digits to the name of a host, and other ones each time that it joins."""
+    names = {re.sub(r"-[0-9a-f]{8}$", "", node.name.lower()) for node in (one, other)}
+    return len(names) == 1 or one.address == other.address
