@@ -81,6 +81,31 @@ def test_after_the_printed_steps_older_data_is_no_accident(is_real: bool, tmp_pa
         controller.type(f"{DOCTOR} && backstay run --once && backstay status")
 
 
+def test_the_printed_join_warns_if_it_replaces_data_that_is_served(is_real: bool, tmp_path: Path) -> None:
+    with k0s_cluster(tmp_path, 1, is_real=is_real) as (controller,):
+        join = "backstay recover --join https://10.9.0.2:9443 -o json"
+        assert "this host serves" in json.loads(controller.type(join, ExitStatus.WARNINGS))["notes"][0]
+        controller.type("systemctl stop k0scontroller")
+        assert "this host serves" not in controller.type(join, ExitStatus.WARNINGS)
+
+
+def test_the_keys_of_the_cluster_come_back_after_k0s_has_filled_an_emptied_disk(is_real: bool, tmp_path: Path) -> None:
+    """An exchange of etcd's data alone would leave a CA that no worker trusts, and would lose the manifests."""
+    with k0s_cluster(tmp_path, 1, is_real=is_real) as (controller,):
+        back_up_and_write([controller])
+        authority = controller.type("sha256sum /var/lib/k0s/pki/ca.key")
+        controller.empty_disk()
+        recover = "backstay recover --from /var/lib/near --yes -o json"
+        refused = controller.attempt(f"{recover} --apply --cluster-name cp1")
+        assert refused.returncode != 0
+        assert "recover --for k0s --from /var/lib/near" in refused.stdout + refused.stderr
+        way = json.loads(controller.type(f"{recover} --for k0s", ExitStatus.WARNINGS))
+        controller.type(" && ".join(step["command"] for step in way["steps"]))
+        add_namespace([controller], "typed")
+        assert controller.secrets("early") == {"saved"}
+        assert controller.type("sha256sum /var/lib/k0s/pki/ca.key") == authority
+
+
 def test_one_command_repairs_one_of_three_controllers_and_then_all(is_real: bool, tmp_path: Path) -> None:
     with k0s_cluster(tmp_path, 3, is_real=is_real) as controllers:
         laptop = laptop_for(controllers, tmp_path)
@@ -89,6 +114,11 @@ def test_one_command_repairs_one_of_three_controllers_and_then_all(is_real: bool
         controllers[1].break_database()
         report = laptop.json("recover", "--yes")
         assert [host["action"] for host in report["hosts"]] == ["keep", "join", "keep"]
+        (joined,) = report["joined"]
+        assert (joined["url"], joined["next_command"]) == (
+            "https://127.0.0.1:2379",
+            "backstay recover --hosts cp1,cp2,cp3 --resume",
+        )
         assert_nothing_missing(controllers, "joined")
 
         for controller in controllers:

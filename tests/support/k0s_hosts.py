@@ -144,6 +144,14 @@ class Controller:
             f"mv {database}.new {database} && kill -9 $(cat /run/k0s/etcd.pid)"
         )
 
+    def empty_disk(self) -> None:
+        """k0s then creates a new cluster with new certificate authorities. The stand-in takes these from /opt/pki."""
+        self.type(
+            "systemctl stop k0scontroller && rm -rf /var/lib/k0s/etcd /var/lib/k0s/pki /var/lib/k0s/manifests /opt/pki && "
+            f"backstay pki init /opt/pki --hosts 127.0.0.1,{self.address} && cp /opt/pki/etcd/ca.key /opt/pki && k0s start"
+        )
+        self.wait_for("k0s kubectl get secrets -n default -o name")
+
     def interrupt_next_start(self) -> None:
         """The next program that wants to start k0s is killed instead."""
         self.write("/run/kill-caller", "")

@@ -12,7 +12,8 @@ from backstay import errors
 from backstay.cluster.etcd_search import find_etcd_on
 from backstay.cluster.start_timeouts import ELECTION_SECONDS
 from backstay.errors.suggest import advice
-from backstay.host.discovery import EtcdHost, discover
+from backstay.host.discovery import EtcdHost, HostFiles, discover
+from backstay.host.discovery.k0s_snap import find_controller, is_of_k0s
 from backstay.recover import (
     HostFacts,
     JoinFacts,
@@ -29,6 +30,7 @@ from backstay.recover import (
     make_plan,
     plan_join,
 )
+from backstay.recover.distributions.k0s import refuse_new_authorities
 from backstay.recover.host.facts import files_of
 from backstay.recover.host.new_host import FilesOfNewHost
 from backstay.recover.observation import observe_cluster, with_hashes
@@ -156,6 +158,7 @@ class RecoveryHost:
                 stopped = recovery.stopped()
                 options = chooser.for_host(replace(self.options(asked), program=found), stopped)
                 facts = gather_facts(options, tools.host, tools.clock, tools.progress, stopped)
+                facts = replace(facts, warnings=(*facts.warnings, *self._check_k0s(facts)))
                 plan = make_plan(facts, options, began, tools.host.root)
             yield PlannedBootstrap(plan, facts, options)
 
@@ -178,6 +181,14 @@ class RecoveryHost:
                 facts = gather_join(options, tools.host, tools.clock, tools.progress, recovery.stopped())
                 plan = plan_join(facts, began, tools.host.root)
             yield plan, facts
+
+    def _check_k0s(self, facts: RecoverFacts) -> tuple[str, ...]:
+        """Raises as `refuse_new_authorities` does, and returns its warnings. The keys of a host belong to its own data."""
+        files = HostFiles(self.tools.host.root)
+        controller = find_controller(files) if is_of_k0s(facts.etcd) else None
+        if controller is None or facts.is_source_in_use:
+            return ()
+        return refuse_new_authorities(facts.choice, controller, files)
 
     @contextmanager
     def _naming_other_cluster(self) -> Iterator[None]:

@@ -21,9 +21,10 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 from urllib.parse import urlsplit
 
+from backstay import errors
 from backstay.backup.companions.paths import CONFIGURATION
 from backstay.durable import Disk, translated
-from backstay.errors.suggest import OWN, ROUTINE, Command, fragment, suggest
+from backstay.errors.suggest import OWN, ROUTINE, Command, advice, fragment, suggest
 from backstay.host.discovery import HostFiles, K0sController, etcd_flags
 from backstay.host.discovery.k0s_snap import K0S_UNIT, USUAL_CONTROLLER, find_controller
 from backstay.host.service_commands import ServiceManager, control
@@ -38,6 +39,7 @@ from backstay.recover.distributions.procedure import (
     move_aside_command,
 )
 from backstay.recover.distributions.tar_gz import Archive, names_in, new_archive
+from backstay.recover.sources.choice import Choice
 from backstay.repository.points.companions import CompanionFile
 
 _SERVICE = K0S_UNIT.removesuffix(".service")
@@ -64,10 +66,7 @@ def plan(reset: Reset) -> RestoreProcedure:
     notes = reset.absent_encryption("/pki/")
     is_own_archive = _AUTHORITY in (names_in(reset.source) or ())
     saved = {} if is_own_archive else _in_data_directory(reset.companions)
-    authorities = {
-        name: _file_in(reset.source, name) if is_own_archive else saved[name].content if name in saved else b""
-        for name in _AUTHORITIES
-    }
+    authorities = _saved_authorities(reset.source, reset.companions)
     is_reinstalled = not reset.has_own_log and _has_other_authorities(reset.files, controller, authorities)
     present = {} if is_reinstalled else _below(f"{controller.data_dir}/", reset.companions_of_host())
     if not any(authorities.values()):
@@ -123,6 +122,28 @@ def plan(reset: Reset) -> RestoreProcedure:
         steps=list(_steps(reset, controller, target, replaced, has_settings=has_settings)),
         notes=notes,
     )
+
+
+def refuse_new_authorities(choice: Choice, controller: K0sController, files: HostFiles) -> tuple[str, ...]:
+    """For a recovery that exchanges only etcd's data, and does not use this host's log. Returns warnings.
+
+    Raises `LAYOUT_UNSUPPORTED` if k0s has replaced the keys that the backup has, because only the printed steps restore them.
+    """
+    try:
+        saved = _saved_authorities(choice.local.path, choice.companions())
+    except errors.BackstayError as problem:
+        return (f"it is unknown whether this host still has the certificate authorities of the backup: {problem.what}",)
+    if _has_other_authorities(files, controller, saved):
+        raise errors.LAYOUT_UNSUPPORTED.error(
+            "k0s has created new certificate authorities on this host, so it is not enough to restore etcd's data",
+            where=f"{controller.data_dir}/pki",
+            why="the workers and the tokens of the cluster need the authorities in the backup",
+            next_step=advice(
+                "run `{}` on this controller: the commands that it prints also restore the certificates and manifests",
+                suggest(OWN, "sudo backstay recover --for k0s {}", choice.options.typed),
+            ),
+        )
+    return ()
 
 
 def plan_join(controller: K0sController, url: str, files: HostFiles) -> JoinProcedure:
@@ -229,6 +250,13 @@ def _in_data_directory(companions: Sequence[CompanionFile]) -> Mapping[str, Comp
 def _below(data_dir: str, companions: Sequence[CompanionFile]) -> Mapping[str, CompanionFile]:
     named = {file.listed.path.removeprefix(data_dir): file for file in companions}
     return {name: file for name, file in named.items() if name.startswith(_DIRECTORIES)}
+
+
+def _saved_authorities(source: Path, companions: Sequence[CompanionFile]) -> Mapping[str, bytes]:
+    """The keys in `source` if `k0s backup` has written it, otherwise those in the companions."""
+    if _AUTHORITY in (names_in(source) or ()):
+        return {name: _file_in(source, name) for name in _AUTHORITIES}
+    return {name: file.content for name, file in _in_data_directory(companions).items() if name in _AUTHORITIES}
 
 
 def _has_other_authorities(files: HostFiles, controller: K0sController, saved: Mapping[str, bytes]) -> bool:

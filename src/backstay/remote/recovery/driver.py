@@ -233,7 +233,9 @@ class Driver:
             members = [*self._doing(Action.BOOTSTRAP, Action.KEEP), *joining[: joining.index(name)]]
             linked = tuple(other for other in members if self._parts[other].member)
             link_hosts(self._hosts, name, linked, request)
-        return self._hosts[name].call(steps.join, request, url, member, files, linked)
+        report = self._hosts[name].call(steps.join, request, url, member, files, linked)
+        # The tunnels end with this command, so only a command for all hosts can let the next host join.
+        return replace(report, url=url, next_command=self._command(Command(" --resume"))) if linked else report
 
     def _finish(self) -> tuple[tuple[str, ...], tuple[str, ...]]:
         """Returns the new backups, and a note for each one that failed."""

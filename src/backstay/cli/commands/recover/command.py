@@ -299,7 +299,7 @@ def command(
                 None if carries_out(call, here, distribution, applies=applies, is_join=is_join) else distribution
             )
         if join is not None and distribution is not None:
-            return prepare_join(call, distribution, join, host, LocalDisk())
+            return prepare_join(call, distribution, join, here, LocalDisk())
         if join is not None:
             return conversation.join(JoinOptions(url=join, founder=founder, replaces=replaces), request)
         if founds and distribution is not None:

@@ -24,6 +24,9 @@ from backstay.recover.host.plan import ID_FORMAT
 from backstay.repository.points.companions import CompanionFile
 from backstay.resolve.recovery_host import RecoveryHost
 from backstay.telemetry import Progress
+from backstay.verdict.guard import members_to_confirm
+from backstay.verdict.membership import serving_apart
+from backstay.verdict.state import ClusterState
 
 SEVERAL = "this cluster has several controllers of k0s, and one of them cannot recover it alone"
 
@@ -92,9 +95,12 @@ def prepare_file(
     return ExitStatus.OK if call.dry_run else ExitStatus.WARNINGS
 
 
-def prepare_join(call: Call, distribution: Distribution, url: str, host: Host, disk: Disk) -> int:
+def prepare_join(call: Call, distribution: Distribution, url: str, here: RecoveryHost, disk: Disk) -> int:
     """Write the settings that this host needs to join, and print the commands."""
-    way = plan_join(distribution, url, host.root)
+    way = plan_join(distribution, url, here.tools.host.root)
+    warnings = _join_warnings(here.observe(), url)
+    for warning in warnings:  # before the question
+        call.reporting.warn(warning)
     rows: list[tuple[str, object]] = [("Distribution", distribution.title)]
     if way.settings is not None and way.lines:
         rows += [("Settings", way.settings), *(("Would add" if call.dry_run else "Added", line) for line in way.lines)]
@@ -107,10 +113,21 @@ def prepare_join(call: Call, distribution: Distribution, url: str, host: Host, d
         "line": way.lines[0] if way.lines else "it already has `server:`" if way.settings else "",
         "lines": way.lines,
         "steps": way.steps,
-        "notes": way.notes,
+        "notes": (*warnings, *way.notes),
     }
     call.show(result, lambda: _text(rows, way.notes, way.steps, dry_run=call.dry_run))
     return ExitStatus.OK if call.dry_run else ExitStatus.WARNINGS
+
+
+def _join_warnings(state: ClusterState | None, url: str) -> list[str]:
+    """What the guard says. It does not refuse here: after a distribution's restore, every other host has to give up its writes."""
+    if state is None:
+        return []
+    own = state.members[0]
+    if not members_to_confirm(state, [own], kept=serving_apart(own, state.members)):
+        return []
+    why = "serves" if own.serves else "has acknowledged writes that the serving members lack"
+    return [f"etcd on this host {why}, and these steps replace its data: first make sure that {url} has the right data"]
 
 
 def _procedure_text(distribution: Distribution, way: DistributionProcedure, *, dry_run: bool) -> str:
