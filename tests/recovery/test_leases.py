@@ -1,13 +1,16 @@
-"""Locks in an etcd that has keys below /registry/, the prefix of Kubernetes."""
+"""Which locks come back with a recovery, on real etcd."""
 
 from __future__ import annotations
 
 import json
 from collections.abc import Iterator
+from datetime import timedelta
 from pathlib import Path
 
 import pytest
 
+from backstay.recover import Recovery
+from backstay.runtime.clock import SystemClock
 from tests.support.kubelet import ControlPlane
 from tests.support.peers import Peer
 from tests.support.supervised_hosts import Host, UnitHost
@@ -51,3 +54,23 @@ def test_the_plan_names_the_locks_of_a_program_that_shares_the_etcd_of_kubernete
     plan, _, keys = recover_after_failover(host, tmp_path / "backup.db", "/registry/masterleases/10.0.0.1")
     assert keys.keys() == {LOCK, "/registry/masterleases/10.0.0.1", "/settings"}
     assert f"1 key of other programs ({LOCK})" in plan
+
+
+def test_an_earlier_revision_is_at_least_as_old_as_its_backup(
+    host: Host, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    with host.client() as client:
+        locked = client.kv.put(LOCK.encode(), b"old", lease=client.lease.grant(7200).lease_id).header.revision
+        client.kv.put(b"/settings", b"old")
+    file, place, key = (tmp_path / name for name in ("backup.db", "place", "operator.key"))
+    place.mkdir()
+    state = f"--state-dir={tmp_path / 'state'}"
+    for words in (
+        ("snapshot", "save", file),
+        ("init", place, "--new-identity", key, "--recovery-kit", tmp_path / "kit.txt", state),
+        ("backup", place, "--from", file, state),
+    ):
+        assert (done := host.backstay(*words)).status == 0, done.err
+    monkeypatch.setattr(Recovery, "moment", lambda _: SystemClock().now() + timedelta(days=1))
+    plan = host.backstay("recover", "--from", place, "--identity", key, "--at", str(locked), "--plan", state)
+    assert f"drops 1 lease with 1 key ({LOCK})" in plan.out, plan

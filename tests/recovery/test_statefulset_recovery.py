@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import copy
+import os
 import shutil
 import signal
 from collections.abc import Iterator
@@ -299,5 +300,6 @@ def test_a_resumed_recovery_treats_the_leases_as_its_plan_said(
     assert f"{'keeps' if words else 'drops'} 1 lease with 1 key (lock)" in plan
     assert "keeps 1 lease with 1 key (cached)" in plan
     assert pods.run("recover", "--yes", "--from", "leases.db", *words, kill='etcd-0:steps.bootstrap"')[0] < 0
+    os.utime(pods.place / "leases.db", (0, 0))  # as if the source had aged since the plan
     assert pods.run("recover", "--yes", "--resume")[0] == 0
     assert_whole(pods, "saved", "later", "cached", *(["lock"] if words else []))

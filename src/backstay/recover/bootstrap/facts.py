@@ -8,6 +8,7 @@ from __future__ import annotations
 import secrets
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
+from datetime import timedelta
 from pathlib import Path
 
 from backstay import errors
@@ -85,6 +86,8 @@ class RecoverOptions:
     """The members that the backups of this host have listed."""
     drill_times: DrillTimes | None = None
     keeps_leases: bool = False
+    confirmed_age: timedelta | None = None
+    """The age of the source in a plan for all hosts. It decides about the leases, even if the recovery is resumed days later."""
     is_stopped_first: bool = False
     """For a preview by `recover --hosts`, which stops this host and those in `seen` before it makes the real plan."""
     former_members: frozenset[str] = frozenset()

@@ -124,6 +124,8 @@ class RecoverPlan(new_host.InstallingPlan):
     is_timed_by_drill: bool = False
     dropped_ttl: int = 0
     """The leases with at most this TTL, in seconds, are dropped with their keys."""
+    source_age: float = 0.0
+    """The age in seconds that has decided about the leases; 0 if it is unknown."""
 
     @property
     def local(self) -> LocalSource:
@@ -160,7 +162,8 @@ def make_plan(facts: RecoverFacts, options: RecoverOptions, began: datetime, hos
     changes = replace(CHANGES, bump=bump_after(facts.served_revision, facts.source.revision))
     why_others_unknown = why_loss_unknown(state_of(facts), source_of(facts)) or facts.choice.why_not_newest
     why_incomplete = facts.choice.why_incomplete or why_others_unknown
-    stale_ttl = longest_stale_ttl(facts.source, _age(facts.choice, began), is_complete=not why_incomplete)
+    age = _age(facts.choice, began) if options.confirmed_age is None else options.confirmed_age
+    stale_ttl = longest_stale_ttl(facts.source, age, is_complete=not why_incomplete)
     changes = replace(changes, dropped_ttl=0 if options.keeps_leases else stale_ttl)
     restore = snapshot_restore.make_plan(
         facts.source,
@@ -195,6 +198,7 @@ def make_plan(facts: RecoverFacts, options: RecoverOptions, began: datetime, hos
         rolled_with=rolled_with.directory if rolled_with is not None else None,
         why_incomplete=why_incomplete,
         dropped_ttl=changes.dropped_ttl,
+        source_age=age.total_seconds() if age is not None else 0.0,
         why_others_unknown=why_others_unknown,
         files=files,
         reminders=options.new_files.reminders if options.new_files is not None else (),
@@ -241,8 +245,7 @@ def bump_after(served_revision: int, source_revision: int) -> int:
 
 
 def _age(choice: Choice, now: datetime) -> timedelta | None:
-    time = choice.rows[0].time
-    return now - datetime.fromisoformat(time) if time else None
+    return now - choice.saved_at if choice.saved_at is not None else None
 
 
 def _rows(choice: Choice, why_others_unknown: str) -> tuple[SourceRow, ...]:

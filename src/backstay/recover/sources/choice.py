@@ -110,6 +110,8 @@ class Choice:
     """The condition of the member's own directory. An empty cluster counts as no data."""
     foreign_leased_keys: tuple[str, ...] = ()
     """In the data of Kubernetes: the keys of other programs that have leases."""
+    saved_at: datetime | None = None
+    """Its time. For an earlier revision whose time is unknown, that of the source from which it is built."""
 
 
 def command_on_this_host(options: SourceOptions) -> Command:
@@ -193,6 +195,7 @@ def choose(comparison: Comparison, reading: Reading, *, is_named: bool, elsewher
         max_key_loss=comparison.max_key_loss,
         elsewhere=elsewhere,
         own_data=_own_data(comparison),
+        saved_at=reading.time or (reading.candidate.backup.time if reading.candidate.backup else None),
         foreign_leased_keys=() if facts.lease_groups else _foreign_leased_keys(reading),
     )
 
@@ -200,10 +203,10 @@ def choose(comparison: Comparison, reading: Reading, *, is_named: bool, elsewher
 def choice_of(local: LocalSource, store: OpenedStore, facts: SourceFacts, why_incomplete: str) -> Choice:
     """The choice of a file or directory that the caller has opened and examined, without a look at other sources."""
     files, name = local.files, str(local.path.absolute())
-    time = iso_time(last_write(files) if files is not None else changed(local.path))
+    time = last_write(files) if files is not None else changed(local.path)
     kind = Kind.DIRECTORY if files is not None else Kind.FILE
     options = SourceOptions(name)
-    row = SourceRow(name=name, kind=kind.value, options=options.typed, time=time, revision=facts.revision)
+    row = SourceRow(name=name, kind=kind.value, options=options.typed, time=iso_time(time), revision=facts.revision)
     end = last_entry(store, files) if files else (0, 0)
     return Choice(
         name=name,
@@ -214,6 +217,7 @@ def choice_of(local: LocalSource, store: OpenedStore, facts: SourceFacts, why_in
         why_incomplete=why_incomplete,
         rows=(row,),
         is_named=True,
+        saved_at=time,
     )
 
 

@@ -49,6 +49,8 @@ class PlannedSource:
     needs_secrets: bool
     missing_keys: int | None = None
     """How many keys of the newest backup it lacks."""
+    age: float = 0.0
+    """See `RecoverPlan.source_age`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

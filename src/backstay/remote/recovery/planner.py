@@ -188,6 +188,7 @@ class Planner:
             elsewhere=self._seen.seen_from(founder),
             needs_secrets=founder in self._with_secrets,
             missing_keys=preview.missing_keys,
+            age=preview.source_age,
         )
         members = tuple(self._seen.having(Role.MEMBER, Role.NEW))
         actions = {member.host: Action.JOIN for member in members}

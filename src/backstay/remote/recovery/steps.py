@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import timedelta
 from typing import TypeVar
 
@@ -78,6 +78,7 @@ def bootstrap(session: Session, request: Request, seen: tuple[Survivor, ...]) ->
     assert source is not None
     if not journal.recoveries(session):
         here, asked = this_host(session, request), bootstrap_options(request, source.options, seen, is_preview=False)
+        asked = replace(asked, confirmed_age=timedelta(seconds=source.age))
         with here.plan_bootstrap(source_request(here, source.options, source.elsewhere), asked) as (plan, facts, _):
             refuse_missing_members(facts, journal.plan.accounted_for)
             _refuse_other_result(source, plan)
