@@ -26,7 +26,7 @@ from backstay.backup.continuity import (
 from backstay.backup.host_state import WriterState
 from backstay.errors.findings import Finding, Severity, declare
 from backstay.formats.comparison import NOT_COMPARED, Comparison, Outcome
-from backstay.history.breaks import Break, BreakKind, find_break
+from backstay.history.breaks import Break, BreakKind, find_break, with_previous_revision
 from backstay.history.last_backups import LastBackup, Memory
 from backstay.repository.lineage.catalogue import read_manifest
 from backstay.repository.lineage.manifest import Manifest
@@ -89,8 +89,8 @@ class Comparer:
         seed = f"{self._state.directory} {new.time}"
         comparison = memory.comparison(continuity.previous, is_break=continuity.broken is not None, seed=seed)
         new = replace(new, series=comparison.series, number=comparison.number)
-        if memory.remembered and not continuity.differs:
-            new = replace(new, state=replace(new.state, previous_revision=memory.remembered[-1].state.revision))
+        earlier = [backup.state for backup in memory.remembered]
+        new = replace(new, state=with_previous_revision(new.state, earlier, continues=not continuity.differs))
         if continuity.is_overtaken or not can_remember or not self._note_pending(new):
             comparison = NOT_COMPARED
         return Compared(

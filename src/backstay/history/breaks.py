@@ -5,7 +5,8 @@ The last backup before a break may be the only copy of the lost data. So it is k
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
 from enum import Enum
 
 from backstay.formats.recovery_record import RecoveryRecord
@@ -106,3 +107,14 @@ def has_lost_keys(state: Fingerprint, earlier: Fingerprint, max_key_loss: float 
     if not settled or len(settled) - len(state.keys.user_keys_at(earlier.previous_revision)) <= allowed:
         return False  # the usual case, which needs no set of all keys
     return len(set(settled).difference(state.keys.hashes)) > allowed
+
+
+def with_previous_revision(state: Fingerprint, earlier: Sequence[Fingerprint], *, continues: bool) -> Fingerprint:
+    """`state` as a backup after the `earlier` ones, the last of which it may continue.
+
+    A recovery ages no key, and makes none young: those that had lived through two backups before it still have.
+    """
+    if earlier and state.recoveries_since(earlier[-1]):
+        settled = max(backup.previous_revision for backup in earlier)
+        return replace(state, previous_revision=min(settled, state.recoveries[-1].source_revision))
+    return replace(state, previous_revision=earlier[-1].revision) if earlier and continues else state

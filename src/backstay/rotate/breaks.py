@@ -19,7 +19,7 @@ from backstay.durable import Disk
 from backstay.errors.findings import Finding
 from backstay.formats.comparison import NOT_COMPARED, Outcome
 from backstay.formats.membership import Member
-from backstay.history.breaks import Break, BreakKind, find_break, is_accepted, revert_break
+from backstay.history.breaks import Break, BreakKind, find_break, is_accepted, revert_break, with_previous_revision
 from backstay.history.fingerprint import Fingerprint, file_digest
 from backstay.history.last_backups import LastBackup, LastBackups, Memory
 from backstay.history.proof import StoredBackup, before_breaks
@@ -92,8 +92,9 @@ def store_compared(
             previous, is_break=bool(previous and broken), seed=f"{saved.state_directory} {record}"
         )
         new = replace(new, series=found.series, number=found.number)
-        if memory.remembered and may_continue(new.state, last := memory.remembered[-1].state):
-            new = replace(new, state=replace(new.state, previous_revision=last.revision))
+        earlier = [backup.state for backup in memory.remembered]
+        continues = bool(earlier) and may_continue(new.state, earlier[-1])
+        new = replace(new, state=with_previous_revision(new.state, earlier, continues=continues))
         with _only_logged():
             host.begin(new)
             comparison = found

@@ -14,7 +14,7 @@ import pytest
 from backstay.durable import LocalDisk
 from backstay.formats.membership import Member
 from backstay.formats.recovery_record import RecoveryRecord, decode_recoveries, encode_recoveries
-from backstay.history.breaks import BreakKind, find_break, is_accepted
+from backstay.history.breaks import BreakKind, find_break, is_accepted, with_previous_revision
 from backstay.history.fingerprint import Fingerprint, fingerprint_of
 from backstay.history.heads import KnownState, find_heads
 from backstay.history.last_backups import LastBackup, LastBackups, all_last_backups
@@ -148,6 +148,18 @@ def test_keys_that_replace_young_keys_are_no_loss(take: Take, settings_gone: int
     later.write([(b"/jobs/tuesday/%d" % number, b"x") for number in range(20)])
     earlier = replace(take(cluster), previous_revision=previous_revision)
     assert bool(find_break(take(later), earlier, "5d1c-2")) is is_break
+
+
+@pytest.mark.parametrize(
+    ("source", "continues", "previous"), [(None, True, 3), (None, False, 0), (90, False, 40), (30, False, 30)]
+)
+def test_the_first_backup_after_a_recovery_knows_which_keys_are_old(
+    source: int | None, continues: bool, previous: int
+) -> None:
+    earlier = [Fingerprint(revision=50, previous_revision=40), Fingerprint(revision=3)]
+    recoveries = () if source is None else (RecoveryRecord(member="a", source_revision=source, raised_to=1000),)
+    state = Fingerprint(revision=1000, recoveries=recoveries)
+    assert with_previous_revision(state, earlier, continues=continues).previous_revision == previous
 
 
 def test_a_deletion_in_many_steps_is_undone_from_its_beginning(tmp_path: Path) -> None:
