@@ -6,13 +6,16 @@ The value is stored as etcd wrote it, and never decoded and encoded again. So a 
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from typing import NamedTuple
 
 from backstay.formats import hashkv, mvcc
 
 Element = tuple[bytes, bytes]
 """Key and value of one element of a bucket."""
+
+Seek = Callable[[bytes], bytes | None]
+"""Takes a key, and returns the first wanted key at or after it; None if there is none."""
 
 _MODULUS = 1 << 256
 

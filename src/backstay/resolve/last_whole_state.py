@@ -188,7 +188,7 @@ class StateSearch:
             if older is None and self._behind_horizon:
                 yield from self._down_to_horizon(losses, end.point, first)
                 return
-            yield from (_timed(loss, end.window) for loss in losses.after(first))
+            yield from (_timed(loss, end.window) for loss in losses.after(first, is_oldest=older is None))
             if older is not None:
                 later, losses = losses.objects, self._open(older, scope)
                 if self._may_differ(older, end, first - losses.objects.revision):
@@ -236,7 +236,7 @@ class StateSearch:
         timeline = self._timeline
         if self._newest.window is not None:
             yield self._newest, State(timeline.points[-1])
-        versions = ReplacedVersions(self._repository, newest.concerns)
+        versions = ReplacedVersions(self._repository, newest.concerns, newest.seek)
         was_quiet = False
         oldest = timeline.points[-1]
         for newer, older in pairwise(reversed(timeline.points)):
@@ -305,7 +305,8 @@ def state_search(
                 pins = next(slots)
                 pins.close()
                 pins.enter_context(reserved(repository, state.point, since=catalogue.last_of(state.point.lineage)))
-                return open_objects(decrypted(open_state(repository, state), keys), settings)
+                opened = pins.enter_context(open_state(repository, state))  # closing only frees its cache
+                return open_objects(decrypted(opened, keys), settings)
 
             yield StateSearch(repository, timeline, newest, read)
 

@@ -12,11 +12,16 @@ to read.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
+from bisect import bisect_left
+from collections.abc import Callable, Iterable
 from dataclasses import field
+from typing import TYPE_CHECKING
 
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.sources.key_text import key_bytes
+
+if TYPE_CHECKING:
+    from backstay.repository.records import Seek
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,6 +31,8 @@ class Selection:
     prefix: bytes = b""
     pattern: re.Pattern[bytes] | None = None
     text: str = field(default="", compare=False)
+    seek: Seek | None = field(default=None, compare=False)
+    """A hint: the caller does not need the keys that it skips. A repository leaves them out; other sources return them."""
 
     @classmethod
     def parse(cls, text: str) -> Selection:
@@ -47,6 +54,12 @@ class Selection:
 
     def __str__(self) -> str:
         return self.text or "all keys"
+
+
+def seek_among(keys: Iterable[bytes]) -> Seek:
+    """A `Selection.seek` that skips all keys except `keys`."""
+    wanted = sorted(keys)
+    return lambda key: wanted[index] if (index := bisect_left(wanted, key)) < len(wanted) else None
 
 
 _GLOBS = {"*": rb"[^/]+", "**": rb".*"}

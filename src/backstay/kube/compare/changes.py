@@ -43,7 +43,7 @@ def changes(
     """
     for side in (before, after):
         side.learn(resources)  # a resource that only one side defines gets its name on the other side too
-    pairs = differing(before, after, _selection(before, after, resources))
+    pairs = differing(before, after, _selection(before, after, resources, namespace))
     if resources or namespace is not None:
         wanted = {
             (resource.group_resource, name)
@@ -56,7 +56,10 @@ def changes(
 
 
 def differing(before: Objects, after: Objects, selection: Selection) -> Iterator[Pair]:
-    """The keys whose values or revisions differ, with both values, sorted by key."""
+    """The keys whose values or revisions differ, with both values, sorted by key.
+
+    The caller must ignore the keys that `selection.seek` skips, because only one of the two sources may leave them out.
+    """
     at, at_after = before.settings.at, after.settings.at
     if isinstance(before.source, StoredSource) and isinstance(after.source, StoredSource):
         found = before.source.differing_items(selection, at, after.source, at_after)
@@ -65,7 +68,7 @@ def differing(before: Objects, after: Objects, selection: Selection) -> Iterator
         from backstay.sources.repository.source import RepositorySource  # most sources are files
 
         if isinstance(before.source, RepositorySource) and isinstance(after.source, RepositorySource):
-            shared = before.source.differing_items(at, after.source, at_after)
+            shared = before.source.differing_items(at, after.source, at_after, selection.seek)
             if shared is not None:
                 return (Pair(*row) for row in shared)
     return _merged(before.source, at, after.source, at_after, selection)
@@ -92,12 +95,17 @@ def _key(item: KeyValue | None) -> bytes:
     return item.key if item is not None else b""
 
 
-def _selection(before: Objects, after: Objects, resources: Sequence[Resource]) -> Selection:
-    """The keys of the chosen kind if exactly one is chosen, else all keys."""
+def _selection(before: Objects, after: Objects, resources: Sequence[Resource], namespace: str | None) -> Selection:
+    """The keys of the chosen kind if exactly one is chosen, else all keys. Other kinds and namespaces need not be read."""
+    kinds = {resource.group_resource for resource in resources}
+    seek = None
+    if len(kinds) > 1 or namespace is not None:
+        namespaces = None if namespace is None else [namespace]
+        seek = before.seek(namespaces, lambda resource: not kinds or resource.group_resource in kinds)
     prefixes = {*before.layout.prefixes, *after.layout.prefixes}
     if len(resources) != 1 or len(prefixes) != 1:
-        return Selection()
-    return Selection(after.layout.directory(resources[0]))
+        return Selection(seek=seek)
+    return Selection(after.layout.directory(resources[0]), seek=seek)
 
 
 def _fits(objects: Objects, key: bytes, wanted: set[tuple[str, str]], namespace: str | None) -> bool:

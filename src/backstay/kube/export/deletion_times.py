@@ -6,7 +6,7 @@ from collections.abc import Set
 
 from backstay.kube.objects.cluster import Objects
 from backstay.kube.objects.revision_times import Moments, moments_around
-from backstay.sources.selection import Selection
+from backstay.sources.selection import Selection, seek_among
 from backstay.sources.source import FIRST
 from backstay.text.values import Revision
 
@@ -15,7 +15,7 @@ def deletions(objects: Objects, keys: Set[bytes], since: Revision = FIRST) -> di
     """The times between which each of `keys` was deleted. Deletions that are compacted, or before `since`, are left out."""
     revisions: dict[bytes, Revision] = {}
     for prefix in objects.layout.prefixes if keys else ():
-        for record in objects.source.records(Selection(f"{prefix}/".encode()), since):
+        for record in objects.source.records(Selection(f"{prefix}/".encode(), seek=seek_among(keys)), since):
             if record.revision.tombstone and record.item.key in keys:
                 revisions[record.item.key] = Revision(record.revision.main)
     moments = moments_around(objects, revisions.values())

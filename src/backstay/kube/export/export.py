@@ -12,8 +12,8 @@
 
 Objects that are named one by one (`keys`) are always exported if they can be decoded.
 
-A first pass reads only names and kinds. Then one kind is read after the other, so memory does not grow with the store. The
-other modules of `kube.export` hold the rules.
+A first pass reads the names of the chosen objects. Then one kind is read after the other, so memory does not grow with the store.
+The other modules of `kube.export` hold the rules.
 """
 
 from __future__ import annotations
@@ -83,15 +83,15 @@ class Export:
         self._wanted = {(resource.group, resource.resource) for resource in resources}
         self._namespace = namespace
         self._missing_in = missing_in
-        self._source = Names(objects)
-        self._there = Names(missing_in) if missing_in is not None else None
+        self._source = Names(objects, namespace)
+        self._there = Names(missing_in, namespace) if missing_in is not None else None
         self._with_secrets = with_secrets
         self._keeps_addresses = keeps_addresses
         self._takes_children = takes_children
         self._missing: set[bytes] = set()
         self._exported: set[Reference] = set()
         self._needed: dict[Reference, str] = {}
-        self._kinds: Counter[_Kind] = Counter()
+        self._kinds: set[_Kind] = set()
 
     def __iter__(self) -> Iterator[Ready]:
         # An undefined resource can still be applied if it is stored as JSON.
@@ -171,9 +171,11 @@ class Export:
 
     def _survey(self) -> None:
         """Collect what the source has. If the target has all objects of a kind, that kind is not read."""
-        there = (head.key for head in self._missing_in.heads()) if self._missing_in is not None else iter(())
+        namespaces = None if self._namespace is None else [self._namespace]
+        seek = self._objects.seek(namespaces, self._is_chosen) if namespaces or self._wanted else None
+        there = (head.key for head in self._missing_in.heads(seek=seek)) if self._missing_in is not None else iter(())
         target_key = next(there, None)
-        for head in self._objects.heads():
+        for head in self._objects.heads(seek=seek):
             while target_key is not None and target_key < head.key:  # both are sorted by key
                 target_key = next(there, None)
             identity = head.identity
@@ -181,17 +183,18 @@ class Export:
                 continue
             if self._missing_in is not None:
                 self._missing.add(head.key)
-            kind = identity.group, identity.resource
-            self._kinds[kind] += self._namespace is None or identity.namespace == self._namespace
+            self._kinds.add((identity.group, identity.resource))
+
+    def _is_chosen(self, resource: Resource) -> bool:
+        if self._wanted:
+            return (resource.group, resource.resource) in self._wanted
+        return self._namespace is None or resource.namespaced or resource.resource == "namespaces"
 
     def _in_order(self) -> list[Resource]:
         known = [resource for resource in self._objects.resources if (resource.group, resource.resource) in self._kinds]
-        if self._wanted:
-            known = [resource for resource in known if (resource.group, resource.resource) in self._wanted]
-        elif self._namespace is not None:
-            known = [resource for resource in known if resource.namespaced or resource.resource == "namespaces"]
         return sorted(
-            known, key=lambda resource: sort_key(Identity(resource.group, "", resource.resource, resource.kind, "", ""))
+            filter(self._is_chosen, known),
+            key=lambda resource: sort_key(Identity(resource.group, "", resource.resource, resource.kind, "", "")),
         )
 
     def _choice(self, resource: Resource) -> Choice:

@@ -85,15 +85,15 @@ def lost(
     answer = Lost(iter(()))
     found = changes(before, after, resources=resources, namespace=namespace, names=names, noise=STANDARD)
     is_listed = not resources and all(isinstance(objects.source, StoredSource) for objects in (before, after))
-    answer.changes = _judged(answer, found, before, after, by_key=is_listed)
+    answer.changes = _judged(answer, found, before, after, namespace, by_key=is_listed)
     return answer
 
 
 def _judged(
-    answer: Lost, found: Iterator[ObjectChange], before: Objects, after: Objects, *, by_key: bool
+    answer: Lost, found: Iterator[ObjectChange], before: Objects, after: Objects, namespace: str | None, *, by_key: bool
 ) -> Iterator[ObjectChange]:
     release = max(before.release, after.release)
-    at_first, at_last = (_export_context(objects, release, by_key=by_key) for objects in (before, after))
+    at_first, at_last = (_export_context(objects, release, namespace, by_key=by_key) for objects in (before, after))
     for change in found:
         if change.before is not None and change.after is not None and is_terminating(change.after.json):
             change = replace(change, change=Change.DELETED, fields=())
@@ -120,8 +120,10 @@ def _judged(
         yield change
 
 
-def _export_context(objects: Objects, release: Release, *, by_key: bool) -> ExportContext:
-    return ExportContext(exists=Names(objects, by_key=by_key).has, has_selector=selects_pods(objects), release=release)
+def _export_context(objects: Objects, release: Release, namespace: str | None, *, by_key: bool) -> ExportContext:
+    return ExportContext(
+        exists=Names(objects, namespace, by_key=by_key).has, has_selector=selects_pods(objects), release=release
+    )
 
 
 def _comes_by_itself(obj: KubernetesObject | None, context: ExportContext) -> bool:

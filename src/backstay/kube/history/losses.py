@@ -109,6 +109,11 @@ class Losses:
         self._single_overwritten = [request for request in self._overwritten if request[1]]
         if any(name for _, name in self._requests):
             self._requests += self._single_overwritten
+        namespaces = None if scope.namespace is None else [scope.namespace]
+        self.seek = objects.seek(namespaces, self._may_concern)
+        """Skips only keys for which `concerns` is false."""
+        self._seek_nearby = objects.seek(namespaces, _may_be_lost)
+        self._seek_anywhere = None if scope.with_other_keys else objects.seek(None, _may_be_lost)
         self._at = lru_cache(maxsize=1)(objects.at)
         self._context = ExportContext(
             exists=lambda *_: True, has_selector=selects_pods(objects), release=objects.release
@@ -161,14 +166,15 @@ class Losses:
 
     def since_end(self, present: Present) -> Iterator[Loss]:
         """The losses of the scope between the end of the source and the running cluster."""
-        keys = {head.key for head in self.objects.heads() if self._fits(head.identity)}
+        keys = {head.key for head in self.objects.heads(seek=self.seek) if self._fits(head.identity)}
+        _ = self.objects.resources
         for obj in filter(self.includes, self.objects.objects(only=keys)):
             yield from self._loss(obj, present(obj), self.objects.revision)
 
     def until(self, later: Objects) -> Iterator[Loss]:
         """The losses between the end of the source and a later state, of any scope."""
         _ = self.objects.resources
-        for key, before, after in differing(self.objects, later, Selection()):
+        for key, before, after in differing(self.objects, later, Selection(seek=self._seek_anywhere)):
             if before is None or not self._may_matter(key):
                 continue
             is_same = after is not None and after.create_revision == before.create_revision
@@ -185,12 +191,17 @@ class Losses:
             ):
                 yield Loss(obj, self.objects.revision, self)
 
-    def after(self, first: Revision) -> Iterator[Loss]:
-        """The losses in the history since the revision `first`, of any scope, newest first."""
+    def after(self, first: Revision, *, is_oldest: bool = False) -> Iterator[Loss]:
+        """The losses in the history since the revision `first`, of any scope, newest first.
+
+        A loss in another namespace can only show that an accident has no older part. So such losses may be left out if this history
+        `is_oldest`: nothing older is searched.
+        """
         source, _ = self.objects.source, self.objects.resources
+        selection = Selection(seek=self._seek_nearby if is_oldest else self._seek_anywhere)
         writes = [
             (Revision(record.revision.main), record.item.key, is_ending)
-            for record in source.records(Selection(), Revision(first + 1))
+            for record in source.records(selection, Revision(first + 1))
             if record.revision.main <= self.objects.revision and self._may_matter(record.item.key)
             if (is_ending := record.revision.tombstone or self._is_terminating(record.item))
             or self._counts(record.item)
@@ -207,7 +218,7 @@ class Losses:
     def edits_and_additions(self, first: Revision, last: Revision) -> Iterator[Loss]:
         """What people changed or added in the scope after the revision `first`, up to `last`, oldest first."""
         source = self.objects.source
-        for revision, item in source.records(Selection(), Revision(first + 1)):
+        for revision, item in source.records(Selection(seek=self.seek), Revision(first + 1)):
             if revision.main > last:
                 return
             if revision.tombstone or not self.concerns(item.key):
@@ -279,7 +290,8 @@ class Losses:
 
     def has_scope(self) -> bool:
         """Whether the source ends with objects of the scope, and with all that the user has named."""
-        return any(self._fits(head.identity) for head in self.objects.heads()) and self.has_named(self.objects.revision)
+        heads = self.objects.heads(seek=self.seek)
+        return any(self._fits(head.identity) for head in heads) and self.has_named(self.objects.revision)
 
     def _named(self, objects: Objects, resources: Iterable[Resource], name: str) -> Iterator[KubernetesObject]:
         for resource in resources:
@@ -290,6 +302,16 @@ class Losses:
             return (self.objects.find(word),)
         except errors.ResourceUnknown:
             return tuple(self.objects.resources.in_category(word))
+
+    def _may_concern(self, resource: Resource) -> bool:
+        if resource.kind in CONTAINERS:
+            return True
+        if not _may_be_lost(resource):
+            return False
+        requests = (*self._requests, *self._single_overwritten)
+        if any(named.group_resource == resource.group_resource for resources, _ in requests for named in resources):
+            return True
+        return not self._requests and (resource.namespaced or not self._scope.namespace)
 
     def _may_matter(self, key: bytes) -> bool:
         identity = self.objects.layout.identify(key)
@@ -307,6 +329,10 @@ class Losses:
         if wanted is not None and place != wanted and (place or not self._requests):
             return False
         return not self._requests or _is_requested(identity, self._requests)
+
+
+def _may_be_lost(resource: Resource) -> bool:
+    return not is_record(resource.group, resource.resource)
 
 
 def _is_requested(identity: Identity, requests: _Requests) -> bool:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import difflib
 import functools
-from collections.abc import Container, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator
 from dataclasses import replace
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -21,6 +21,7 @@ from backstay.kube.key_counts import directories
 from backstay.kube.keys import PREFIXES, Layout
 from backstay.kube.objects import release_detection
 from backstay.kube.objects.inventory import inventory
+from backstay.kube.objects.key_ranges import KeyRanges
 from backstay.kube.release import OLDEST, Release
 from backstay.kube.resources import Resource, Resources
 from backstay.kube.values import Head, Identity, JsonObject, KubernetesObject, Problem
@@ -28,13 +29,14 @@ from backstay.runtime.closeable import Closing
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.sources.key_text import key_bytes, key_text
 from backstay.sources.prefilter import Sieve
-from backstay.sources.selection import Selection
+from backstay.sources.selection import Selection, seek_among
 from backstay.sources.source import NEWEST, Source
 from backstay.sources.stored import StoredSource
 from backstay.text.values import Revision
 
 if TYPE_CHECKING:
     from backstay.kube.encryption import Decryption
+    from backstay.repository.records import Seek
 
 _DEFINITIONS = "customresourcedefinitions"
 _NO_NAME = Identity("", "", "", "", "", "")
@@ -124,6 +126,7 @@ class Objects(Closing):
         settings = replace(self.settings, release=release, prefixes=self.layout.prefixes)
         found = Objects(self.source, settings)
         found.resources = self.resources  # including the resources that `learn` has added
+        found._defined = self._defined
         found.layout.use(found.resources)
         return found
 
@@ -135,13 +138,16 @@ class Objects(Closing):
     @functools.cached_property
     def resources(self) -> Resources:
         """All resources of the cluster. The first access reads its CustomResourceDefinitions."""
+        self.layout.use(self._defined)
+        return self._defined
+
+    @functools.cached_property
+    def _defined(self) -> Resources:
         choice = Choice(self.layout.resources.find(_DEFINITIONS))
         # Every release prints a CRD in the same way, so any release can be used here, and none has to be detected.
         decoder = ObjectDecoder(self.layout, OLDEST, self.settings.decryption)
         decoded = (decoder.decode(item).json for item in self._items(choice))
-        found = Resources(resources_of(json for json in decoded if json is not None))
-        self.layout.use(found)
-        return found
+        return Resources(resources_of(json for json in decoded if json is not None))
 
     @functools.cached_property
     def undefined(self) -> tuple[Resource, ...]:
@@ -181,15 +187,24 @@ class Objects(Closing):
         }
         return tuple(resources_of(definitions.values()))
 
-    def heads(self, choice: Choice = ANYTHING) -> Iterator[Head]:
+    def seek(
+        self, namespaces: Collection[str] | None = None, is_wanted: Callable[[Resource], bool] = lambda resource: True
+    ) -> Seek:
+        """A `Selection.seek` that skips the objects of other namespaces, and of known resources that are not wanted.
+
+        Objects without a namespace are not skipped. Only a repository uses this hint, so the caller must still filter.
+        """
+        return KeyRanges(self.layout.prefixes, lambda: self._defined, is_wanted, namespaces).seek
+
+    def heads(self, choice: Choice = ANYTHING, *, seek: Seek | None = None) -> Iterator[Head]:
         """Names, kinds and sizes of the chosen objects, sorted by key, without reading any value.
 
-        If nothing is chosen, keys outside the prefixes are included, with an empty identity.
+        If nothing is chosen, keys outside the prefixes are included, with an empty identity. Keys that `seek` skips may be missing.
         """
         make, empty = tuple.__new__, _NO_NAME
         identify = self.layout.identify
         resources_read, is_chosen = choice.resource is not None, choice != ANYTHING
-        for selection in self.selections(choice):
+        for selection in self.selections(choice, seek):
             for entry in self.source.keys(selection, self.settings.at):
                 # Read the definitions after the first key: then a file is walked only once for the keys and the definitions.
                 if not resources_read:
@@ -201,7 +216,7 @@ class Objects(Closing):
                 yield make(Head, (key, identity or empty, create, mod, version, lease, size))
 
     def objects(
-        self, choice: Choice = ANYTHING, *, only: Container[bytes] | None = None, sieve: Sieve | None = None
+        self, choice: Choice = ANYTHING, *, only: Collection[bytes] | None = None, sieve: Sieve | None = None
     ) -> Iterator[KubernetesObject]:
         """The chosen objects, decoded and sorted by key.
 
@@ -291,15 +306,16 @@ class Objects(Closing):
         return Past(Revision(record.revision.main), record.revision.sub, item.key, identity, decoded)
 
     def _decoded(
-        self, choice: Choice, only: Container[bytes] | None = None, sieve: Sieve | None = None
+        self, choice: Choice, only: Collection[bytes] | None = None, sieve: Sieve | None = None
     ) -> Iterator[KubernetesObject]:
         decode = self.decode
-        for item in self._items(choice, sieve):
+        seek = seek_among(only) if only is not None and choice.resource is None else None
+        for item in self._items(choice, sieve, seek):
             if only is None or item.key in only:
                 yield decode(item)
 
-    def _items(self, choice: Choice, sieve: Sieve | None = None) -> Iterator[KeyValue]:
-        for selection in self.selections(choice):
+    def _items(self, choice: Choice, sieve: Sieve | None = None, seek: Seek | None = None) -> Iterator[KeyValue]:
+        for selection in self.selections(choice, seek):
             for item in self._read(selection, sieve):
                 if choice != ANYTHING:
                     identity = self.layout.identify(item.key)
@@ -315,10 +331,10 @@ class Objects(Closing):
             return source.sifted_items(selection, at, sieve)
         return (item for item in source.items(selection, at) if sieve.may_hold(item.value))
 
-    def selections(self, choice: Choice) -> Iterator[Selection]:
+    def selections(self, choice: Choice, seek: Seek | None = None) -> Iterator[Selection]:
         """The smallest key ranges that contain the chosen objects. A file is read from start to end for each range."""
         if choice.resource is None:
-            yield Selection()
+            yield Selection(seek=seek)
             return
         for prefix in self.layout.prefixes:
             directory = self.layout.directory(choice.resource, choice.namespace or "", prefix=prefix)
@@ -354,12 +370,15 @@ def _undefined_resources(objects: Objects) -> Iterator[Resource]:
     """
     seen: set[str] = set()
     # The walk over the keys must end before values can be read; it is short.
-    for directory in list(directories(objects.source.keys(Selection(), objects.settings.at))):
+    unknown = Selection(seek=objects.seek(is_wanted=lambda resource: False))
+    found = list(directories(objects.source.keys(unknown, objects.settings.at)))
+    resources = objects.resources
+    for directory in found:
         identity = objects.layout.identify(directory.example)
         if identity is None or identity.kind or not identity.resource:
             continue
         place = f"{identity.group}/{identity.resource}" if identity.group else identity.resource
-        if place in seen or objects.resources.stored_at(place) is not None:
+        if place in seen or resources.stored_at(place) is not None:
             continue
         seen.add(place)
         stored = objects.read(directory.example)

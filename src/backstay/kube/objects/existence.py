@@ -6,11 +6,14 @@ from backstay.kube.objects.cluster import Choice, Objects
 
 
 class Names:
-    """The names in a source. With `by_key`, each object is looked up by its key, which is faster in a file that was listed."""
+    """The names in a source. With `by_key`, each object is looked up by its key, which is faster in a file that was listed.
 
-    def __init__(self, objects: Objects, *, by_key: bool = False) -> None:
-        self._objects, self._by_key = objects, by_key
-        self._known: dict[tuple[str, str], set[str]] = {}
+    For the objects of `namespace`, other namespaces are not read.
+    """
+
+    def __init__(self, objects: Objects, namespace: str | None = None, *, by_key: bool = False) -> None:
+        self._objects, self._namespace, self._by_key = objects, namespace, by_key
+        self._known: dict[tuple[str, str, str | None], set[str]] = {}
 
     def has(self, group: str, kind: str, namespace: str, name: str) -> bool:
         """Whether the object exists. The first call for a kind reads the keys of all its objects."""
@@ -20,9 +23,15 @@ class Names:
                 return False
             keys = (objects.layout.key(resource, name, namespace, prefix=prefix) for prefix in objects.layout.prefixes)
             return any(objects.source.get(key, objects.settings.at) is not None for key in keys)
-        known = self._known.get((group, kind))
+        resource = self._objects.resources.of_kind(group, kind)
+        place = None
+        if self._namespace and resource is not None and resource.namespaced:
+            if not namespace:
+                return False
+            place = namespace if namespace == self._namespace else None
+        known = self._known.get((group, kind, place))
         if known is None:
-            resource = self._objects.resources.of_kind(group, kind)
-            heads = self._objects.heads(Choice(resource)) if resource is not None else ()
-            known = self._known[group, kind] = {f"{head.identity.namespace}/{head.identity.name}" for head in heads}
+            heads = self._objects.heads(Choice(resource, place)) if resource is not None else ()
+            known = {f"{head.identity.namespace}/{head.identity.name}" for head in heads}
+            self._known[group, kind, place] = known
         return f"{namespace}/{name}" in known

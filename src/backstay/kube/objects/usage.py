@@ -9,7 +9,8 @@ import heapq
 from collections import Counter
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
-from typing import NamedTuple
+from itertools import groupby
+from typing import TYPE_CHECKING, NamedTuple
 
 from backstay.kube.objects.cluster import Objects
 from backstay.kube.objects.inventory import beginning
@@ -17,7 +18,10 @@ from backstay.sources.key_text import key_text
 from backstay.sources.selection import Selection
 from backstay.sources.source import Entry
 from backstay.sources.stored import StoredSource
-from backstay.text.values import NO_COMPACTION
+from backstay.text.values import NO_COMPACTION, Revision
+
+if TYPE_CHECKING:
+    from backstay.sources.repository.source import RepositorySource
 
 _OUTSIDE = "(no object)"
 """Keys that are neither objects nor in a folder."""
@@ -113,6 +117,10 @@ def _records(objects: Objects) -> tuple[Iterable[tuple[Entry, int]], Iterable[tu
     source, at = objects.source, objects.settings.at
     if isinstance(source, StoredSource):
         return source.live_sizes(at), source.superseded_sizes(at)
+    from backstay.sources.repository.source import RepositorySource  # most sources are files
+
+    if isinstance(source, RepositorySource):
+        return _records_in_one_pass(source, at)
     newest: dict[bytes, int] = {}
 
     def living() -> Iterator[tuple[Entry, int]]:
@@ -126,6 +134,27 @@ def _records(objects: Objects) -> tuple[Iterable[tuple[Entry, int]], Iterable[tu
                 yield item.key, len(item.key) + len(item.value)
 
     return living(), superseded()
+
+
+def _records_in_one_pass(
+    source: RepositorySource, at: Revision
+) -> tuple[Iterable[tuple[Entry, int]], Iterable[tuple[bytes, int]]]:
+    """`_records` of a backup, in which the records of a key follow each other."""
+    superseded: list[tuple[bytes, int]] = []
+
+    def living() -> Iterator[tuple[Entry, int]]:
+        for key, group in groupby(source.stored_entries(at), key=lambda stored: stored[0].key):
+            *older, (entry, _, is_deleted) = group
+            current = None if is_deleted else entry.mod_revision
+            for old, revision, is_deletion in older:
+                if is_deletion or revision != current:
+                    superseded.append((key, len(key) + (old.size or 0)))
+            if is_deleted:
+                superseded.append((key, len(key) + (entry.size or 0)))
+            else:
+                yield entry, len(key) + (entry.size or 0)
+
+    return living(), superseded
 
 
 def _keep(heap: list[tuple[int, bytes]], item: tuple[int, bytes], limit: int) -> None:

@@ -54,8 +54,13 @@ class Additions:
 
     def __init__(self, objects: Objects, wanted: Wanted, living: Living, served: Served) -> None:
         self._objects, self._wanted, self._living, self._served = objects, wanted, living, served
-        self._stored = {_name(head.identity) for head in objects.heads()}
         self._named = {_name(identity) for identity in map(objects.layout.identify, wanted.keys) if identity}
+        seek = None
+        if (
+            wanted.namespace is not None
+        ):  # objects of other namespaces are neither listed nor pruned, unless they are named
+            seek = objects.seek({wanted.namespace, *(namespace for _, namespace, _ in self._named if namespace)})
+        self._stored = {_name(head.identity) for head in objects.heads(seek=seek)}
         self._context = ExportContext(exists=lambda *_: True, has_selector=self._has_selector, release=served.release)
         self._cascade = Cascade(())
         self._older: Addition | None = None

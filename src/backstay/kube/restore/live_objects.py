@@ -32,7 +32,7 @@ class Living:
     def __init__(self, api: ApiServer, served: Served, namespace: str | None = None) -> None:
         self._api = api
         self._served = served
-        self._namespace = namespace
+        self.namespace = namespace
         self._lists: dict[_Type, dict[_Name, JsonObject]] = {}
         self._single: dict[str, JsonObject | None] = {}
         self._failures: dict[_Type, TypeUnavailable] = {}
@@ -40,7 +40,7 @@ class Living:
 
     def find(self, endpoint: Endpoint, kind: str, namespace: str, name: str) -> JsonObject | None:
         """One object; None if it does not exist."""
-        if self._namespace is None or (endpoint.namespaced and namespace == self._namespace):
+        if self.namespace is None or (endpoint.namespaced and namespace == self.namespace):
             with suppress(TypeUnavailable):
                 return self._listed(endpoint, kind).get((namespace if endpoint.namespaced else "", name))
         key, path = (endpoint.api_version, kind), endpoint.path(namespace, name)
@@ -56,7 +56,7 @@ class Living:
 
     def all(self, endpoint: Endpoint, kind: str) -> Iterable[JsonObject]:
         """All objects of a type, also those of other namespaces."""
-        if self._namespace is None:
+        if self.namespace is None:
             return self._listed(endpoint, kind).values()
         return self._api.collection(endpoint.path())
 
@@ -70,7 +70,7 @@ class Living:
         endpoint, namespace = self.endpoint(step), step.identity.namespace
         if endpoint is None:
             return []
-        if self._namespace not in (None, namespace):
+        if self.namespace not in (None, namespace):
             return self._api.collection(endpoint.path(namespace))
         return [obj for (place, _), obj in self._listed(endpoint, step.identity.kind).items() if place == namespace]
 
@@ -122,8 +122,8 @@ class Living:
 
     def has_anywhere(self, resource: Resource, name: str) -> bool:
         """Like `has`, in any namespace that is restored."""
-        if self._namespace is not None or not resource.namespaced:
-            return self.has(resource, (self._namespace or "") if resource.namespaced else "", name)
+        if self.namespace is not None or not resource.namespaced:
+            return self.has(resource, (self.namespace or "") if resource.namespaced else "", name)
         with suppress(errors.ApiForbidden, TypeUnavailable):
             endpoint = self._served.in_any_version(resource.group, resource.kind)
             return endpoint is not None and any(found == name for _, found in self._listed(endpoint, resource.kind))
@@ -135,7 +135,7 @@ class Living:
 
     def in_all_namespaces(self) -> Living:
         """The same objects, without the limit to one namespace."""
-        return self if self._namespace is None else Living(self._api, self._served)
+        return self if self.namespace is None else Living(self._api, self._served)
 
     def of_kind(self, kind: str, namespace: str) -> list[JsonObject]:
         """All objects of a kind of the core group in any one namespace."""
@@ -157,7 +157,7 @@ class Living:
             raise self._failures[key].with_traceback(None)
         if key not in self._lists:
             try:
-                items = self._api.collection(endpoint.path(self._namespace or ""))
+                items = self._api.collection(endpoint.path(self.namespace or ""))
             except TypeUnavailable as failure:
                 self._failures[key] = failure
                 raise

@@ -85,7 +85,7 @@ class Planner:
         self.is_other_cluster = is_other_cluster
         self._volumes = Volumes(self._living_volume, self._stored_volume, is_other_cluster=is_other_cluster)
         self.context = ExportContext(
-            exists=Names(objects).has,
+            exists=Names(objects, living.namespace).has,
             has_selector=selects_pods(objects),
             has_volume=self._volumes.is_kept,
             keeps_addresses=not is_other_cluster,

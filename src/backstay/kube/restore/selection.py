@@ -72,9 +72,12 @@ def dependents(objects: Objects, wanted: Wanted, deleted: Collection[Reference])
         return
     places = {reference.namespace for reference in deleted}
     is_anywhere = any(not reference.namespace and reference.kind != "Namespace" for reference in deleted)
+    seek = objects.seek(
+        None if is_anywhere else places - {""}, lambda resource: not is_record(resource.group, resource.resource)
+    )
     keys = {
         head.key
-        for head in objects.heads()
+        for head in objects.heads(seek=seek)
         if (is_anywhere or head.identity.namespace in places)
         and head.identity.resource
         and not is_record(head.identity.group, head.identity.resource)
@@ -121,15 +124,21 @@ def _chosen(objects: Objects, wanted: Wanted) -> Iterator[KubernetesObject]:
 
 
 def _in_order(objects: Objects, wanted: Wanted) -> list[Resource]:
-    there = {(head.identity.group, head.identity.resource) for head in objects.heads()}
+    kinds = {resource.group_resource for resource in wanted.resources}
+
+    def is_chosen(resource: Resource) -> bool:
+        if kinds:
+            return resource.group_resource in kinds
+        is_in_reach = wanted.namespace is None or resource.namespaced or resource.group_resource == "namespaces"
+        return is_in_reach and not is_record(resource.group, resource.resource)
+
+    seek = objects.seek(None if wanted.namespace is None else [wanted.namespace], is_chosen)
+    there = {(head.identity.group, head.identity.resource) for head in objects.heads(seek=seek)}
     chosen = [
         resource
         for resource in wanted.resources or objects.resources
-        if (resource.group, resource.resource) in there
-        and (wanted.resources or not is_record(resource.group, resource.resource))
+        if (resource.group, resource.resource) in there and is_chosen(resource)
     ]
-    if wanted.namespace is not None and not wanted.resources:
-        chosen = [resource for resource in chosen if resource.namespaced or resource.group_resource == "namespaces"]
     return sorted(
         chosen, key=lambda resource: rank(Identity(resource.group, "", resource.resource, resource.kind, "", ""))
     )

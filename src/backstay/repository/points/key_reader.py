@@ -1,8 +1,12 @@
 """Reads keys of a point without restoring it, at any revision that its runs contain.
 
-Runs are sorted by key and have an index of frames. So reading one key takes one frame of each run. Reading all keys takes one pass
-over the runs, with one frame of each run in memory. Nothing is written to disk. If all keys are read at the point's own revision,
-their digest is compared with the recorded digest. For other reads of keys, only the seals of the frames are checked.
+Runs are sorted by key and have an index of frames. So reading one key takes one frame of each run, and reading ranges takes the
+frames that overlap them. Reading all keys takes one pass over the runs. Nothing is written to disk.
+
+    what is read        what is checked, besides the seal of each frame
+    all keys            the digest in the manifest; of a moment in the archive, the SHA-256 of each run
+    a key, a prefix     nothing
+    with `seek`         that each run is the one in the manifest (`RunReader.authenticate`)
 """
 
 from __future__ import annotations
@@ -18,11 +22,16 @@ from backstay.formats.mvcc import KeyValue
 from backstay.repository.external_sort import by_revision
 from backstay.repository.points import merge
 from backstay.repository.points.reader import PointReader, vanished_records
-from backstay.repository.records import StoredRecord
+from backstay.repository.records import Seek, StoredRecord
+from backstay.repository.run.frame_cache import FrameCache
 from backstay.repository.run.reader import RunReader
+from backstay.runtime import native
 
 _NEAR_FRAMES = 4
 """Reading this many frames costs no more than a second search in every run."""
+_CACHE_BYTES, _CACHE_BYTES_PER_RUN = 48 << 20, 1 << 20
+_SMALL_BYTES = 256 << 10
+"""A point whose runs are no larger than this is read sooner than threads can help."""
 
 
 class PointView:
@@ -30,6 +39,7 @@ class PointView:
 
     def __init__(self, point: PointReader) -> None:
         self.point = point
+        self._cache = FrameCache(_CACHE_BYTES + _CACHE_BYTES_PER_RUN * len(point.manifest.runs))
 
     @property
     def revision(self) -> int:
@@ -41,23 +51,31 @@ class PointView:
         """The oldest revision that can be read; -1 if nothing was compacted."""
         return self.point.facts.compact_revision
 
-    def alive(self, at: int, first: bytes = b"", end: bytes = b"") -> Iterator[StoredRecord]:
-        """The keys that exist at revision `at`, from `first` up to but excluding `end` (empty: to the last), in order."""
+    def alive(self, at: int, first: bytes = b"", end: bytes = b"", seek: Seek | None = None) -> Iterator[StoredRecord]:
+        """The keys that exist at revision `at`, from `first` up to but excluding `end` (empty: to the last), in order.
+
+        Keys that `seek` skips are left out.
+        """
         if at == self.revision and self.point.has_digest:  # the runs of a moment go on after this revision
-            records = self.point.state() if not first and not end else self._state(first, end)
+            records = self._state(first, end, seek) if first or end or seek else self._whole(is_state=True)
             return (record for record in records if not record.tombstone)
-        return _newest_of_each(self.records(first, end), at)
+        return _newest_of_each(self.records(first, end, seek), at)
 
-    def records(self, first: bytes = b"", end: bytes = b"", *, since: int = 0) -> Iterator[StoredRecord]:
-        """All records of the source (puts and deletions) for keys from `first` up to but excluding `end`, in the order of keys.
+    def records(
+        self, first: bytes = b"", end: bytes = b"", seek: Seek | None = None, *, since: int = 0
+    ) -> Iterator[StoredRecord]:
+        """All records of the source (puts and deletions) for the keys that `alive` reads, in the order of keys.
 
-        Runs that end before the revision `since` are not read, so older records may be missing.
+        Records before the revision `since` may be missing.
         """
         readers = [reader for reader in self._readers if since <= 1 or reader.footer.end >= since]
-        if not first and not end and len(readers) == len(self._readers):
-            return self.point.everything()
-        merged = merge.merged(reader.within(first, end) if first or end else reader.records() for reader in readers)
-        return merge.everything(merged, self.point.facts.rule, self._vanished)
+        if first or end or seek:
+            runs = [self._within(reader, first, end, seek, since if since > 1 else 0) for reader in readers]
+        elif len(readers) == len(self._readers):
+            return self._whole(is_state=self.point.has_digest and self.point.manifest.is_state_only)
+        else:
+            runs = [reader.records() for reader in readers]
+        return merge.everything(merge.merged(runs), self.point.facts.rule, self._vanished)
 
     def neighbours(self, keys: Sequence[bytes]) -> Iterator[tuple[bytes, bytes]]:
         """Divides sorted keys into ranges of keys that are close in the base. Yields the first and the last key of each."""
@@ -76,15 +94,20 @@ class PointView:
         """Whether both are whole backups that continue the same base, so that `differing` can compare them."""
         return self.point.has_digest and other.point.has_digest and self._chain[0].name == other._chain[0].name
 
-    def differing(self, other: PointView) -> Iterator[tuple[StoredRecord | None, StoredRecord | None]]:
+    def differing(
+        self, other: PointView, seek: Seek | None = None
+    ) -> Iterator[tuple[StoredRecord | None, StoredRecord | None]]:
         """The newest record in this point and in `other` for each key that differs, in order. None stands for a missing key.
 
-        Runs that both points need are read only once. The SHA-256 in the name of each run proves the records.
+        Runs that both points need are read only once. The SHA-256 in the name of each run proves the records, unless `seek`
+        skips some keys.
         """
         mine, others = ({reader.name: reader for reader in view._chain} for view in (self, other))
-        marked = (
-            zip(reader.records(), repeat((name in mine, name in others))) for name, reader in (mine | others).items()
-        )
+        runs = {
+            name: reader.records() if seek is None else self._within(reader, b"", b"", seek)
+            for name, reader in (mine | others).items()
+        }
+        marked = (zip(records, repeat((name in mine, name in others))) for name, records in runs.items())
         for _, group in groupby(heapq.merge(*marked), key=lambda entry: entry[0].key):
             old = new = None
             for record, (is_mine, is_other) in group:
@@ -92,6 +115,10 @@ class PointView:
             old, new = self._if_alive(old), other._if_alive(new)
             if old is not new and old != new:
                 yield old, new
+
+    def forget_frames(self) -> None:
+        """Free the memory of the frames that were read. The point can still be read."""
+        self._cache.clear()
 
     def _if_alive(self, record: StoredRecord | None) -> StoredRecord | None:
         return None if record is None or record.tombstone or record[1:3] in self._vanished else record
@@ -105,7 +132,7 @@ class PointView:
         found: dict[tuple[int, int], StoredRecord] = {}
         ends: dict[tuple[int, int], int] = {}
         for reader in self._readers:
-            found |= {record[1:3]: record for record in reader.of_key(key)}
+            found |= {record[1:3]: record for record in reader.of_key(key, self._cache)}
             ends |= dict.fromkeys(reader.footer.vanished, reader.footer.end)
         for number in found.keys() & ends.keys():
             end = ends[number]
@@ -120,14 +147,29 @@ class PointView:
             footer = reader.footer
             if footer.start >= at or (found is not None and found.main > footer.end):
                 continue
-            for record in (reader.newest(key),) if footer.end <= at else reader.of_key(key):
+            for record in (reader.newest(key, self._cache),) if footer.end <= at else reader.of_key(key, self._cache):
                 if record is not None and record.main <= at and (found is None or record[1:3] > found[1:3]):
                     found = record
         return self._if_alive(found)
 
-    def _state(self, first: bytes, end: bytes) -> Iterator[StoredRecord]:
-        records = merge.merged(reader.within(first, end) for reader in self._chain)
+    def _state(self, first: bytes, end: bytes, seek: Seek | None) -> Iterator[StoredRecord]:
+        records = merge.merged(self._within(reader, first, end, seek) for reader in self._chain)
         return merge.state(records, self.revision, self._vanished)
+
+    def _within(
+        self, reader: RunReader, first: bytes, end: bytes, seek: Seek | None, since: int = 0
+    ) -> Iterator[StoredRecord]:
+        if seek is not None:
+            reader.authenticate()
+        return reader.within(first, end, seek=seek, since=since, cache=self._cache)
+
+    def _whole(self, *, is_state: bool) -> Iterator[StoredRecord]:
+        readers = self._chain if is_state else self._readers
+        if native.absent is None and sum(reader.size for reader in readers) > _SMALL_BYTES:
+            from backstay.repository.points.native_records import streamed_records
+
+            return streamed_records(self.point, readers, is_state=is_state)
+        return self.point.state() if is_state else self.point.everything()
 
     @cached_property
     def _chain(self) -> Sequence[RunReader]:

@@ -144,6 +144,8 @@ class PointReader:
         """The base and the state runs that continue it. Raises `POINT_UNPROVEN` if they do not fit together."""
         readers = [self.run(run) for run in self.manifest.of_kind(*_CHAIN)]
         self._check_chain(readers)
+        for reader in readers:
+            reader.is_linked = True
         return readers
 
     def histories(self) -> list[RunReader]:

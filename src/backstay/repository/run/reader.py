@@ -1,14 +1,14 @@
 """Reads a run: first the footer, then the frames. The seal of each frame is checked before its records are returned.
 
-Reading the whole run also checks the SHA-256 in its name. Reading a part relies on the seals. Memory holds one window of
-sealed bytes and one frame.
+Reading the whole run also checks the SHA-256 in its name. Reading a part relies on the seals, and on `authenticate`. Memory holds
+one window of sealed bytes and one frame.
 """
 
 from __future__ import annotations
 
 import hashlib
 from bisect import bisect_left, bisect_right
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from contextlib import closing
 from functools import wraps
 from typing import Concatenate, NamedTuple, ParamSpec, TypeVar
@@ -23,18 +23,24 @@ from backstay.crypto.object_encryption import (
     EpochKey,
     ObjectClass,
     SealReader,
+    Suite,
     damaged,
     decode_header,
     decode_trailer,
 )
 from backstay.repository import object_names
 from backstay.repository.compression import unpack
-from backstay.repository.records import BucketElement, StoredRecord
+from backstay.repository.records import BucketElement, Seek, StoredRecord
 from backstay.repository.run.footer import Footer, FrameIndex, decode_footer
+from backstay.repository.run.frame_cache import FrameCache
 from backstay.repository.run.rows import decode_entries, decode_rows
 
 WINDOW_BYTES = 4 << 20
 _TAIL_BYTES = 64 << 10
+_MOST_FRAMES = 64
+"""Reading a part fetches at most this number of frames at once."""
+_Position = tuple[bytes, int, int]
+_BEFORE_ALL = (b"", -1, -1)
 
 Keys = Callable[[EpochId, str], EpochKey | None]
 """Takes an epoch and the name of a sealed object. Returns the key of the epoch; None in a plaintext repository."""
@@ -114,6 +120,10 @@ class RunReader:
         """How many frames have records."""
         self.checks_name = False
         """Whether `frames` compares the SHA-256 of the object with its name, as `records` always does."""
+        self.is_linked = False
+        """Whether the digests in the footer were found to lead to the digest in a signed manifest."""
+        self._is_encrypted = header.suite is not Suite.PLAINTEXT
+        self._is_name_checked = False
 
     def notes(self) -> bytes:
         """The notes in the last frame of a run of class `log`; empty if the run has no notes."""
@@ -124,18 +134,10 @@ class RunReader:
 
     def records(self) -> Iterator[StoredRecord]:
         """All records, in order."""
-        previous: tuple[bytes, int, int] = (b"", -1, -1)
+        previous = _BEFORE_ALL
         for frame, content in self._contents():
-            count = 0
-            if self._is_notes(frame):
-                continue
-            for record in decode_rows(content, self.name):
-                if record[:3] <= previous:
-                    raise damaged(self.name, "its records are not in order")
-                previous = record[:3]
-                count += 1
-                yield record
-            self._check_count(frame, count)
+            if not self._is_notes(frame):
+                previous = yield from self._rows(frame, content, previous)
 
     def frames(self) -> Iterator[tuple[bytes, int]]:
         """The content of each frame and its number of records, for callers that decode them.
@@ -153,39 +155,58 @@ class RunReader:
             self._check_count(frame, len(entries))
             yield from entries
 
-    def within(self, first: bytes, end: bytes) -> Iterator[StoredRecord]:
-        """The records of keys from `first` up to but excluding `end` (empty: to the last). Reads only the necessary frames.
+    def within(
+        self, first: bytes, end: bytes, *, seek: Seek | None = None, since: int = 0, cache: FrameCache | None = None
+    ) -> Iterator[StoredRecord]:
+        """The records of keys from `first` up to but excluding `end` (empty: to the last), without the keys that `seek` skips.
 
-        The seals of these frames are checked, but not the SHA-256 of the object.
+        Records before the revision `since` may be missing. Only the necessary frames are read. Their seals are checked, but not
+        the SHA-256 of the object.
         """
         # The oldest records of the key `first` may be at the end of the previous frame.
         frames = self.footer.frames
         start = max(0, bisect_left(frames, first, hi=self._count, key=lambda frame: frame.first) - 1)
         stop = bisect_left(frames, end, hi=self._count, key=lambda frame: frame.first) if end else self._count
-        for window in self._windows(start, stop):
-            for _, content in self._opened(window):
-                for record in decode_rows(content, self.name):
-                    if end and record.key >= end:
-                        return
-                    if record.key >= first:
-                        yield record
+        numbers = [
+            number
+            for number in range(start, stop)
+            if frames[number].highest >= since and (seek is None or self._may_have_wanted(number, seek))
+        ]
+        wanted = first
+        for records in self._records_of(numbers, cache):
+            for record in records:
+                key = record.key
+                if key < wanted:
+                    continue
+                found = key if seek is None else seek(key)
+                if found is None or (end and key >= end):
+                    return
+                wanted = found
+                if wanted == key:
+                    yield record
 
-    def of_key(self, key: bytes) -> list[StoredRecord]:
+    def of_key(self, key: bytes, cache: FrameCache | None = None) -> list[StoredRecord]:
         """All records of `key` in this run, oldest first."""
-        return list(self.within(key, key + b"\0"))
+        return list(self.within(key, key + b"\0", cache=cache))
 
-    def newest(self, key: bytes) -> StoredRecord | None:
+    def newest(self, key: bytes, cache: FrameCache | None = None) -> StoredRecord | None:
         """The newest record of `key`; None if the run has no record of `key`. Reads only one frame."""
         number = bisect_right(self.footer.frames, key, hi=self._count, key=lambda frame: frame.first) - 1
         if number < 0:
             return None
-        found = None
-        for window in self._windows(number, number + 1):
-            for _, content in self._opened(window):
-                for record in decode_rows(content, self.name):
-                    if record.key == key:
-                        found = record
-        return found
+        found = [record for records in self._records_of([number], cache) for record in records if record.key == key]
+        return found[-1] if found else None
+
+    def authenticate(self) -> None:
+        """Make sure that this is the object that the manifest names, before a reader skips frames by its footer.
+
+        A seal shows that a frame belongs to the footer. But anybody can seal a whole object: without a key, or with a new key for
+        the public recipients. Only somebody who can decrypt the backup knows the digests in a linked footer, unless the run is so
+        small that its content can be guessed. All other runs are hashed.
+        """
+        is_vouched_for = self._is_encrypted and self.is_linked and not self.is_in_memory
+        if not is_vouched_for and not self._is_name_checked:
+            self.require_name()
 
     def check(self) -> None:
         """Check the seal of every frame. The caller must have compared the SHA-256 of the object."""
@@ -203,6 +224,7 @@ class RunReader:
         for offset in range(0, self.size, self._window):
             digest.update(self._fetch(offset, min(self._window, self.size - offset)))
         self._check_name(digest.hexdigest())
+        self._is_name_checked = True
 
     def plain_sha256(self) -> str:
         """SHA-256 of the unpacked contents of its frames."""
@@ -210,6 +232,38 @@ class RunReader:
         for _, content in self._contents():
             digest.update(content)
         return digest.hexdigest()
+
+    def _may_have_wanted(self, number: int, seek: Seek) -> bool:
+        frames = self.footer.frames
+        wanted = seek(frames[number].first)
+        return wanted is not None and (number + 1 == self._count or wanted <= frames[number + 1].first)
+
+    def _records_of(self, numbers: Sequence[int], cache: FrameCache | None) -> Iterator[Iterable[StoredRecord]]:
+        """The records of each of some frames. The first call to the storage is small, because many readers stop early."""
+        window: _Window | None = None
+        most, wanted = 1, set(numbers)
+        for number in numbers:
+            frame = self.footer.frames[number]
+            if cache is not None and (kept := cache.get(self.name, frame)) is not None:
+                yield kept
+                continue
+            if window is None or number >= window.stop:
+                stop = next((stop for stop in range(number + 1, number + most) if stop not in wanted), number + most)
+                window, most = next(self._windows(number, stop)), min(4 * most, _MOST_FRAMES)
+            records = self._rows(frame, self._unpacked(window, number), _BEFORE_ALL)
+            yield records if cache is None else cache.add(self.name, frame, records)
+
+    def _rows(self, frame: FrameIndex, content: bytes, previous: _Position) -> Generator[StoredRecord, None, _Position]:
+        """The records of a frame, which must follow `previous`. Returns the position of the last one."""
+        count = 0
+        for record in decode_rows(content, self.name):
+            if (position := record[:3]) <= previous:
+                raise damaged(self.name, "its records are not in order")
+            previous = position
+            count += 1
+            yield record
+        self._check_count(frame, count)
+        return previous
 
     def _contents(self, *, is_hashed: bool = True) -> Iterator[tuple[FrameIndex, bytes]]:
         """Unpack every frame, and finally compare the SHA-256 of the object with its name."""

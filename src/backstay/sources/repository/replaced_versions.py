@@ -14,7 +14,7 @@ from backstay.formats import mvcc
 from backstay.formats.mvcc import KeyValue
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.points.reader import PointReader
-from backstay.repository.records import StoredRecord
+from backstay.repository.records import Seek, StoredRecord
 from backstay.repository.repository import Repository
 
 
@@ -30,11 +30,12 @@ class _Backup(NamedTuple):
 
 
 class ReplacedVersions:
-    """Compares the keys for which `is_chosen` is true. Raises the errors of `PointReader`."""
+    """Compares the keys for which `is_chosen` is true; `seek` skips only other keys. Raises the errors of `PointReader`."""
 
-    def __init__(self, repository: Repository, is_chosen: Callable[[bytes], bool]) -> None:
+    def __init__(self, repository: Repository, is_chosen: Callable[[bytes], bool], seek: Seek) -> None:
         self._repository = repository
         self._is_chosen = cache(is_chosen)
+        self._seek = seek
         self._runs: dict[str, _Run] = {}
         self._last: dict[str, _Backup] = {}
 
@@ -58,8 +59,10 @@ class ReplacedVersions:
             if reference.name in self._runs:
                 runs[reference.name] = self._runs[reference.name]
             elif reference.kind not in (ObjectClass.ENTRIES, ObjectClass.COMPANIONS):
-                reader = point.run(reference)
-                chosen = [record for record in reader.records() if self._is_chosen(record.key)]
+                # Only a base is so large that linking its footer to the manifest costs less than hashing it.
+                reader = point.chain()[0] if reference.kind is ObjectClass.BASE else point.run(reference)
+                reader.authenticate()
+                chosen = [record for record in reader.within(b"", b"", seek=self._seek) if self._is_chosen(record.key)]
                 runs[reference.name] = _Run(records=chosen, vanished=reader.footer.vanished)
         self._runs = runs
         records = sorted(record for run in runs.values() for record in run.records)

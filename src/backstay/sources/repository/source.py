@@ -2,7 +2,7 @@
 
 A repository stores the records of a point in several objects, called runs. A run consists of frames that can be read separately,
 and its footer has the first key of each frame. So reading a key takes one frame of each run, and reading a prefix takes only the
-frames that can contain keys with this prefix. No value is written to a disk.
+frames that can contain keys with this prefix. `Selection.seek` narrows that to many small ranges. No value is written to a disk.
 """
 
 from __future__ import annotations
@@ -15,12 +15,12 @@ from backstay.formats import hashkv, mvcc, schema
 from backstay.formats.mvcc import KeyValue, Record, RevisionKey
 from backstay.repository.external_sort import RecordSorter, by_revision
 from backstay.repository.points.key_reader import PointView
-from backstay.repository.records import StoredRecord
+from backstay.repository.records import Seek, StoredRecord
 from backstay.repository.repository import Entropy
 from backstay.runtime.closeable import Closing
 from backstay.sources.selection import Selection
 from backstay.sources.source import FIRST, NEWEST, Counts, Entry
-from backstay.text.values import LeaseId, Revision, after_prefix
+from backstay.text.values import Revision, after_prefix
 
 
 class RepositorySource(Closing):
@@ -103,7 +103,7 @@ class RepositorySource(Closing):
         return (mvcc.decode_key_value(record.value) for record in found if record.key in wanted and self._shows(record))
 
     def differing_items(
-        self, revision: Revision, other: RepositorySource, other_revision: Revision
+        self, revision: Revision, other: RepositorySource, other_revision: Revision, seek: Seek | None = None
     ) -> Iterator[tuple[bytes, KeyValue | None, KeyValue | None]] | None:
         """The keys that differ between two backups, with both records, in order. None unless they are whole and share runs."""
         is_whole = (self._checked(revision), other._checked(other_revision)) == (
@@ -112,7 +112,7 @@ class RepositorySource(Closing):
         )
         if not is_whole or not self._view.shares_base(other._view):
             return None
-        pairs = ((self._item(old), other._item(new)) for old, new in self._view.differing(other._view))
+        pairs = ((self._item(old), other._item(new)) for old, new in self._view.differing(other._view, seek))
         return ((known.key, old, new) for old, new in pairs if (known := old or new) is not None)
 
     def _item(self, record: StoredRecord | None) -> KeyValue | None:
@@ -129,15 +129,24 @@ class RepositorySource(Closing):
         matches = selection.matches
         with RecordSorter(by_revision, self._spill, self._entropy) as found:
             view, prefix = self._view, selection.prefix
-            for record in view.records(prefix, after_prefix(prefix), since=first):
+            for record in view.records(prefix, after_prefix(prefix), selection.seek, since=first):
                 if record.main >= first and self._shows(record) and matches(record.key):
                     found.add(record)
             yield from (_record(record) for record in found)
+
+    def stored_entries(self, revision: Revision = NEWEST) -> Iterator[tuple[Entry, int, bool]]:
+        """Every stored record up to a revision, in the order of keys: its entry, its revision, and whether it is a deletion."""
+        at = self._checked(revision)
+        records = self._view.records()
+        return (
+            (_entry(each, True), each.main, each.tombstone) for each in records if each.key and 1 <= each.main <= at
+        )
 
     def require_unchanged(self) -> None:
         """Does nothing: the digests of a backup prove every object that was read."""
 
     def close(self) -> None:
+        self._view.forget_frames()
         if self._close is not None:
             self._close()
             self._close = None
@@ -148,7 +157,7 @@ class RepositorySource(Closing):
     def _alive(self, selection: Selection, at: Revision) -> Iterator[StoredRecord]:
         """The records of the selected keys that exist at `at`, in the order of keys."""
         matches = selection.matches
-        for record in self._view.alive(at, selection.prefix, after_prefix(selection.prefix)):
+        for record in self._view.alive(at, selection.prefix, after_prefix(selection.prefix), selection.seek):
             if self._shows(record) and matches(record.key):
                 yield record
 
@@ -158,11 +167,10 @@ class RepositorySource(Closing):
 
 
 def _entry(record: StoredRecord, sizes: bool) -> Entry:
-    item = mvcc.decode_key_value(record.value)
-    size = len(item.value) if sizes else None
-    return Entry(
-        item.key, Revision(item.create_revision), Revision(item.mod_revision), item.version, LeaseId(item.lease), size
-    )
+    key, create, mod, version, value, lease = mvcc.decode_key_value(record.value)
+    return tuple.__new__(
+        Entry, (key, create, mod, version, lease, len(value) if sizes else None)
+    )  # faster than `Entry()`
 
 
 def _record(record: StoredRecord) -> Record:

@@ -308,6 +308,8 @@ def warn_if_absent(
     found = []
     for source in sources:
         _ = source.resources  # loads the names of custom resources
+        if wanted and _has_objects_in(source, names, wanted):
+            return False
         found.append(inventory(source.source.keys(Selection(), source.settings.at), source.layout))
     if any(counted.has(names, wanted) for counted in found):
         return False
@@ -318,6 +320,14 @@ def warn_if_absent(
     where = f" in namespace {wanted}" if wanted is not None else ""
     reporting.warn(printable(f"there are no {meant}{where}; {what}"), code="nothing-chosen")
     return True
+
+
+def _has_objects_in(objects: Objects, resources: Sequence[str], namespace: str) -> bool:
+    """Whether `namespace` has an object of `resources` (empty: of any). Of a repository, other namespaces are not read."""
+    return any(
+        head.identity.namespace == namespace and (not resources or head.identity.group_resource in resources)
+        for head in objects.heads(seek=objects.seek([namespace]))
+    )
 
 
 def say_none_found(

@@ -1,0 +1,77 @@
+"""The ranges of keys that some objects can have, so that a repository need not read the others.
+
+The objects of the namespace `shop` lie in one range for each resource:
+
+    /registry/pods/ ... /registry/pods/shop/       skipped
+    /registry/pods/shop/ ... /registry/pods/shop0  read
+    /registry/pods/shop0 ... /registry/pods0       skipped
+
+Only the directories of known resources are ever skipped. So a key of any other form is read, whatever it turns out to be.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left, bisect_right
+from collections.abc import Callable, Collection, Iterator
+from functools import cached_property
+
+from backstay.kube.keys import Layout
+from backstay.kube.resources import Resource, Resources
+from backstay.text.values import after_prefix
+
+
+class KeyRanges:
+    """The keys of the resources that `is_wanted` accepts. Of a resource with namespaces, only those in `namespaces`, if given.
+
+    `resources` is called at the first `seek`, because most sources never seek.
+    """
+
+    def __init__(
+        self,
+        prefixes: Collection[str],
+        resources: Callable[[], Resources],
+        is_wanted: Callable[[Resource], bool],
+        namespaces: Collection[str] | None,
+    ) -> None:
+        self._prefixes, self._resources = prefixes, resources
+        self._is_wanted, self._namespaces = is_wanted, namespaces
+
+    def seek(self, key: bytes) -> bytes:
+        """The first key at or after `key` that is not skipped."""
+        index = bisect_right(self._bounds, key)
+        return self._bounds[index] if index % 2 else key
+
+    @cached_property
+    def _bounds(self) -> list[bytes]:
+        """The beginning and the end of each skipped range, in order."""
+        layout = Layout(self._prefixes, self._resources())
+        directories = {
+            layout.directory(resource, prefix=prefix): (resource, prefix)
+            for prefix in layout.prefixes
+            for resource in layout.resources
+            if layout.resources.stored_at(resource.stored_below) is resource
+        }
+        starts = sorted([*directories, *(f"{prefix}/".encode() for prefix in layout.prefixes)])
+        bounds: list[bytes] = []
+        for directory, (resource, prefix) in sorted(directories.items()):
+            # A directory that contains another one, or lies below two prefixes, may have the objects of another resource.
+            contained = bisect_left(starts, after_prefix(directory)) - bisect_left(starts, directory)
+            below = sum(directory.startswith(f"{each}/".encode()) for each in layout.prefixes)
+            if contained == below == 1:
+                bounds += _gaps(directory, self._wanted_in(layout, resource, prefix))
+        return bounds
+
+    def _wanted_in(self, layout: Layout, resource: Resource, prefix: str) -> list[bytes]:
+        if not self._is_wanted(resource):
+            return []
+        namespaces = self._namespaces if resource.namespaced and self._namespaces is not None else ("",)
+        return sorted(layout.directory(resource, namespace, prefix=prefix) for namespace in namespaces)
+
+
+def _gaps(directory: bytes, wanted: list[bytes]) -> Iterator[bytes]:
+    """The bounds of the ranges in `directory` that lie between the `wanted` directories."""
+    start = directory
+    for first, end in (*((each, after_prefix(each)) for each in wanted), (after_prefix(directory), b"")):
+        if start < first:
+            yield from (start, first)
+        start = max(start, end)

@@ -1,0 +1,36 @@
+"""Compares what a repository returns for some ranges of keys with a pass over all its records in Python."""
+
+from __future__ import annotations
+
+import random
+
+from backstay.formats import mvcc
+from backstay.repository.records import Seek
+from backstay.sources import Selection
+from backstay.sources.repository import RepositorySource
+from backstay.sources.selection import seek_among
+from backstay.text.values import Revision
+
+
+def assert_ranges_equal_the_whole(source: RepositorySource, chance: random.Random) -> None:
+    """At the newest revision and at two others, for all keys and for random ranges."""
+    stored = [each for each in source.point.everything() if each.key and 1 <= each.main <= source.revision]
+    keys = sorted({each.key for each in stored})
+    oldest = min(source.revision, max(1, source.compact_revision))
+    for at in (source.revision, *(Revision(chance.randint(oldest, source.revision)) for _ in range(2))):
+        newest = {each.key: each for each in stored if each.main <= at}
+        for seek in (None, _ranges(keys, chance), seek_among(chance.sample(keys, min(3, len(keys))))):
+            wanted = {key for key in keys if seek is None or seek(key) == key}
+            alive = [each for key, each in newest.items() if key in wanted and not each.tombstone]
+            assert list(source.items(Selection(seek=seek), at)) == [mvcc.decode_key_value(each.value) for each in alive]
+            since = [(each.main, each.sub, each.key) for each in stored if each.key in wanted and each.main >= at]
+            found = [(*each.revision[:2], each.item.key) for each in source.records(Selection(seek=seek), at)]
+            assert found == sorted(since)
+
+
+def _ranges(keys: list[bytes], chance: random.Random) -> Seek:
+    """Up to three ranges. Their bounds are keys, or lie just before or after one."""
+    near = [each for key in keys for each in (key, key[:-1], key + b"\0")]
+    bounds = sorted(chance.sample(near, min(6, len(near))))
+    ranges = list(zip(bounds[::2], bounds[1::2], strict=False))
+    return lambda key: next((max(first, key) for first, end in ranges if max(first, key) < end), None)
