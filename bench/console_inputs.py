@@ -28,17 +28,20 @@ def snapshot() -> Path:
     return kubernetes_store.prepare(kubernetes_store.GIB, cache_directory())
 
 
-def two_backups() -> Path:
+def two_backups(size: int = kubernetes_store.GIB, namespaces: int = kubernetes_store.NAMESPACES) -> Path:
     """A directory with an encrypted `repository` and its `identity`. 1 % of the objects differ in its two backups."""
 
     def make(directory: Path) -> None:
-        earlier = kubernetes_store.prepare(kubernetes_store.GIB, cache_directory(), earlier=True)
+        earlier, later = (
+            kubernetes_store.prepare(size, cache_directory(), earlier=is_earlier, namespaces=namespaces)
+            for is_earlier in (True, False)
+        )
         repository = Repository(directory)
-        for each in (earlier, snapshot()):
+        for each in (earlier, later):
             repository.backup("--from", each)
         earlier.unlink()
 
-    return _made("console-two-backups", make)
+    return _made(f"two-backups-{size >> 20}MiB-{namespaces}-namespaces", make)
 
 
 def many_backups() -> Path:

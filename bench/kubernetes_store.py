@@ -27,6 +27,7 @@ from tests.support.kubernetes_cases import ROOT
 GIB = 1 << 30
 LIVE_PER_GIB = 190_000
 RECORDS_PER_GIB = 220_000
+NAMESPACES = 200
 SEED = 7
 LAYOUT = 1
 """Part of the file's name: raise it when the content changes."""
@@ -36,7 +37,6 @@ _WEIGHTS = {
     "pods": 30, "events": 25, "replicasets": 10, "configmaps": 8, "secrets": 6, "leases": 4, "endpointslices": 6,
     "deployments": 4, "serviceaccounts": 4, "services/specs": 3,
 }  # fmt: skip
-_NAMESPACES = 200
 _ANNOTATION = b"bench.example.com/padding"
 
 
@@ -56,17 +56,20 @@ def templates() -> dict[str, list[bytes]]:
     return found
 
 
-def prepare(size: int, directory: Path, *, changed: bool = False, earlier: bool = False) -> Path:
+def prepare(
+    size: int, directory: Path, *, changed: bool = False, earlier: bool = False, namespaces: int = NAMESPACES
+) -> Path:
     """The store of about `size` bytes; made when it is not in `directory` yet. `changed`: one object in a hundred differs.
 
     `earlier`: the same store before its last writes, which were to one object in a hundred.
     """
-    path = directory / f"kubernetes-{LAYOUT}-{size >> 20}MiB{'-changed' * changed}{'-earlier' * earlier}.db"
+    variant = f"-{namespaces}-namespaces" * (namespaces != NAMESPACES) + "-changed" * changed + "-earlier" * earlier
+    path = directory / f"kubernetes-{LAYOUT}-{size >> 20}MiB{variant}.db"
     if not path.exists():
         directory.mkdir(parents=True, exist_ok=True)
         part = path.with_suffix(".part")
         writes = (RECORDS_PER_GIB - earlier * LIVE_PER_GIB // 100) * size // GIB
-        _write(part, itertools.islice(_records(size, changed), writes))
+        _write(part, itertools.islice(_records(size, changed, namespaces), writes))
         part.rename(path)
     return path
 
@@ -85,7 +88,7 @@ def _write(path: Path, written: Iterator[Record]) -> None:
         file.write(digest.digest())
 
 
-def _records(size: int, changed: bool) -> Iterator[Record]:
+def _records(size: int, changed: bool, namespaces: int) -> Iterator[Record]:
     source = random.Random(SEED)
     text = "".join(source.choices("abcdefghijklmnopqrstuvwxyz0123456789", k=1 << 20)).encode()
     live, total = (each * size // GIB for each in (LIVE_PER_GIB, RECORDS_PER_GIB))
@@ -94,7 +97,7 @@ def _records(size: int, changed: bool) -> Iterator[Record]:
     keys = []
     for number in range(live):
         kind = source.choice(kinds)
-        name = f"/registry/{kind}/namespace-{source.randrange(_NAMESPACES)}/app-{number % 977}-{source.getrandbits(40):010x}"
+        name = f"/registry/{kind}/namespace-{source.randrange(namespaces)}/app-{number % 977}-{source.getrandbits(40):010x}"
         keys.append((name.encode(), kind))
     revision = 1
     written: dict[int, tuple[int, int]] = {}
