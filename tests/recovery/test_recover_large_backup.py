@@ -1,4 +1,4 @@
-"""A large backup is planned from its manifest, and read only after the confirmation."""
+"""A large backup is planned from its manifest, and restored while the person reads the plan."""
 
 from __future__ import annotations
 
@@ -8,11 +8,14 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
+import click
 import pytest
 
 from backstay import errors
 from backstay.recover.host import control_plane
 from backstay.recover.sources import unread_backup
+from backstay.runtime.clock import SystemClock
+from backstay.runtime.wait import wait_until
 from tests.support.kubelet import DATA, MEMBER_NAME, ControlPlane
 from tests.support.peers import Peer
 from tests.support.protected_host import ProtectedHost
@@ -50,6 +53,10 @@ def empty_the_disk(plane: ControlPlane, *flags: str) -> None:
     plane.wait_ready()
 
 
+def has_started_second_etcd(report: Any) -> bool:
+    return Path(report["journal"]).with_name("quarantine.log").exists()
+
+
 @pytest.mark.integration
 def test_the_plan_says_what_it_would_say_after_reading_the_backup(
     host: ProtectedHost, monkeypatch: pytest.MonkeyPatch
@@ -79,12 +86,15 @@ def test_the_plan_says_what_it_would_say_after_reading_the_backup(
     assert unread["sources"][0] == read["sources"][0]
     assert [notice for notice in unread["notices"] if "not verified yet" not in notice] == read["notices"]
     assert unread["is_timed_by_drill"]
+    assert unread["drilled_sha256"] and read["drilled_sha256"]
 
     left = host.plane.data.with_name("etcd.source-20200101T000000Z")
     left.mkdir()
     report = host.json(*CONFIRMED)
     assert [line.split()[-1] for line in report["reminders"] if "unencrypted copy" in line] == [str(left)]
     assert (report["proof"], report["keys"], report["lost_nothing"]) == ("quarantine", 20, False)
+    assert not has_started_second_etcd(report)
+    assert any("HashKV" in comparison["what"] for comparison in report["comparisons"])
     assert served(host.plane) == before
     assert host.json("hold", "list", "near") == []
 
@@ -144,3 +154,31 @@ def test_a_database_without_a_log_is_not_taken_for_empty(host: ProtectedHost) ->
     host.plane.kubelet.stop_all()
     shutil.rmtree(host.plane.data / "member/wal")
     assert not host.plan("--from", "near")["is_built"]
+
+
+@pytest.mark.integration
+@pytest.mark.parametrize("is_file", [False, True], ids=["repository", "file"])
+def test_the_data_is_built_before_the_answer_and_no_leaves_nothing(
+    host: ProtectedHost, monkeypatch: pytest.MonkeyPatch, tmp_path: Path, is_file: bool
+) -> None:
+    before, beside, source = served(host.plane), host.plane.data.parent, tmp_path / "etcd.db"
+    assert host.run("restore", "near", "--to", source) == 0, host.err
+    empty_the_disk(host.plane)
+    (beside / "backstay").mkdir(exist_ok=True)  # for the log of the command
+    files = {*beside.iterdir(), *(path for path in host.near.rglob("*") if path.is_file())}
+    answers, built = iter([False, True]), []
+
+    def confirm(*_: Any, **__: Any) -> None:
+        assert wait_until(lambda: any(beside.glob("**/restored.json")), SystemClock(), timeout=120)
+        built.append(next(beside.glob("**/restored.json")).with_name("data").joinpath("member/snap/db").stat().st_ino)
+        if not next(answers):
+            raise click.Abort
+
+    monkeypatch.setattr(click, "confirm", confirm)
+    words = ("recover", "--from", source if is_file else "near", "--cluster-name", MEMBER_NAME)
+    assert host.run(*words) == errors.INTERRUPTED.exit_status
+    assert {*beside.iterdir(), *(path for path in host.near.rglob("*") if path.is_file())} == files
+
+    assert has_started_second_etcd(host.json(*words))
+    assert (host.plane.data / "member/snap/db").stat().st_ino == built[-1]
+    assert served(host.plane) == before

@@ -227,14 +227,20 @@ class Recovery:
             return None
         return journal.plan.aside
 
-    def begin(self, plan: RecoverPlan, source: SourceFacts | None = None, fetched: Path | None = None) -> RecoverReport:
-        """Found a cluster by `plan`. With `source`, the snapshot is not examined again.
+    def begin(
+        self,
+        plan: RecoverPlan,
+        source: SourceFacts | None = None,
+        fetched: Path | None = None,
+        built: Path | None = None,
+    ) -> RecoverReport:
+        """Found a cluster by `plan`. With `source`, the snapshot is not examined again; with `built`, it is not restored again.
 
         The temporary directory `fetched` becomes the plan's `staging`, so that --resume needs neither the repository nor a key.
 
         Raises `RECOVERY_UNFINISHED`, `RECOVERY_OVERTAKEN`, and the errors of the steps. These errors name the next command.
         """
-        report: RecoverReport = self._begin(plan, Task.BOOTSTRAP, source, fetched)
+        report: RecoverReport = self._begin(plan, Task.BOOTSTRAP, source, fetched, built)
         return report
 
     def join(self, plan: JoinPlan, new_files: FilesOfNewHost | None = None) -> JoinReport:
@@ -370,7 +376,14 @@ class Recovery:
             return journal.plan.id
         return ""
 
-    def _begin(self, plan: HostPlan, task: Task, source: SourceFacts | None = None, fetched: Path | None = None) -> Any:
+    def _begin(
+        self,
+        plan: HostPlan,
+        task: Task,
+        source: SourceFacts | None = None,
+        fetched: Path | None = None,
+        built: Path | None = None,
+    ) -> Any:
         tools = self._tools
         with self._locked() as directory:
             if task is not Task.STAND_BY:
@@ -382,7 +395,7 @@ class Recovery:
             journal = journals.create(directory, plan, tools.disk, tools.clock, task)
             journal.after_line = tools.after_line
             tools.after_line("plan", "")
-            return self._run_steps(self._work(journal, source))
+            return self._run_steps(replace(self._work(journal), source=source, built=built))
 
     def _run_steps(self, work: Work[Any]) -> Any:
         """Run the steps that are not done, and return the report."""
@@ -493,7 +506,7 @@ class Recovery:
             return earlier
         return None
 
-    def _work(self, journal: RecoveryJournal, source: SourceFacts | None = None) -> Work[Any]:
+    def _work(self, journal: RecoveryJournal) -> Work[Any]:
         tools = self._tools
         return Work(
             plan=journal.plan,
@@ -503,7 +516,6 @@ class Recovery:
             clock=tools.clock,
             progress=tools.progress,
             deadlines=tools.deadlines,
-            source=source,
             unpacking=tools.unpacking,
             credentials=tools.credentials.with_defaults(journal.plan.credentials),
         )

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
+from pathlib import Path
 from typing import Any, Generic, TypeVar
 
 from backstay.durable import Disk
@@ -43,6 +44,8 @@ class Work(Generic[P_co]):
     progress: Progress
     deadlines: Deadlines
     source: SourceFacts | None = None
+    built: Path | None = None
+    """The new data directory, if this process has written it before the journal began."""
     unpacking: Unpacking | None = None
     credentials: Credentials = NO_CREDENTIALS
 

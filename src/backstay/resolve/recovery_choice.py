@@ -47,6 +47,7 @@ from backstay.resolve.own_backups import former_members, remembered_members
 from backstay.resolve.recovery_sources import Found, RecoverySources
 from backstay.resolve.sources import Sources
 from backstay.restore.drill_times import recall_times
+from backstay.restore.drilled_files import was_drilled
 from backstay.runtime.clock import Clock
 from backstay.runtime.closeable import Closing
 from backstay.telemetry import Progress, Reporter
@@ -108,6 +109,7 @@ class SourceChooser(Closing):
             remembered_members=remembered_members(self._search.own_backups),
             former_members=former_members(self._search.own_backups) - told_to_join(host, facts.etcd),
             drill_times=recall_times(self._search.state_directory, choice.facts.file_size),
+            is_drilled=was_drilled(self._search.state_directory, choice.facts.sha256, options.program),
         )
         fetched = choice.local.fetched
         reader.release(kept=fetched)

@@ -10,6 +10,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from datetime import datetime
 from pathlib import Path
+from typing import NamedTuple
 
 from backstay import errors
 from backstay.cluster.etcd_binary import HOW_TO_GET_ETCD, EtcdProgram
@@ -20,6 +21,7 @@ from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions
 from backstay.formats.hashkv import HashKV
 from backstay.restore.drill_times import DrillTimes, remember_times
+from backstay.restore.drilled_files import remember_drilled
 from backstay.restore.server_check import ServerAnswer, ask, count_restored, unasked
 from backstay.rotate.file_names import record_name
 from backstay.rotate.metadata_file import LONGEST_BYTES, hash_when_saved
@@ -34,6 +36,14 @@ from backstay.telemetry import Progress
 from backstay.text.values import Revision
 
 MEMBER_NAME = "default"
+
+
+class Restored(NamedTuple):
+    """A data directory for a drill. `checksums` are those against which its source was verified."""
+
+    plan: RestorePlan
+    result: RestoreResult
+    checksums: tuple[str, ...]
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,8 +64,8 @@ class DrillOptions:
     unpacking: Unpacking | None = None
     members: int = 1
     state_directory: Path | None = None
-    """Where this host keeps the times of its drills."""
-    restore: Callable[[Target], tuple[RestorePlan, RestoreResult]] | None = None
+    """Where this host keeps the times of its drills, and the checksums of their data."""
+    restore: Callable[[Target], Restored] | None = None
     """Writes and proves the data directory, if the source is not a file."""
 
 
@@ -122,7 +132,7 @@ def _drill(
 ) -> DrillReport:
     with scratch_directory(options.scratch or scratch_place(), in_clear=True) as scratch:
         data_dir = scratch / "data"
-        plan, result, source_hash = _restore(options, data_dir, disk, progress, watch)
+        (plan, result, checksums), source_hash = _restore(options, data_dir, disk, progress, watch)
         with watch.phase("count"):
             resources = count_restored(data_dir)
         comparisons: tuple[ServerAnswer, ...] = ()
@@ -145,8 +155,11 @@ def _drill(
         notes += (encryption_notice(plan.encrypted_with), "the drill did not test whether you still have the key file")
     passed = all(answer.agrees for answer in (*recorded, *comparisons))
     answered = any(comparison.answered is not None for comparison in comparisons)
-    if passed and answered and options.members == 1 and options.state_directory is not None:
-        remember_times(options.state_directory, _times(watch, result), disk)
+    if passed and answered and options.program is not None and options.state_directory is not None:
+        for checksum in checksums:
+            remember_drilled(options.state_directory, checksum, options.program, disk)
+        if options.members == 1:
+            remember_times(options.state_directory, _times(watch, result), disk)
     return DrillReport(
         source=shown(options.source),
         began=began,
@@ -196,13 +209,13 @@ def _server(options: DrillOptions) -> str:
 
 def _restore(
     options: DrillOptions, data_dir: Path, disk: Disk, progress: Progress, watch: _Stopwatch
-) -> tuple[RestorePlan, RestoreResult, HashKV | None]:
+) -> tuple[Restored, HashKV | None]:
     cluster = snapshot_restore.new_cluster()
     targets = (Target(MEMBER_NAME, data_dir),)
     if options.restore is not None:
         watch.add("check", 0.0)  # the records are checked while they are restored
         with watch.phase("restore"):
-            return *options.restore(targets[0]), None
+            return options.restore(targets[0]), None
     with snapshot_restore.open_source(
         options.source, skip_hash_check=options.skip_hash_check, unpacking=options.unpacking
     ) as store:
@@ -212,7 +225,7 @@ def _restore(
         plan = snapshot_restore.make_plan(facts, Changes(), cluster, targets)
         with watch.phase("restore"):
             result = snapshot_restore.restore(store, plan, cluster, targets, disk=disk, progress=progress)
-            return plan, result, held
+            return Restored(plan, result, (facts.sha256,)), held
 
 
 def _ask(

@@ -13,10 +13,10 @@ from backstay.errors import BackstayError, findings
 from backstay.errors.findings import Finding, Severity
 from backstay.repository.points.reader import PointReader
 from backstay.repository.repository import Entropy
-from backstay.restore.drill import DrillOptions, DrillReport, drill
+from backstay.restore.drill import DrillOptions, DrillReport, Restored, drill
 from backstay.restore.restore import DataDirOptions, plan_restore, restore
 from backstay.runtime.clock import Clock
-from backstay.snapshot.restore import RestorePlan, RestoreResult, Target, new_cluster
+from backstay.snapshot.restore import Target, new_cluster
 from backstay.telemetry import Progress
 
 POINT_NOT_DRILLED = findings.declare(
@@ -50,11 +50,12 @@ def drill_point(
 ) -> DrillReport:
     """Restore `point` and drill it, as a cluster of `members`. Raises the errors of restoring and of starting etcd."""
 
-    def restore_into(target: Target) -> tuple[RestorePlan, RestoreResult]:
+    def restore_into(target: Target) -> Restored:
         plan = plan_restore(point, target.directory, directory=DataDirOptions(cluster=new_cluster(), targets=(target,)))
         restored = restore(point, plan, disk=disk, clock=clock, entropy=entropy, progress=progress)
         assert restored.directory_plan is not None and restored.directory is not None
-        return restored.directory_plan, restored.directory
+        checksums = (restored.sha256, restored.rebuilt.file.pages_sha256)
+        return Restored(restored.directory_plan, restored.directory, checksums)
 
     options = DrillOptions(
         source=Path(point.manifest.id),

@@ -124,7 +124,9 @@ def command(
         else:
             unpacking = access.unpacking(progress, scratch, adopt_log=adopt_log, source_wal_dir=source_wal_dir)
             with local_snapshot(file, access, progress, scratch) as path:
-                options = DrillOptions(path, program, scratch, skip_hash_check, name, password, unpacking, members)
+                options = DrillOptions(
+                    path, program, scratch, skip_hash_check, name, password, unpacking, members, access.state_directory
+                )
                 report = drill(options, disk=LocalDisk(), clock=call.clock, progress=progress)
             what = report.source
     except RepositoryMissing as problem:

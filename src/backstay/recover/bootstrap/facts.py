@@ -85,6 +85,8 @@ class RecoverOptions:
     remembered_members: tuple[Member, ...] = ()
     """The members that the backups of this host have listed."""
     drill_times: DrillTimes | None = None
+    is_drilled: bool = False
+    """Whether this release of `program` has served the bytes of the chosen source in a drill."""
     keeps_leases: bool = False
     confirmed_age: timedelta | None = None
     """The age of the source in a plan for all hosts. It decides about the leases, even if the recovery is resumed days later."""

@@ -2,6 +2,8 @@
 
 A file or a directory is restored by the step `restore`. An unread backup is restored by `build` before the journal begins, and the
 step only moves the result. So --resume never needs a repository or a key, and a damaged backup leaves nothing to roll back.
+
+`build` may run while a person reads the plan. It then also restores a file that nothing should change; --resume does that again.
 """
 
 from __future__ import annotations
@@ -19,6 +21,7 @@ from backstay.history.fingerprint import recoveries_of
 from backstay.host.member.data_dir_swap import remove_tree
 from backstay.recover.bootstrap.plan import CHANGES, RecoverPlan, cluster_of, needed_bytes
 from backstay.recover.host import control_plane
+from backstay.recover.sources.candidate import LocalSource
 from backstay.recover.sources.choice import Choice, why_not_all
 from backstay.recover.sources.reader import ONLY_A_BACKUP, reopened
 from backstay.recover.step_context import Result, Work
@@ -26,8 +29,9 @@ from backstay.restore.restore import DataDirOptions
 from backstay.restore.server_check import count_restored
 from backstay.runtime.clock import Clock
 from backstay.snapshot import restore as snapshot_restore
+from backstay.snapshot.opened import Unpacking
 from backstay.snapshot.opened.folder import glance
-from backstay.snapshot.restore import Changes, NewCluster, RestoreResult, Target
+from backstay.snapshot.restore import Changes, NewCluster, RestoreResult, SourceFacts, Target
 from backstay.snapshot.restore.directories import DIRECTORY_MODE
 from backstay.snapshot.restore.leases import describe_dropped
 from backstay.snapshot.restore.wal import write_log
@@ -36,22 +40,30 @@ from backstay.telemetry import Progress
 _RESULT = "restored.json"
 
 
-def build(plan: RecoverPlan, choice: Choice, *, disk: Disk, clock: Clock, progress: Progress) -> None:
-    """Restore the unread backup of `choice` into its temporary directory. Raises the errors of reading and of writing."""
-    assert choice.unread is not None
+def can_be_built(plan: RecoverPlan, choice: Choice) -> bool:
+    """Whether the data can be written before anything is stopped, and without a question for a key."""
+    return plan.is_built or (_is_fixed(choice.local, plan) and not glance(choice.local.path).packed)
+
+
+def build(plan: RecoverPlan, choice: Choice, directory: Path, progress: Progress, *, disk: Disk, clock: Clock) -> Path:
+    """Restore `choice` into the temporary `directory`, and return it. Raises the errors of reading and of writing."""
     began = clock.monotonic()
-    directory = choice.local.path
-    record = _record(plan, plan.revision_before)
-    options = DataDirOptions(
-        cluster=_cluster(plan, [*choice.recoveries, record]),
-        targets=(Target(plan.cluster_name, directory),),
-        changes=_changes(plan),
-    )
-    restored = choice.unread.restore(options, disk=disk, clock=clock, progress=progress)
-    assert restored.directory is not None
-    result = _result(restored.directory, record, directory, ONLY_A_BACKUP)
+    if choice.unread is not None:
+        record = _record(plan, plan.revision_before)
+        options = DataDirOptions(
+            cluster=_cluster(plan, [*choice.recoveries, record]),
+            targets=(Target(plan.cluster_name, directory),),
+            changes=_changes(plan),
+        )
+        restored = choice.unread.restore(options, disk=disk, clock=clock, progress=progress)
+        assert restored.directory is not None
+        result = _result(restored.directory, record, directory, ONLY_A_BACKUP, restored.rebuilt.file.pages_sha256)
+    else:
+        target = Target(plan.cluster_name, directory)
+        result = _restore_local(plan, choice.local, target, choice.facts, unpacking=None, disk=disk, progress=progress)
     timed = {**result, "built_seconds": round(clock.monotonic() - began, 3)}
     write_durable(disk, directory.with_name(_RESULT), json.dumps(timed).encode())
+    return directory
 
 
 def check(work: Work[RecoverPlan]) -> Result:
@@ -62,10 +74,10 @@ def check(work: Work[RecoverPlan]) -> Result:
     if plan.is_built:
         return {}
     size = plan.snapshot.stat().st_size
-    if _is_fixed(plan) and size != plan.snapshot_size and not glance(plan.snapshot).packed:
+    if _is_fixed(plan.local, plan) and size != plan.snapshot_size and not glance(plan.snapshot).packed:
         raise _changed(plan, f"{size} bytes instead of {plan.snapshot_size}")
     disk = work.host.disk(plan.data_target)
-    if disk is not None and disk.available < needed_bytes(plan.snapshot_size, plan.local):
+    if work.built is None and disk is not None and disk.available < needed_bytes(plan.snapshot_size, plan.local):
         raise errors.TARGET_FULL.error(
             f"the disk has too little free space for the restored data in `{plan.data_target}`",
             where=disk.mount_point,
@@ -77,15 +89,16 @@ def check(work: Work[RecoverPlan]) -> Result:
 def restore(work: Work[RecoverPlan]) -> Result:
     """Put the new directory beside the old one, with the same owner and mode."""
     plan = work.plan
-    result = _move_built(plan, work.disk) if plan.is_built else _restore_source(work)
+    built = plan.snapshot if plan.is_built else work.built
+    result = _restore_source(work) if built is None else _move_built(plan, built, work.disk)
     control_plane.give_to_owner(plan, plan.data_target, plan.log_target)
     return result
 
 
-def _move_built(plan: RecoverPlan, disk: Disk) -> Result:
-    saved = plan.snapshot.with_name(_RESULT)
-    if plan.snapshot.exists():
-        move(plan.snapshot, plan.data_target, disk)
+def _move_built(plan: RecoverPlan, built: Path, disk: Disk) -> Result:
+    saved = built.with_name(_RESULT)
+    if built.exists():
+        move(built, plan.data_target, disk)
     if not plan.data_target.exists() or not saved.exists():
         raise _missing(plan)
     if plan.log_target is not None:
@@ -106,19 +119,34 @@ def _restore_source(work: Work[RecoverPlan]) -> Result:
     for leftover in (plan.data_target, plan.log_target):
         if leftover is not None:
             remove_tree(leftover, work.disk)
-    with reopened(plan.local, work.unpacking, plan.data_target.parent, work.progress) as (store, why_incomplete):
-        source = work.source
+    (target,) = plan.targets
+    return _restore_local(
+        plan, plan.local, target, work.source, unpacking=work.unpacking, disk=work.disk, progress=work.progress
+    )
+
+
+def _restore_local(
+    plan: RecoverPlan,
+    local: LocalSource,
+    target: Target,
+    source: SourceFacts | None,
+    *,
+    unpacking: Unpacking | None,
+    disk: Disk,
+    progress: Progress,
+) -> Result:
+    """`source` has the facts about `local`, if this process has examined it."""
+    with reopened(local, unpacking, plan.data_target.parent, progress) as (store, why_incomplete):
         if source is None or source.state != store.state:
-            source = snapshot_restore.examine(store, skip_hash_check=plan.skip_hash_check, progress=work.progress)
-            if source.revision < plan.revision_before or (_is_fixed(plan) and source.revision != plan.revision_before):
+            source = snapshot_restore.examine(store, skip_hash_check=plan.skip_hash_check, progress=progress)
+            has_other_revision = _is_fixed(local, plan) and source.revision != plan.revision_before
+            if source.revision < plan.revision_before or has_other_revision:
                 raise _changed(plan, f"revision {source.revision} instead of {plan.revision_before}")
         record = _record(plan, source.revision)
         cluster = _cluster(plan, [*recoveries_of(store), record])
-        restore_plan = snapshot_restore.make_plan(source, _changes(plan), cluster, plan.targets)
-        restored = snapshot_restore.restore(
-            store, restore_plan, cluster, plan.targets, disk=work.disk, progress=work.progress
-        )
-    result = _result(restored, record, plan.data_target, why_not_all(plan.local, why_incomplete, plan.own))
+        restore_plan = snapshot_restore.make_plan(source, _changes(plan), cluster, (target,))
+        restored = snapshot_restore.restore(store, restore_plan, cluster, (target,), disk=disk, progress=progress)
+    result = _result(restored, record, target.directory, why_not_all(local, why_incomplete, plan.own), source.sha256)
     return {**result, "notes": describe_dropped(source.lease_groups, plan.dropped_ttl)}
 
 
@@ -140,19 +168,22 @@ def _record(plan: RecoverPlan, revision: int) -> RecoveryRecord:
     )
 
 
-def _result(restored: RestoreResult, record: RecoveryRecord, directory: Path, why_incomplete: str) -> Result:
+def _result(
+    restored: RestoreResult, record: RecoveryRecord, directory: Path, why_incomplete: str, sha256: str
+) -> Result:
     return {
         "restored": asdict(restored),
         "record": asdict(record),
         "resources": dict(count_restored(directory)),
         "revisions": [record.source_revision, record.raised_to],
         "why_incomplete": why_incomplete,
+        "source_sha256": sha256,
     }
 
 
-def _is_fixed(plan: RecoverPlan) -> bool:
+def _is_fixed(local: LocalSource, plan: RecoverPlan) -> bool:
     """Whether the source is one file that nothing should change. A log grows, and a database is flushed, until etcd is stopped."""
-    return plan.snapshot.is_file() and plan.rolled_with is None and plan.snapshot != plan.own.database
+    return local.path.is_file() and local.rolled_with is None and local.path.absolute() != plan.own.database
 
 
 def _missing(plan: RecoverPlan) -> errors.BackstayError:

@@ -122,6 +122,8 @@ class RecoverPlan(new_host.InstallingPlan):
     is_built: bool = False
     """Whether `snapshot` is the new data directory itself, which `new_data.build` writes before the journal begins."""
     is_timed_by_drill: bool = False
+    drilled_sha256: str = ""
+    """The checksum of the source, if `program` has served these bytes in a drill. Then it is not started on a copy."""
     dropped_ttl: int = 0
     """The leases with at most this TTL, in seconds, are dropped with their keys."""
     source_age: float = 0.0
@@ -183,7 +185,7 @@ def make_plan(facts: RecoverFacts, options: RecoverOptions, began: datetime, hos
         snapshot = staging / snapshot.relative_to(local.fetched)
     files = options.new_files.to_install() if options.new_files is not None else ()
     times = (options.drill_times or WITHOUT_A_DRILL).scaled_to(facts.source.file_size)
-    steps = _steps(facts, restore, program, exchanges, host["aside"], times)
+    steps = _steps(facts, restore, program, exchanges, host["aside"], times, is_drilled=options.is_drilled)
     notices = _notices(facts, restore, why_offline, is_by_hand=not options.is_stopped_first)
     notices += lease_notices(facts.source, stale_ttl, is_complete=not why_incomplete, keeps_all=options.keeps_leases)
     notices += foreign_lease_notices(choice.foreign_leased_keys, is_complete=not why_incomplete)
@@ -209,6 +211,7 @@ def make_plan(facts: RecoverFacts, options: RecoverOptions, began: datetime, hos
         compared=choice.compared,
         is_built=choice.unread is not None,
         is_timed_by_drill=options.drill_times is not None,
+        drilled_sha256=facts.source.sha256 if options.is_drilled else "",
         snapshot=snapshot,
         snapshot_size=facts.source.file_size,
         skip_hash_check=local.skip_hash_check,
@@ -326,7 +329,11 @@ def _why_offline(facts: RecoverFacts, options: RecoverOptions) -> str:
         )
     if options.program is None:
         return "no etcd program was found on this host (specify one with --etcd)"
-    if facts.disk is not None and facts.disk.available < 2 * (facts.source.file_size + LOG_BYTES):
+    if (
+        not options.is_drilled
+        and facts.disk is not None
+        and facts.disk.available < 2 * (facts.source.file_size + LOG_BYTES)
+    ):
         return "the disk has too little free space for that copy"
     return ""
 
@@ -338,6 +345,8 @@ def _steps(
     exchanges: tuple[DirectoryExchange, ...],
     aside: Path,
     times: DrillTimes,
+    *,
+    is_drilled: bool,
 ) -> list[PlannedStep]:
     serving = times.start + times.compare
     names = [component.name for component in facts.components]
@@ -357,6 +366,9 @@ def _steps(
         steps.append(
             PlannedStep("prove", "prove the restored directory offline: structure, records, HashKV", _RENAME_SECONDS)
         )
+    elif is_drilled:
+        what = f"check that these are the bytes which {program.title} has served in a drill"
+        steps.append(PlannedStep("prove", what, _RENAME_SECONDS))
     else:
         what = f"start {program.title} on a copy, on private ports, and compare revision, HashKV and keys"
         steps.append(PlannedStep("prove", what, serving))
@@ -368,11 +380,8 @@ def _steps(
     steps.append(PlannedStep("exchange", f"move {swapped}", _RENAME_SECONDS))
     if facts.old.joining and can_be_guarded(facts):
         steps.append(guard_step(facts))
-    steps.append(
-        PlannedStep(
-            ETCD, f"start etcd and wait until {facts.etcd.endpoint} serves this data", _START_SECONDS + times.start
-        )
-    )
+    seconds = _START_SECONDS + (serving if is_drilled else times.start)
+    steps.append(PlannedStep(ETCD, f"start etcd and wait until {facts.etcd.endpoint} serves this data", seconds))
     if API_SERVER in names:
         where = f"https://{facts.api_server_address}:{facts.api_server_port}/readyz"
         seconds = _K0S_API_SERVER_SECONDS if is_k0s else _API_SERVER_SECONDS

@@ -28,8 +28,14 @@ from backstay.snapshot.restore import RestoreResult
 
 
 def prove(work: Work[RecoverPlan]) -> Result:
-    """Start a real etcd on a copy, and compare its answers. Without an etcd program, the offline proof of the restore counts."""
-    program = work.plan.program and find_again(work.host, work.plan.program)
+    """Start a real etcd on a copy, and compare its answers, unless a drill has done that with the same bytes.
+
+    Without an etcd program, the offline proof of the restore counts.
+    """
+    plan, restored = work.plan, work.journal.result("restore") or {}
+    if plan.program is not None and plan.drilled_sha256 and plan.drilled_sha256 == restored.get("source_sha256"):
+        return {"proof": "quarantine", "proven_by": plan.program.title, "comparisons": []}
+    program = plan.program and find_again(work.host, plan.program)
     if program is None:
         return {
             "proof": "offline",
@@ -88,7 +94,7 @@ def start_etcd(work: Work[RecoverPlan]) -> Result:
         control_plane.start(work, component)
     work.progress.begin("waiting for etcd", None)
     verify.wait_until_serving(work)
-    is_hashed = work.source is not None and (work.journal.result("prove") or {}).get("proof") == "quarantine"
+    is_hashed = work.source is not None and bool((work.journal.result("prove") or {}).get("comparisons"))
     options = verify.client_options(work)
     return asdict(verify.compare(options, prediction(work.journal), work.clock, with_hash=not is_hashed))
 

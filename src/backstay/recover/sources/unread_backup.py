@@ -70,7 +70,8 @@ def open_unread(repository: Repository, manifest: Manifest) -> UnreadBackup | No
         revision=Revision(recorded.revision),
         compact_revision=Revision(recorded.compact_revision),
     )
-    facts = replace(facts, kubernetes_prefix=_first_used(PointView(point), KUBERNETES_PREFIXES))
+    prefix = _first_used(PointView(point), KUBERNETES_PREFIXES)
+    facts = replace(facts, kubernetes_prefix=prefix, sha256=recorded.file.pages_sha256)
     if facts.lease_count and not _first_used(PointView(point), OBJECT_PREFIXES):
         return None  # the plan must name the keys of the leases that it drops
     authority = mvcc.decode_key_value(published.value).value if published is not None else b""

@@ -71,6 +71,8 @@ class SourceFacts:
     """The names of the keys with which `backstay serve` has encrypted the values."""
     lease_groups: tuple[LeaseGroup, ...] = ()
     """Empty for the data of Kubernetes, whose leases are not locks."""
+    sha256: str = ""
+    """The checksum against which the source is verified, in hex; empty if there is none."""
 
 
 def open_source(
@@ -198,6 +200,7 @@ def examine(
         missing_leases=tuple(sorted(inspection.attached_leases - contents.leases.keys())),
         findings=found,
         state=store.state,
+        sha256=(store.trailer or b"").hex() if inspection.trailer is Trailer.RIGHT else "",
     )
 
 

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import partial
@@ -21,7 +22,7 @@ from backstay.cli.hangup import outliving_the_terminal
 from backstay.cli.output.line_wrap import paragraph
 from backstay.cli.output.result import show_text
 from backstay.cli.output.tables import pairs, printable
-from backstay.durable import LocalDisk
+from backstay.durable import LocalDisk, scratch_directory
 from backstay.errors import ExitStatus
 from backstay.errors.suggest import OWN, Command, advice, suggest
 from backstay.host.discovery.k0s_snap import K0S_UNIT
@@ -46,6 +47,7 @@ from backstay.recover.bootstrap import new_data
 from backstay.recover.bootstrap.facts import RecoverFacts
 from backstay.recover.bootstrap.plan import RecoverPlan
 from backstay.recover.bootstrap.report import SAVE_NOW
+from backstay.recover.sources.choice import Choice
 from backstay.recover.sources.reader import caught
 from backstay.recover.standby import later_than, refuse_unable_to_join, refuse_unknown_founder
 from backstay.recover.states import Task
@@ -57,6 +59,7 @@ from backstay.resolve.recovery_backup import back_up_recovered, record_recovery
 from backstay.resolve.recovery_choice import SourceRequest
 from backstay.resolve.recovery_host import RecoveryHost
 from backstay.telemetry import Progress
+from backstay.telemetry.background_task import BackgroundTask
 from backstay.text.typed_json import from_json
 from backstay.verdict.description import describe
 from backstay.verdict.verdicts import Healthy
@@ -101,21 +104,43 @@ class Conversation:
             text = partial(texts.plan_text, plan, in_full=wants_details(self.call))
             if not show_plan(self.call, self.progress, plan, text, has_heading=True):
                 return ExitStatus.OK
-            typed = self._typed_name(facts.cluster_name, is_wanted=wants_name(facts))
-            refuse_unasked(facts, typed, options.gone)
-            others = sum(not row.problem for row in plan.sources[1:])
-            self.call.confirm(texts.question("Recover", others, in_full=wants_details(self.call)))
-            return self.carry_out(partial(self._begin, plan, facts, options, typed))
+            with self._building(plan, facts.choice) as build:
+                typed = self._typed_name(facts.cluster_name, is_wanted=wants_name(facts))
+                refuse_unasked(facts, typed, options.gone)
+                others = sum(not row.problem for row in plan.sources[1:])
+                self.call.confirm(texts.question("Recover", others, in_full=wants_details(self.call)))
+                return self.carry_out(partial(self._begin, plan, facts, options, typed, build))
 
-    def _begin(self, plan: RecoverPlan, facts: RecoverFacts, options: RecoverOptions, typed: str) -> RecoverReport:
-        choice, clock = facts.choice, self.call.clock
-        if plan.is_built:
-            build = partial(new_data.build, plan, choice, disk=LocalDisk(), clock=clock, progress=self.progress)
-            if (problem := caught(build)) is not None:
-                raise _BackupUnreadable(f"{choice.name} cannot be restored: {problem}")
+    @contextmanager
+    def _building(self, plan: RecoverPlan, choice: Choice) -> Iterator[BackgroundTask[Path] | None]:
+        """Write the new data while the person reads the plan. Whatever no recovery has taken is removed at the end."""
+        if not plan.is_built and (self.call.yes or not new_data.can_be_built(plan, choice)):
+            yield None
+            return
+        with ExitStack() as stack:
+            directory = choice.local.path
+            if not plan.is_built:
+                directory = stack.enter_context(scratch_directory(plan.data_target.parent, in_clear=True)) / "data"
+            build = partial(new_data.build, plan, choice, directory, disk=LocalDisk(), clock=self.call.clock)
+            yield stack.enter_context(BackgroundTask(build))
+
+    def _begin(
+        self,
+        plan: RecoverPlan,
+        facts: RecoverFacts,
+        options: RecoverOptions,
+        typed: str,
+        build: BackgroundTask[Path] | None,
+    ) -> RecoverReport:
+        choice = facts.choice
+        built = caught(partial(build.wait, self.progress)) if build is not None else None
+        if isinstance(built, errors.BackstayError):
+            if plan.is_built:
+                raise _BackupUnreadable(f"{choice.name} cannot be restored: {built}")
+            raise built
         if plan.is_built or not self.call.yes:
-            refuse_unasked(look_again(facts, clock), typed, options.gone)
-        return self.recovery.with_unpacking(options.unpacking).begin(plan, facts.source, choice.local.fetched)
+            refuse_unasked(look_again(facts, self.call.clock), typed, options.gone)
+        return self.recovery.with_unpacking(options.unpacking).begin(plan, facts.source, choice.local.fetched, built)
 
     def asking(self, request: SourceRequest) -> SourceRequest:
         """`request`, with the question for a person if several sources are left."""
