@@ -140,7 +140,11 @@ class Referee:
         serving = self._cluster.serving_on(host)
         assert serving is not None, f"{host.name} is reported as recovered, but does not serve"
         result, loss = serving.state, report["loss"]
-        self.require(not self._ledger.unwritten_keys(result), "loss: a recovered value was never written")
+        unwritten = len(self._ledger.unwritten_keys(result))
+        is_told = (
+            f"may be damaged: {unwritten})" in loss["why_unknown"]
+        )  # a person has preferred it to a backup that lacks writes
+        self.require(not unwritten or is_told, "loss: a recovered value was never written")
         applied = set(result.writes)
         if not result.content:  # the empty state after a mass deletion cannot be recognised by its content
             applied.update(
