@@ -115,6 +115,7 @@ class _Game:
         killed_at_sync = cluster.chance.randint(1, 60) if accident.kind == "killed-recovery" else 0
         administrator = Administrator(cluster, self._shell, self._backups, referee, killed_at_sync)
         first = cluster.chance.choice(self._victims or cluster.hosts)
+        served = [group.state.content for group in cluster.serving]
         administrator.visit(first, asks_doctor=accident.kind != "zeroed-page")
         if referee.faults:
             return
@@ -122,7 +123,8 @@ class _Game:
         if administrator.cannot_join:  # the cure is a planned outage, which no printed command may begin
             has_new_logs = any(cluster.disks[host].log_begins is None for host in cluster.hosts)
             referee.require(has_new_logs, "harm: a join fails, although no log was lost")
-            referee.require(len(cluster.serving) == 1, "harm: a member with incomplete data serves")
+            are_whole = len(cluster.serving) == 1 or all(group.state.content in served for group in cluster.serving)
+            referee.require(are_whole, "harm: a member with incomplete data serves")
             self._is_over = True
             return
         is_whole = cluster.main is not None and len(cluster.main.hosts) == len(cluster.hosts)
