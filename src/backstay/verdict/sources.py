@@ -82,8 +82,9 @@ def _is_given_up(source: Source, state: ClusterState) -> bool:
         return True
     if source.is_own:
         return any(has_overruled(other, source) for other in members)
-    if source.is_set_aside:
-        recoveries = (one for other in members if not other.is_replaced for one in other.fingerprint.recoveries)
+    if source.is_set_aside:  # it may have what a salvage of the recovered data lacks
+        whole = (other for other in members if other.state and not (other.is_replaced or other.state.is_partial))
+        recoveries = (one for other in whole for one in other.fingerprint.recoveries)
         return any(source.fingerprint.revision < recovery.raised_to for recovery in recoveries)
     accepted = (other.state for other in members if other.is_accepted and other.state is not None)
     return not source.is_held and any(empty.relation_to(source.state).contains for empty in accepted)

@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 
+from backstay.formats.recovery_record import RecoveryRecord
 from backstay.history.fingerprint import Fingerprint
 from backstay.history.heads import KnownState
 from backstay.repository.points.source import RecordIndex
@@ -131,3 +132,15 @@ def test_a_salvage_with_estimated_revisions_is_no_rival_of_a_member_with_its_who
     salvage = Source(host="cp2", name="salvage", state=estimated, is_own="log" in changed, **changed)
     state = with_member(state, "cp2", log=salvage.log or Log())
     assert (best_sources(replace(state, sources=(whole, salvage))) == [whole]) is is_replaced
+
+
+@pytest.mark.parametrize(("is_partial", "names"), [(False, ["recovered"]), (True, ["recovered", "old"])])
+def test_the_directory_from_before_a_recovery_counts_again_if_only_a_salvage_is_left_of_its_result(
+    is_partial: bool, names: list[str]
+) -> None:
+    state = seen_by_hosts(World.of((Condition.DAMAGED,), Store.FILLED, Backup.NONE))
+    recoveries = (RecoveryRecord(member="a", source_revision=3, raised_to=4),)
+    later = KnownState(fingerprint=replace(fingerprint(("a", "c", "d")), recoveries=recoveries), is_partial=is_partial)
+    recovered = Source(host="cp1", name="recovered", state=later, is_own=True)
+    old = Source(host="cp1", name="old", state=KnownState(fingerprint=fingerprint(("a", "b"))), is_set_aside=True)
+    assert [source.name for source in best_sources(replace(state, sources=(recovered, old)))] == names
