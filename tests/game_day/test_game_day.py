@@ -65,6 +65,11 @@ STORIES = {
     "finished-queue-on-a-lost-host": Case(
         keys="finished-queue", near="absent", accidents=(Accident(kind="lost-host"),)
     ),
+    "finished-queue-after-a-recovery": Case(
+        keys="finished-queue",
+        near="absent",
+        accidents=(Accident(kind="destroyed-database"), Accident(kind="empty-disk")),
+    ),
     "queue-finished-on-another-host": Case(
         members=3,
         keys="finished-queue",

@@ -8,6 +8,8 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
 
+from backstay.history.breaks import has_data_of
+from backstay.history.fingerprint import Fingerprint
 from backstay.history.heads import KnownState
 from backstay.history.relation import Relation, unique_keys
 from backstay.policy.key_loss import MAX_KEY_LOSS
@@ -148,12 +150,20 @@ def _is_released(comparison: Comparison, candidate: Candidate) -> bool:
 
 
 def _accepted_backup(comparison: Comparison, released: Sequence[Candidate]) -> list[Candidate]:
-    """The newest backup after the deletion for which a person has `released` all other sources. Their keys must not return."""
+    """The newest backup after the deletion for which a person has `released` all other sources. Their keys must not return.
+
+    If a recovery has taken that empty state, it has already given the other sources up.
+    """
     states = comparison.states
+
+    def is_recovered(state: Fingerprint) -> bool:
+        return any(has_data_of(state, last, comparison.max_key_loss) for last in state.recoveries[-1:])
+
     later = [
         one
         for one, state in states.items()
-        if released and one.kind in (Kind.BACKUP, Kind.FILE) and one not in comparison.unreadable
+        if released or is_recovered(state.fingerprint)
+        if one.kind in (Kind.BACKUP, Kind.FILE) and one not in comparison.unreadable
         if _is_empty_on_purpose(comparison, one) and all(state.relation_to(states[old]).contains for old in released)
     ]
     return sorted(later, key=lambda one: states[one].fingerprint.revision)[-1:]
