@@ -28,7 +28,8 @@ PASSWORD = "of-a-test"
 _PUBLISHED = b"/registry/configmaps/kube-system/extension-apiserver-authentication"
 _ELECTION_SECONDS, _MINORITY_SECONDS = 20.0, 4.0
 """How long to wait for an etcd that neither serves nor ends: if a majority runs, and if not."""
-_LEASE_SECONDS = 86_400
+_LEASE_SECONDS = 365 * 86_400
+"""Longer than any game, because `recover` drops a lease that is shorter than the age of its source."""
 _Answer = TypeVar("_Answer")
 
 
