@@ -33,7 +33,7 @@ INTRODUCTION = """## The outage
 
 etcd's data directory is lost, and the kubelet has started an empty etcd. The table shows the seconds from the command to a ready
 API server. *By hand* is a script without a pause and without a check: move the manifests away, run `etcdutl snapshot restore` on a
-plain snapshot, and move the manifests back. `recover` reads an encrypted repository, and proves the data with a second etcd.
+plain snapshot, and move the manifests back. `recover` reads an encrypted repository, whose newest backup has had a drill.
 *Plan* is the time of `recover --plan`, and *forecast* the duration that this plan names. The last column is the first `run --once`.
 """
 
