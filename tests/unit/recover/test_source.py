@@ -30,7 +30,9 @@ def test_a_snapshot_that_was_replaced_since_the_plan_was_made_is_not_restored(tm
         data_target=target, log_target=None, targets=(Target("default", target),), fenced=(), is_built=False,
         initial_cluster="default=http://127.0.0.1:2380", cluster_token="token",
     )  # fmt: skip
-    work = SimpleNamespace(plan=plan, disk=LocalDisk(), progress=SilentProgress(), source=examined, unpacking=None)
+    work = SimpleNamespace(
+        plan=plan, disk=LocalDisk(), progress=SilentProgress(), source=examined, built=None, unpacking=None
+    )
     replace(snapshot, snapshot_of(b"n", keys=6))
     with pytest.raises(BackstayError, match="has changed since it was examined") as raised:
         new_data.restore(cast(Any, work))
