@@ -198,6 +198,7 @@ def _node_of(member: Member) -> Node:
 
 
 def _is_same_host(one: Node, other: Node) -> bool:
-    """k3s and RKE2 append eight digits to the name of a host, and other ones each time that it joins."""
-    names = {re.sub(r"-[0-9a-f]{8}$", "", node.name.lower()) for node in (one, other)}
-    return len(names) == 1 or one.address == other.address
+    """k3s and RKE2 append eight digits to the name of a host. Two names that differ only in such digits may be two hosts."""
+    short, long = sorted((one.name, other.name), key=len)
+    has_same_name = re.fullmatch(rf"{re.escape(short)}(-[0-9a-f]{{8}})?", long, re.IGNORECASE) is not None
+    return has_same_name or one.address == other.address != ""
