@@ -56,9 +56,8 @@ class Additions:
         self._objects, self._wanted, self._living, self._served = objects, wanted, living, served
         self._named = {_name(identity) for identity in map(objects.layout.identify, wanted.keys) if identity}
         seek = None
-        if (
-            wanted.namespace is not None
-        ):  # objects of other namespaces are neither listed nor pruned, unless they are named
+        if wanted.namespace is not None:
+            # Objects of other namespaces are neither listed nor pruned, unless they are named.
             seek = objects.seek({wanted.namespace, *(namespace for _, namespace, _ in self._named if namespace)})
         self._stored = {_name(head.identity) for head in objects.heads(seek=seek)}
         self._context = ExportContext(exists=lambda *_: True, has_selector=self._has_selector, release=served.release)
