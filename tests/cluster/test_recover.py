@@ -78,7 +78,8 @@ def test_a_full_disk_and_a_destroyed_database_lose_no_acknowledged_write(host: H
     assert len(acknowledged) >= WRITES
     assert acknowledged - scenario.after == set()
     assert scenario.lost == set()
-    assert "Lost: nothing" in " ".join(report.out.split())
+    said = " ".join((report.out + report.err).split())
+    assert "Lost: nothing" in said or "the log ends with an incomplete record" in said  # if etcd died inside one
 
 
 def test_a_database_that_is_destroyed_twice_in_a_day_needs_no_key_and_loses_nothing(

@@ -21,7 +21,7 @@ from backstay.errors import BackstayError
 from backstay.etcd.messages.watch import EventType, WatchCompacted
 from backstay.host.api_server_readiness import readiness
 from tests.support import peers
-from tests.support.evenings import QUOTA_BYTES, backstay, damage_pages, fill_disk, free_space, small_disk
+from tests.support.evenings import QUOTA_BYTES, backstay, begin_a_record, damage_pages, fill_disk, free_space, small_disk
 from tests.support.kubelet import ControlPlane
 from tests.support.peers import Peer
 from tests.support.recoveries import fill, outgrow_the_first_segment
@@ -87,6 +87,29 @@ def test_a_full_disk_and_a_damaged_database_are_named_and_survived(version: str,
             informer.close()
         healthy = json.loads(backstay(plane, "doctor", "-o", "json", "--quiet", "--skip", "clock,space").stdout)
         assert healthy["cause"] == "none", healthy
+
+
+def test_a_death_inside_a_record_brings_every_acknowledged_write_back_but_proves_nothing(tmp_path: Path) -> None:
+    """A failing disk could have zeroed the end of an acknowledged record. That would look the same."""
+    root = tmp_path / "host"
+    (root / "backup").mkdir(parents=True)
+    with control_plane(root, peers.newest(), has_quota=True) as plane:
+        outgrow_the_first_segment(plane)
+        fill(plane, KEYS)
+        assert backstay(plane, "snapshot", "save", f"{root}/backup/").returncode == 0
+        acknowledged = fill_disk(plane)
+        begin_a_record(plane)
+        damage_pages(plane)
+        free_space(plane)
+        plane.kubelet.go_on()
+
+        recovered = backstay(plane, "recover", "--yes", "-o", "json")
+
+        assert recovered.returncode == 0, recovered.stderr
+        assert not json.loads(recovered.stdout)["lost_nothing"]
+        assert "the log ends with an incomplete record" in recovered.stderr
+        with plane.client() as client:
+            assert acknowledged <= {each.key for each in client.kv.range(REGISTRY, range_end=REGISTRY_END).items}
 
 
 @contextmanager

@@ -17,6 +17,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from backstay.errors import BackstayError
+from backstay.store.durable.wal_replay import read_segments
 from tests.support.kubelet import ControlPlane
 
 DISK_MEBIBYTES = 512
@@ -50,7 +51,7 @@ def small_disk(place: Path) -> Iterator[bool]:
 def fill_disk(plane: ControlPlane) -> set[bytes]:
     """Somebody else's file takes the room, etcd writes until it cannot; the kubelet is paused and nothing runs afterwards.
 
-    Gives the keys whose writes etcd has acknowledged.
+    Gives the keys whose writes etcd has acknowledged. The log ends with a whole record, even if etcd died in the middle of one.
     """
     disk = plane.data.parent
     if os.path.ismount(disk):
@@ -73,7 +74,16 @@ def fill_disk(plane: ControlPlane) -> set[bytes]:
         plane.wait_for(lambda: "no space left on device" in plane.log("etcd"), "etcd did not notice")
     plane.kubelet.pause()
     plane.kubelet.kill_all()
+    if torn := read_segments(plane.data / "member/wal", 0).torn:
+        _overwrite_log(plane, torn.segment, torn.offset, bytes(2 * len(VALUE)))
     return acknowledged
+
+
+def begin_a_record(plane: ControlPlane) -> None:
+    """Leave the log as an etcd does that dies in the middle of a large record: only its first pages are written."""
+    end = read_segments(plane.data / "member/wal", 0).end
+    assert end is not None
+    _overwrite_log(plane, end.segment, end.offset, len(VALUE).to_bytes(8, "little") + VALUE[:8192])
 
 
 def damage_pages(plane: ControlPlane) -> None:
@@ -100,6 +110,12 @@ def backstay(plane: ControlPlane, *arguments: str) -> subprocess.CompletedProces
     }
     command = [sys.executable, "-m", "backstay", *arguments]
     return subprocess.run(command, env=environment, capture_output=True, text=True, timeout=COMMAND_SECONDS)
+
+
+def _overwrite_log(plane: ControlPlane, segment: str, offset: int, content: bytes) -> None:
+    with (plane.data / "member/wal" / segment).open("r+b") as file:
+        file.seek(offset)
+        file.write(content)
 
 
 def _free(path: Path) -> int:
