@@ -124,11 +124,12 @@ def mail_alerts(host: Host) -> None:
 
 
 def start_unit(host: Host, later: str = "1 day") -> list[str]:
-    """Run the unit when a backup is due. Returns the subjects of its alerts."""
+    """Run the unit when a backup is due. Returns the subjects of its alerts, except the daily one about the missing drill."""
     host.check(f"date -s '+{later}'; : >/var/lib/backstay/mails")
     host.run("systemctl start backstay-etcd")
     host.until("! systemctl list-jobs | grep backstay-etcd-failed")
-    return host.check("sed -n 's/^Subject: //p' /var/lib/backstay/mails").splitlines()
+    subjects = host.check("sed -n 's/^Subject: //p' /var/lib/backstay/mails").splitlines()
+    return [subject for subject in subjects if subject != "Backups of etcd need attention"]
 
 
 def test_a_dead_share_and_a_killed_run_alert(boot: Boot) -> None:
@@ -146,6 +147,7 @@ def test_a_dead_share_and_a_killed_run_alert(boot: Boot) -> None:
     mail_alerts(host)
     host.type(README, "sudo backstay deploy systemd --start")
     host.check("systemctl stop backstay-etcd.timer")
+    assert "no drill has restored a backup yet" in host.check("cat /var/lib/backstay/mails")
 
     host.check("systemctl stop mnt-nas.mount; sed -i.good 's#^/export .*#nas /mnt/nas nosuchfs nofail#' /etc/fstab")
     host.check("systemctl daemon-reload")

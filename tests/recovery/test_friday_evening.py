@@ -21,7 +21,15 @@ from backstay.errors import BackstayError
 from backstay.etcd.messages.watch import EventType, WatchCompacted
 from backstay.host.api_server_readiness import readiness
 from tests.support import peers
-from tests.support.evenings import QUOTA_BYTES, backstay, begin_a_record, damage_pages, fill_disk, free_space, small_disk
+from tests.support.evenings import (
+    QUOTA_BYTES,
+    backstay,
+    begin_a_record,
+    damage_pages,
+    fill_disk,
+    free_space,
+    small_disk,
+)
 from tests.support.kubelet import ControlPlane
 from tests.support.peers import Peer
 from tests.support.recoveries import fill, outgrow_the_first_segment
