@@ -25,6 +25,7 @@ record repeats the value from the end of the segment before it, so that a reader
 
 from __future__ import annotations
 
+import mmap
 import re
 import struct
 from collections.abc import Iterable
@@ -58,6 +59,12 @@ class RecordType(IntEnum):
     STATE = 3
     CHECKSUM = 4
     SNAPSHOT = 5
+
+
+class SparseCopy(mmap.mmap):
+    """A copy of a segment in memory. Only zeros follow the first `written` bytes, so nobody needs to look at those pages."""
+
+    written = 0
 
 
 class Segment(NamedTuple):

@@ -311,7 +311,7 @@ def _next_frame(data: Buffer, offset: int) -> tuple[int, bytes] | None:
 
 def used_size(data: Buffer, start: int) -> int:
     """The size of `data` without its trailing zeros, at least `start`. Reads blocks from the end, because a tail can have 64 MB."""
-    end = len(data)
+    end = data.written if isinstance(data, layout.SparseCopy) else len(data)
     while end > start:
         block = data[max(start, end - len(_ZEROS)) : end]
         if block != _ZEROS[: len(block)]:

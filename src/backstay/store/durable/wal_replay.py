@@ -15,7 +15,7 @@ from backstay.formats.bbolt import Buffer, Database
 from backstay.formats.raft import EntryType, LogEntry
 from backstay.formats.requests import Message, decode_plain_put, decode_request
 from backstay.formats.wal import Log, Segment
-from backstay.formats.wal.layout import FRAME_ALIGNMENT
+from backstay.formats.wal.layout import FRAME_ALIGNMENT, SparseCopy
 from backstay.runtime import native
 from backstay.store import request_errors
 from backstay.store.apply import apply_entry
@@ -96,14 +96,12 @@ def copied(path: Path) -> Buffer:
         if not size:
             return b""
         # Pages that are not written take no memory.
-        copy = mmap.mmap(-1, size, flags=mmap.MAP_PRIVATE | mmap.MAP_ANONYMOUS)
+        copy = SparseCopy(-1, size, flags=mmap.MAP_PRIVATE | mmap.MAP_ANONYMOUS)
         for start in range(0, size, _BLOCK_BYTES):
             block = os.pread(file.fileno(), min(_BLOCK_BYTES, size - start), start)
             if block != zeros[: len(block)]:
-                copy[start : start + len(block)] = block
-        if hasattr(mmap, "MADV_HUGEPAGE"):  # reading the zeros then takes 30 page faults instead of 15,000
-            with contextlib.suppress(OSError):
-                copy.madvise(mmap.MADV_HUGEPAGE)
+                copy.written = start + len(block)
+                copy[start : copy.written] = block
         return copy
 
 

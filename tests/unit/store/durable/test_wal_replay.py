@@ -238,3 +238,21 @@ def test_only_the_last_segment_can_still_change_and_all_are_closed_after_reading
     with pytest.raises(FormatError):
         open_base(tmp_path / "db")
     assert all(buffer.closed for buffer in opened.values())
+
+
+@pytest.mark.parametrize("stray", [None, 5 << 20])
+def test_a_copy_finds_a_byte_far_behind_the_last_record_as_a_mapping_does(stray: int | None, tmp_path: Path) -> None:
+    store = open_store(tmp_path / "data")
+    put(store, "a", "1")
+    store.close()
+    (segment,) = (tmp_path / "data/member/wal").glob("*.wal")
+    with segment.open("r+b") as file:
+        file.truncate(8 << 20)
+        if stray is not None:
+            file.seek(stray)
+            file.write(b"x")
+
+    log = read_segments(segment.parent, 0, newest=copied)
+
+    assert (log.torn is None) == (stray is None)
+    assert log == read_segments(segment.parent, 0)
