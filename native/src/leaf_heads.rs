@@ -1,8 +1,9 @@
-//! Reads the revision and key of every record in leaf pages of bucket `key`, without the values.
+//! Reads the revision and key of every record in leaf pages of bucket `key`. Values are located, but not read.
 //!
 //! The Python twin is in `src/backstay/store/base.py`; it reads every page that this code rejects as unusual.
 
 use crate::packed_revision::pack;
+use crate::records::record;
 
 pub(crate) const HEADER: usize = 16;
 pub(crate) const ELEMENT: usize = 16;
@@ -12,8 +13,27 @@ const TOMBSTONE: usize = 18;
 /// The tag of the user key in a stored record; its length follows in one or two bytes.
 const KEY_TAG: u8 = 0x0A;
 
-/// The packed revision and the key of one record.
-pub type Head<'a> = (u128, &'a [u8]);
+/// One record of a leaf.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Head<'a> {
+    /// Its packed revision.
+    pub packed: u128,
+    /// The user key.
+    pub key: &'a [u8],
+    /// The key and the value of its element in the bucket.
+    pub element: (&'a [u8], &'a [u8]),
+}
+
+impl Head<'_> {
+    /// Its lease; 0 if it has none. None if its fields are unusual.
+    pub fn lease(&self) -> Option<i64> {
+        if self.packed & 1 == 1 {
+            return Some(0);
+        }
+        let (_, lease, _) = record::read_head(self.element.1).ok()?;
+        Some(lease)
+    }
+}
 
 /// The revision and key of each record in a leaf page. `page` begins with that page, whose page number is `number`. None if
 /// anything is unusual.
@@ -51,7 +71,11 @@ pub fn read(page: &[u8], number: u64, page_size: usize) -> Option<Vec<Head<'_>>>
         if tag != KEY_TAG {
             return None;
         }
-        heads.push((pack(main, sub, is_tombstone)?, key.get(..length)?));
+        heads.push(Head {
+            packed: pack(main, sub, is_tombstone)?,
+            key: key.get(..length)?,
+            element: (revision, value),
+        });
     }
     Some(heads)
 }

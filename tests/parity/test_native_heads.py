@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import random
+from collections.abc import Callable, Iterable, Sequence
 
 import pytest
 
@@ -10,15 +11,22 @@ from backstay.errors import FormatError
 from backstay.formats import mvcc
 from backstay.formats.bbolt import open_database
 from backstay.runtime import native
-from backstay.store.base import Base, PackedHead
+from backstay.store.base import Base
 from tests.unit.formats.databases import build_records
 
 pytestmark = pytest.mark.skipif(native.absent is not None, reason=f"there is nothing to compare: {native.absent}")
 
 
-def heads(data: bytes) -> list[PackedHead] | str:
+READERS: dict[str, Callable[[Base], Iterable[Sequence[object]]]] = {
+    "heads": lambda base: base.heads_by_page(with_leases=False),
+    "leases": lambda base: base.heads_by_page(with_leases=True),
+    "elements": Base.elements_by_page,
+}
+
+
+def read(data: bytes, reader: str) -> list[object] | str:
     try:
-        return [head for page in Base(open_database(data)).heads_by_page(with_leases=False) for head in page]
+        return [each for page in READERS[reader](Base(open_database(data))) for each in page]
     except FormatError as problem:
         return str(problem)
 
@@ -36,11 +44,12 @@ def records(chance: random.Random) -> list[mvcc.Record]:
 
 
 @pytest.mark.parametrize("seed", range(40))
-def test_both_find_the_same_heads(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize("reader", READERS)
+def test_both_find_the_same_heads(seed: int, reader: str, monkeypatch: pytest.MonkeyPatch) -> None:
     chance = random.Random(seed)
     data = bytearray(build_records(records(chance)))
     for _ in range(seed % 4):  # three of four files are damaged
         data[chance.randrange(8192, len(data))] ^= 1 << chance.randrange(8)
-    found = heads(bytes(data))
+    found = read(bytes(data), reader)
     monkeypatch.setattr(native, "absent", "a test turned it off")
-    assert heads(bytes(data)) == found
+    assert read(bytes(data), reader) == found

@@ -13,6 +13,7 @@ from backstay.runtime import native
 from backstay.store.base import Base
 from backstay.store.key_index import KeyIndex, pack, unpack
 from backstay.store.record_leaves import ROWS_AT_HAND, Row, write_records
+from backstay.text.values import Revision
 from tests.unit.formats.databases import build_records
 
 pytestmark = pytest.mark.skipif(native.absent is not None, reason=f"there is nothing to compare: {native.absent}")
@@ -86,9 +87,17 @@ def test_both_find_the_same_revisions(monkeypatch: pytest.MonkeyPatch) -> None:
     for main in range(1, 300):
         index.add(b"%d" % chance.randrange(200), RevisionKey(main, 0, chance.random() < 0.1))
     keys = [b"%d" % number for number in range(200)]
-    found = index.newest_of(keys)
+    keys.append(b"often")
+    for main in range(300, 340):
+        index.add(b"often", RevisionKey(main, 0, main % 7 == 0))
+
+    def found() -> list[tuple[list[int], list[bytes]]]:
+        revisions = (None, *map(Revision, range(345)))
+        return [(index.newest_of(keys, at), list(index.live_keys(b"", None, at))) for at in revisions]
+
+    natively = found()
     monkeypatch.setattr(native, "absent", "a test turned it off")
-    assert index.newest_of(keys) == found
+    assert found() == natively
 
 
 def test_prefetching_takes_unknown_deleted_and_stored_keys_and_changes_nothing() -> None:

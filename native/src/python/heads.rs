@@ -1,32 +1,69 @@
 //! Python bindings for `leaf_heads`.
 
+use pyo3::buffer::PyBuffer;
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyList};
 
-use crate::leaf_heads;
+use super::buffers::{bytes_of, copied};
+use crate::leaf_heads::{self, Head};
 
-/// The heads of the records in the leaf `pages`, and how many of these pages were read. `data` begins with page `first`.
+/// (packed revision, key, lease) of the records in the leaf `pages` of `file`, and how many of these pages were read.
 ///
-/// A head is (packed revision, key, 0). Reading ends before the first page that is unusual or not completely in `data`.
+/// Leases are 0 without `with_leases`. Reading ends before the first page that is unusual.
 #[pyfunction]
 pub fn read_leaf_heads<'py>(
     py: Python<'py>,
-    data: &[u8],
-    first: u64,
+    file: PyBuffer<u8>,
     page_size: usize,
     pages: Vec<u64>,
+    with_leases: bool,
 ) -> PyResult<(Bound<'py, PyList>, usize)> {
     let (found, mut read) = (PyList::empty(py), 0);
-    for number in pages {
-        let start = number.checked_sub(first).map(|pages| pages as usize);
-        let page = start.and_then(|pages| data.get(pages.checked_mul(page_size)?..));
-        let Some(heads) = page.and_then(|page| leaf_heads::read(page, number, page_size)) else {
+    for heads in leaves(bytes_of(&file), page_size, &pages) {
+        let lease = |head: &Head<'_>| if with_leases { head.lease() } else { Some(0) };
+        let Some(leases) = heads.iter().map(lease).collect::<Option<Vec<_>>>() else {
             break;
         };
-        for (packed, key) in heads {
-            found.append((packed, PyBytes::new(py, key), 0))?;
+        for (head, lease) in heads.iter().zip(leases) {
+            found.append((head.packed, PyBytes::new(py, head.key), lease))?;
         }
         read += 1;
     }
     Ok((found, read))
+}
+
+/// Like `read_leaf_heads`, but gives (packed revision, element) of each record. Reading also ends after `budget` bytes.
+#[pyfunction]
+pub fn read_leaf_elements<'py>(
+    py: Python<'py>,
+    file: PyBuffer<u8>,
+    page_size: usize,
+    pages: Vec<u64>,
+    budget: usize,
+) -> PyResult<(Bound<'py, PyList>, usize)> {
+    let (found, mut read, mut size) = (PyList::empty(py), 0, 0);
+    for heads in leaves(bytes_of(&file), page_size, &pages) {
+        for head in heads {
+            let (name, value) = head.element;
+            found.append((head.packed, (PyBytes::new(py, name), copied(py, value)?)))?;
+            size += value.len();
+        }
+        read += 1;
+        if size >= budget {
+            break;
+        }
+    }
+    Ok((found, read))
+}
+
+/// The records of each of `pages`, up to the first unusual page.
+fn leaves<'a>(
+    file: &'a [u8],
+    page_size: usize,
+    pages: &[u64],
+) -> impl Iterator<Item = Vec<Head<'a>>> {
+    pages.iter().map_while(move |&number| {
+        let start = usize::try_from(number).ok()?.checked_mul(page_size)?;
+        leaf_heads::read(file.get(start..)?, number, page_size)
+    })
 }

@@ -47,7 +47,7 @@ mod _native {
     #[pymodule_export]
     use super::events::encode_events;
     #[pymodule_export]
-    use super::heads::read_leaf_heads;
+    use super::heads::{read_leaf_elements, read_leaf_heads};
     #[pymodule_export]
     use super::inspection::StorePass;
     #[pymodule_export]
@@ -67,7 +67,7 @@ mod _native {
     #[pymodule_export]
     use super::record::{encode_found, find_record, find_records};
     #[pymodule_export]
-    use super::tables::{newest_of, prefetch_records};
+    use super::tables::{live_keys, newest_of, prefetch_records};
     #[pymodule_export]
     use super::tls::PyTlsConfig;
     #[pymodule_export]

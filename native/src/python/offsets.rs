@@ -13,7 +13,7 @@ use crate::bbolt::Unusual;
 use crate::bbolt::tree::{Pages, Tree};
 use crate::kubernetes;
 use crate::records::newest::{Newest, Place, Walk};
-use crate::records::record::{self, Numbers};
+use crate::records::record;
 use crate::search;
 
 /// The newest record of every key in a file. Each call gets the file again, because a mapped file cannot be closed while a
@@ -105,7 +105,7 @@ impl NewestRecords {
         let some = self.some(py, file, first, count);
         some.map(|place| {
             let key = PyBytes::new(py, place.key(file));
-            match read_head(place.bytes(file)) {
+            match record::read_head(place.bytes(file)) {
                 Ok((numbers, lease, size)) => {
                     let row = (
                         key,
@@ -205,17 +205,6 @@ fn value_of(record: &[u8]) -> Option<&[u8]> {
     let (_, rest) = record::split_key(record).ok()?;
     let (_, rest) = record::read_numbers(rest).ok()?;
     record::value(rest).ok()
-}
-
-/// The fields of a record other than its key and value: numbers, lease, and the size of the value.
-fn read_head(record: &[u8]) -> Result<(Numbers, i64, u64), Unusual> {
-    let (_, rest) = record::split_key(record)?;
-    let (numbers, rest) = record::read_numbers(rest)?;
-    Ok((
-        numbers,
-        record::read_lease(rest)?,
-        record::value_size(rest)?,
-    ))
 }
 
 /// The first `limit` positions of any of `wanted` in the first `size` bytes of the file of `descriptor`. Raises `OSError`.

@@ -5,12 +5,14 @@ use bytes::Bytes;
 use pyo3::exceptions::PyRuntimeError;
 use pyo3::prelude::*;
 use pyo3::pybacked::PyBackedBytes;
-use pyo3::types::PyBytes;
+use pyo3::types::{PyBytes, PyList};
 
+use super::buffers::copied;
 use super::sorters;
 use crate::checksum;
 use crate::records::digests::revision_key;
-use crate::records::merge::{Merger, Problem, REPLACED, Rules};
+use crate::records::merge::{Copied, Merger, Problem, REPLACED, Rules};
+use crate::records::record::{self, Numbers};
 use crate::records::sort_entry::{Facts, Order};
 use crate::records::sorted::Sorted;
 
@@ -79,6 +81,51 @@ impl PointMerger {
         self.is_unusual |= !matches!(given, Some(Ok(())));
     }
 
+    /// From now on, collects the records of the point for `take_records` and `take_fields`.
+    fn start_stream(&mut self) {
+        if let Some(merger) = &mut self.merger {
+            merger.stream = Some(Vec::new());
+        }
+    }
+
+    /// (key, main, sub, tombstone, value) of the records since the last call. Raises `MemoryError`.
+    fn take_records<'py>(&mut self, py: Python<'py>) -> PyResult<Bound<'py, PyList>> {
+        let found = PyList::empty(py);
+        for each in self.take_stream() {
+            let (key, value) = (PyBytes::new(py, &each.key), copied(py, &each.value)?);
+            found.append((key, each.main, each.sub, each.is_tombstone, value))?;
+        }
+        Ok(found)
+    }
+
+    /// Like `take_records`, but gives `RecordFields` of `repository/records.py`, and only of records that have a key. The list
+    /// ends before a record with unusual fields, and then `is_unusual` is true.
+    fn take_fields<'py>(&mut self, py: Python<'py>) -> PyResult<Bound<'py, PyList>> {
+        let found = PyList::empty(py);
+        for each in self.take_stream() {
+            let head = match record::split_key(&each.value) {
+                _ if each.key.is_empty() => continue,
+                Ok((_, [])) => Ok((Numbers::default(), 0, 0)),
+                _ => record::read_head(&each.value),
+            };
+            let Ok((numbers, lease, size)) = head else {
+                self.is_unusual = true;
+                break;
+            };
+            found.append((
+                PyBytes::new(py, &each.key),
+                numbers.create,
+                numbers.modified,
+                numbers.version,
+                lease,
+                size,
+                each.main,
+                each.is_tombstone,
+            ))?;
+        }
+        Ok(found)
+    }
+
     /// Whether the Python twin has to read this point, because something in it is unusual.
     #[getter]
     fn is_unusual(&self) -> bool {
@@ -128,6 +175,13 @@ impl PointMerger {
             recent: 0,
             previous: 0,
         })
+    }
+}
+
+impl PointMerger {
+    fn take_stream(&mut self) -> Vec<Copied> {
+        let stream = self.merger.as_mut().and_then(|each| each.stream.as_mut());
+        stream.map(std::mem::take).unwrap_or_default()
     }
 }
 

@@ -7,20 +7,63 @@ use pyo3::ffi;
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyDict, PyInt, PyList, PyTuple};
 
-/// The newest packed revision of each of `keys`, without the keys that have no history. A history is one revision or a list of
-/// revisions.
+/// The newest packed revision of each of `keys`, below `bound` if there is one. Keys that have none are left out. A history is
+/// one revision or a sorted list of revisions.
 #[pyfunction]
 pub fn newest_of<'py>(
     keys: Vec<Bound<'py, PyBytes>>,
     histories: &Bound<'py, PyDict>,
+    bound: Option<&Bound<'py, PyInt>>,
 ) -> PyResult<Vec<Bound<'py, PyAny>>> {
     let found = look_up(histories, &keys)?.into_iter().flatten();
     found
-        .map(|history| match history.cast::<PyList>() {
-            Ok(revisions) => revisions.get_item(revisions.len().saturating_sub(1)),
-            Err(_) => Ok(history),
-        })
+        .filter_map(|history| newest_below(history, bound).transpose())
         .collect()
+}
+
+/// Those of `keys` whose newest record below `bound` is a put.
+#[pyfunction]
+pub fn live_keys<'py>(
+    keys: Vec<Bound<'py, PyBytes>>,
+    histories: &Bound<'py, PyDict>,
+    bound: &Bound<'py, PyInt>,
+) -> PyResult<Vec<Bound<'py, PyBytes>>> {
+    let found = look_up(histories, &keys)?;
+    let mut live = Vec::with_capacity(keys.len());
+    for (key, history) in keys.into_iter().zip(found) {
+        let Some(history) = history else { continue };
+        if let Some(packed) = newest_below(history, Some(bound))? {
+            let packed = packed.cast_into::<PyInt>()?;
+            // SAFETY: `packed` is a number, so the call cannot fail.
+            if unsafe { ffi::PyLong_AsUnsignedLongMask(packed.as_ptr()) } & 1 == 0 {
+                live.push(key);
+            }
+        }
+    }
+    Ok(live)
+}
+
+fn newest_below<'py>(
+    history: Bound<'py, PyAny>,
+    bound: Option<&Bound<'py, PyInt>>,
+) -> PyResult<Option<Bound<'py, PyAny>>> {
+    let is_below = |packed: &Bound<'py, PyAny>| bound.map_or(Ok(true), |bound| packed.lt(bound));
+    let Ok(revisions) = history.cast::<PyList>() else {
+        return Ok(is_below(&history)?.then_some(history));
+    };
+    // A binary search that tries the last revision first, because most reads are recent.
+    let (mut low, mut high, mut newest) = (0, revisions.len(), None);
+    let mut middle = high.saturating_sub(1);
+    while low < high {
+        let packed = revisions.get_item(middle)?;
+        if is_below(&packed)? {
+            (low, newest) = (middle + 1, Some(packed));
+        } else {
+            high = middle;
+        }
+        middle = (low + high) / 2;
+    }
+    Ok(newest)
 }
 
 /// Loads the newest records of `keys` into the processor's caches, and changes nothing. Reading one record waits for memory
@@ -31,7 +74,7 @@ pub fn prefetch_records<'py>(
     histories: &Bound<'py, PyDict>,
     table: &Bound<'py, PyDict>,
 ) -> PyResult<()> {
-    let newest = newest_of(keys, histories)?.into_iter();
+    let newest = newest_of(keys, histories, None)?.into_iter();
     let packed = newest.map(|each| Ok(each.cast_into::<PyInt>()?));
     records(&packed.collect::<PyResult<Vec<_>>>()?, table).map(drop)
 }

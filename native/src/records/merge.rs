@@ -53,6 +53,20 @@ impl From<std::io::Error> for Problem {
     }
 }
 
+/// A record with its own copy of its bytes.
+pub struct Copied {
+    /// The user key.
+    pub key: Vec<u8>,
+    /// The revision of its transaction.
+    pub main: u64,
+    /// Its number within the transaction.
+    pub sub: u64,
+    /// Whether it deletes its key.
+    pub is_tombstone: bool,
+    /// The value of its element in bucket `key`.
+    pub value: Vec<u8>,
+}
+
 /// The sort key of a run's next row: its key, its revision, and the index of the run.
 type Place = (Vec<u8>, u64, u64, usize);
 
@@ -76,6 +90,8 @@ pub struct Merger {
     /// The revisions above the compact revision that have a record. Only filled if no record is kept; otherwise they can be
     /// counted from the records.
     pub revisions: HashSet<u64>,
+    /// If there is a list, each record of the point is added to it, in the order of keys.
+    pub stream: Option<Vec<Copied>>,
 }
 
 impl Merger {
@@ -92,6 +108,7 @@ impl Merger {
             live: 0,
             leases: HashSet::new(),
             revisions: HashSet::new(),
+            stream: None,
         }
     }
 
@@ -187,6 +204,15 @@ impl Merger {
                 row.is_tombstone,
                 &[row.head, row.rest],
             ));
+        }
+        if let Some(stream) = &mut self.stream {
+            stream.push(Copied {
+                key: row.key.to_vec(),
+                main: row.main,
+                sub: row.sub,
+                is_tombstone: row.is_tombstone,
+                value: [row.head, row.rest].concat(),
+            });
         }
         if row.main > rules.until {
             if rules.until == 0 && row.main > rules.compact.max(1) {

@@ -47,7 +47,7 @@ pub fn split_key(value: &[u8]) -> Result<(&[u8], &[u8]), Unusual> {
 }
 
 /// The numbers that every put has.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Numbers {
     /// The revision that created its key.
     pub create: i64,
@@ -70,6 +70,13 @@ pub fn read_numbers(rest: &[u8]) -> Result<(Numbers, &[u8]), Unusual> {
         },
         rest,
     ))
+}
+
+/// The fields of a put other than its key and value: numbers, lease, and the size of the value.
+pub fn read_head(record: &[u8]) -> Result<(Numbers, i64, u64), Unusual> {
+    let (_, rest) = split_key(record)?;
+    let (numbers, rest) = read_numbers(rest)?;
+    Ok((numbers, read_lease(rest)?, value_size(rest)?))
 }
 
 /// The lease in the bytes after the numbers of a put; 0 if there is none.

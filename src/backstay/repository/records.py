@@ -17,6 +17,9 @@ Element = tuple[bytes, bytes]
 Seek = Callable[[bytes], bytes | None]
 """Takes a key, and returns the first wanted key at or after it; None if there is none."""
 
+RecordFields = tuple[bytes, int, int, int, int, int, int, bool]
+"""A record without its value: key, create and mod revision, version, lease, size of the value, main revision, tombstone."""
+
 _MODULUS = 1 << 256
 
 
@@ -35,6 +38,12 @@ class StoredRecord(NamedTuple):
         """The original element of bucket `key`."""
         revision = mvcc.REVISION_STRUCT.pack(self.main, mvcc.SEPARATOR, self.sub)
         return (revision + b"t" if self.tombstone else revision), self.value
+
+    @property
+    def fields(self) -> RecordFields:
+        """Raises `FormatError`."""
+        key, create, mod, version, value, lease = mvcc.decode_key_value(self.value)
+        return key, create, mod, version, lease, len(value), self.main, self.tombstone
 
 
 class BucketElement(NamedTuple):

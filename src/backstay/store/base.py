@@ -7,13 +7,14 @@ Newer records are in memory (`state`). Pages that the base refers to never chang
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
-from typing import NamedTuple, NoReturn, TypeAlias
+from collections.abc import Callable, Iterator, Sequence
+from functools import partial
+from typing import NamedTuple, NoReturn, TypeAlias, TypeVar
 
 from backstay.errors import FormatError
 from backstay.formats import mvcc, protowire, schema
 from backstay.formats.bbolt import Bucket, Buffer, Database, PagePlace, layout
-from backstay.formats.bbolt.pages import Page
+from backstay.formats.bbolt.pages import Leaf, Page
 from backstay.formats.hashkv import RecordPage, user_key
 from backstay.formats.mvcc import KeyValue, RevisionKey
 from backstay.runtime import native
@@ -29,10 +30,13 @@ _PUT_FIELDS = re.compile(
 
 PackedHead: TypeAlias = tuple[int, bytes, int]
 """(packed revision, key, lease)."""
+PackedElement: TypeAlias = tuple[int, layout.Item]
+"""(packed revision, element of bucket `key`)."""
+_Read = TypeVar("_Read")
 
 _LONGEST_QUICK_KEY = 127
 _COPY_BYTES = 64 << 10
-_PAGES_AT_ONCE = 256
+_PAGES_AT_ONCE, _BYTES_AT_ONCE = 256, 1 << 20
 _PAGES_AT_A_TIME = 16
 """How many pages to read at once for callers that may stop after a few records."""
 
@@ -120,34 +124,53 @@ class Base:
         """The same as `heads`, but in lists with packed revisions, which is faster. Leases are 0 without `with_leases`."""
         return self._heads(0, _PAGES_AT_ONCE, with_leases=with_leases)
 
+    def elements_by_page(self) -> Iterator[list[PackedElement]]:
+        """All elements of bucket `key` with their packed revisions, in lists. Raises `FormatError`."""
+        buffer, size = self.database.buffer, self.database.page_size
+        return self._read_leaves(
+            0,
+            _PAGES_AT_ONCE,
+            lambda pages: native.extension.read_leaf_elements(buffer, size, pages, _BYTES_AT_ONCE),
+            _page_elements,
+        )
+
     def _heads(self, position: int, at_once: int, *, with_leases: bool) -> Iterator[list[PackedHead]]:
+        buffer, size = self.database.buffer, self.database.page_size
+        return self._read_leaves(
+            position,
+            at_once,
+            lambda pages: native.extension.read_leaf_heads(buffer, size, pages, with_leases),
+            partial(_page_heads, with_leases=with_leases),
+        )
+
+    def _read_leaves(
+        self,
+        position: int,
+        at_once: int,
+        read_natively: Callable[[Sequence[int]], tuple[list[_Read], int]],
+        read_page: Callable[[Page], list[_Read]],
+    ) -> Iterator[list[_Read]]:
+        """Read the leaves from `position` on. The extension reads the usual ones, and returns how many it has read."""
         if self._records is None or self._lookup is None:
             return
-        if not self._lookup.pages:  # a few records inside their parent's page
-            for leaf in self._records.leaves():
-                buffer = leaf.page.buffer
-                yield [_head(buffer, *span[1:], with_leases=with_leases) for span in leaf.spans()]
-            return
         pages = self._lookup.pages
+        if not pages:  # a few records inside their parent's page
+            yield from (read_page(leaf.page) for leaf in self._records.leaves())
         while position < len(pages):
-            if native.absent is None and not with_leases:
-                heads, read = self._native_heads(pages[position : position + at_once], at_once)
-                if read:
-                    position += read
-                    yield heads
-                    continue
-            page = self.database.page(pages[position])
-            if not page.is_leaf:
-                raise page.fail("a page of bucket `key` is not a leaf")
-            position += 1
-            yield _page_heads(page, with_leases=with_leases)
+            found, count = read_natively(pages[position : position + at_once]) if native.absent is None else ([], 0)
+            if not count:
+                page = self.database.page(pages[position])
+                if not page.is_leaf:
+                    raise page.fail("a page of bucket `key` is not a leaf")
+                found, count = read_page(page), 1
+            position += count
+            yield found
 
-    def _native_heads(self, pages: Sequence[int], at_once: int) -> tuple[list[PackedHead], int]:
-        """The heads of the first few `pages`, and how many pages were read: 0 if the Python version must read the first page."""
-        size = self.database.page_size
-        start = pages[0] * size
-        data = self.database.buffer[start : start + at_once * size]
-        return native.extension.read_leaf_heads(data, pages[0], size, pages)
+
+def _page_elements(page: Page) -> list[PackedElement]:
+    data, spans, _ = Leaf(page).load()
+    elements = ((data[key:value], data[value:end]) for _, key, value, end in spans)
+    return [(pack(mvcc.decode_revision(element[0])), element) for element in elements]
 
 
 def _page_heads(page: Page, *, with_leases: bool) -> list[PackedHead]:

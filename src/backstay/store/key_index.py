@@ -17,6 +17,7 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Iterable, Iterator
+from itertools import chain, islice
 
 from backstay.errors import FormatError
 from backstay.formats.mvcc import KeyValue, RevisionKey
@@ -34,6 +35,8 @@ SUB_SHIFT = 20
 MOST_SUB = (1 << MAIN_SHIFT - SUB_SHIFT) - 1
 
 _History = int | list[int]
+_KEYS_AT_ONCE = 128
+"""The waits for memory overlap if keys are looked up together. A caller that needs only one key wastes a few microseconds."""
 
 
 class KeyIndex:
@@ -134,12 +137,10 @@ class KeyIndex:
 
     def newest_of(self, keys: Iterable[bytes], at: Revision | None = None) -> list[int]:
         """The results of `find` for `keys`, without those keys that have no record."""
-        if at is not None:
-            return [packed for key in keys if (packed := self.find(key, at)) is not None]
         if native.absent is None:
-            return native.extension.newest_of(list(keys), self._histories)
-        histories = map(self._histories.get, keys)
-        return [history if isinstance(history, int) else history[-1] for history in histories if history is not None]
+            bound = (at + 1) << MAIN_SHIFT if at is not None else None
+            return native.extension.newest_of(list(keys), self._histories, bound)
+        return [packed for key in keys if (packed := self.find(key, at)) is not None]
 
     def prefetch(self, keys: list[bytes], records: dict[int, KeyValue]) -> None:
         """Load the histories of `keys` and their newest `records` into the processor's caches, if there is the extension."""
@@ -148,9 +149,10 @@ class KeyIndex:
 
     def live_keys(self, start: bytes, end: bytes | None, at: Revision | None = None) -> Iterator[bytes]:
         """Keys in [start, end) that exist now or at revision `at`, in order."""
-        if at is not None:
-            return self._live_keys_at(start, end, (at + 1) << MAIN_SHIFT)
         keys = self.keys(start, end)
+        if at is not None:
+            batches = iter(lambda: list(islice(keys, _KEYS_AT_ONCE)), [])
+            return chain.from_iterable(self._alive_at(batch, at) for batch in batches)
         dead = self._lives.dead
         return (key for key in keys if key not in dead) if dead else keys
 
@@ -168,19 +170,10 @@ class KeyIndex:
         """How many keys `keys` returns. No revision has more."""
         return self._keys.count(start, end)
 
-    def _live_keys_at(self, start: bytes, end: bytes | None, bound: int) -> Iterator[bytes]:
-        for key in self.keys(start, end):
-            history = self._histories[key]
-            if isinstance(history, int):
-                if history < bound and not history & 1:
-                    yield key
-            elif history[-1] < bound:
-                if not history[-1] & 1:
-                    yield key
-            else:
-                position = bisect_left(history, bound)
-                if position and not history[position - 1] & 1:
-                    yield key
+    def _alive_at(self, keys: list[bytes], at: Revision) -> list[bytes]:
+        if native.absent is None:
+            return native.extension.live_keys(keys, self._histories, (at + 1) << MAIN_SHIFT)
+        return [key for key in keys if (packed := self.find(key, at)) is not None and not packed & 1]
 
     def keys(self, start: bytes, end: bytes | None) -> Iterator[bytes]:
         """Keys in [start, end) in order, also deleted keys. `end` None means no upper bound. Valid until the next write."""

@@ -164,3 +164,17 @@ def test_a_pass_over_everything_compares_the_digest(tmp_path: Path) -> None:
     reader.facts = replace(reader.facts, records_digest="0" * 64)
     with pytest.raises(errors.PointUnproven):
         list(view.records())
+    reader.facts = replace(reader.facts, state_digest="0" * 64)
+    with pytest.raises(errors.PointUnproven):
+        list(view.alive_fields(view.revision))
+
+
+def test_a_pass_goes_on_behind_a_record_that_the_extension_does_not_know(tmp_path: Path) -> None:
+    cluster, repo = Cluster(), SampleRepository(spill=tmp_path)
+    cluster.write([(key, bytes(200)) for key in KEYS], lease=7)
+    cluster._records[2, 20] = (False, cluster._records[2, 20][1]._replace(version=0))
+    repo.back_up(cluster)
+
+    found = [(each.key, each.version, each.lease) for each in open_point(repo.repository()).keys(Selection())]
+
+    assert found == [(key, int(key != KEYS[20]), 7) for key in KEYS]

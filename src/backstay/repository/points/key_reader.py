@@ -22,7 +22,7 @@ from backstay.formats.mvcc import KeyValue
 from backstay.repository.external_sort import by_revision
 from backstay.repository.points import merge
 from backstay.repository.points.reader import PointReader, vanished_records
-from backstay.repository.records import Seek, StoredRecord
+from backstay.repository.records import RecordFields, Seek, StoredRecord
 from backstay.repository.run.frame_cache import FrameCache
 from backstay.repository.run.reader import RunReader
 from backstay.runtime import native
@@ -72,10 +72,20 @@ class PointView:
         if first or end or seek:
             runs = [self._within(reader, first, end, seek, since if since > 1 else 0) for reader in readers]
         elif len(readers) == len(self._readers):
-            return self._whole(is_state=self.point.has_digest and self.point.manifest.is_state_only)
+            return self._whole(is_state=self._is_state_only)
         else:
             runs = [reader.records() for reader in readers]
         return merge.everything(merge.merged(runs), self.point.facts.rule, self._vanished)
+
+    def alive_fields(self, at: int) -> Iterator[RecordFields]:
+        """The `fields` of all keys that are `alive`. This is faster, because no value is decoded in Python."""
+        if at == self.revision and self.point.has_digest:
+            return (fields for fields in self._whole_fields(is_state=True) if not fields[-1])
+        return (record.fields for record in self.alive(at) if record.key)
+
+    def all_fields(self) -> Iterator[RecordFields]:
+        """Likewise, the `fields` of all `records` that have a key."""
+        return self._whole_fields(is_state=self._is_state_only)
 
     def neighbours(self, keys: Sequence[bytes]) -> Iterator[tuple[bytes, bytes]]:
         """Divides sorted keys into ranges of keys that are close in the base. Yields the first and the last key of each."""
@@ -165,11 +175,23 @@ class PointView:
 
     def _whole(self, *, is_state: bool) -> Iterator[StoredRecord]:
         readers = self._chain if is_state else self._readers
-        if native.absent is None and sum(reader.size for reader in readers) > _SMALL_BYTES:
+        if _is_for_extension(readers):
             from backstay.repository.points.native_records import streamed_records
 
             return streamed_records(self.point, readers, is_state=is_state)
         return self.point.state() if is_state else self.point.everything()
+
+    def _whole_fields(self, *, is_state: bool) -> Iterator[RecordFields]:
+        readers = self._chain if is_state else self._readers
+        if _is_for_extension(readers):
+            from backstay.repository.points.native_records import streamed_fields
+
+            return streamed_fields(self.point, readers, is_state=is_state)
+        return (record.fields for record in self._whole(is_state=is_state) if record.key)
+
+    @property
+    def _is_state_only(self) -> bool:
+        return self.point.has_digest and self.point.manifest.is_state_only
 
     @cached_property
     def _chain(self) -> Sequence[RunReader]:
@@ -182,6 +204,10 @@ class PointView:
     @cached_property
     def _vanished(self) -> frozenset[tuple[int, int]]:
         return vanished_records(self._chain)
+
+
+def _is_for_extension(readers: Sequence[RunReader]) -> bool:
+    return native.absent is None and sum(reader.size for reader in readers) > _SMALL_BYTES
 
 
 def _newest_of_each(records: Iterable[StoredRecord], at: int) -> Iterator[StoredRecord]:

@@ -9,17 +9,17 @@ import os
 import tempfile
 from array import array
 from collections import deque
-from collections.abc import Iterator, Sequence
-from concurrent.futures import Future, ThreadPoolExecutor
+from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
+from itertools import chain, islice
 from pathlib import Path
-from typing import NamedTuple
+from typing import NamedTuple, TypeVar
 
 from backstay.crypto.object_encryption import ObjectClass
 from backstay.durable import translated
 from backstay.errors.known_values import with_known_values
 from backstay.formats.bbolt import Buffer, Grown
-from backstay.repository.points import merge
 from backstay.repository.points.reader import PointReader, vanished_records
 from backstay.repository.points.source import (
     DOOMED,
@@ -31,10 +31,9 @@ from backstay.repository.points.source import (
     count_keys,
     without_doomed,
 )
-from backstay.repository.records import StoredRecord
+from backstay.repository.records import RecordFields, StoredRecord
 from backstay.repository.repository import Entropy
 from backstay.repository.run.reader import RunReader
-from backstay.repository.run.rows import decode_rows
 from backstay.repository.run.writer import FRAME_BYTES
 from backstay.runtime import native
 from backstay.telemetry import Progress
@@ -45,12 +44,11 @@ _PART_BYTES = 48 << 20
 """The most bytes of records in memory; all other records are in a temporary file."""
 _AHEAD_BYTES = 24 << 20
 """The most bytes that are read ahead, of all runs together. Reading continues while a part is sorted and written."""
-_BEHIND_FRAMES = 8
-"""The most frames by which the digest may lag behind the records that a reader has got."""
 _PLACES_BYTES = 16 << 20
 """The limit if memory holds only the keys, and the places of the values in the source file."""
 _LEFT_OUT, _STATE, _OTHERS = range(3)
 _KINDS = bytes(_STATE if flags == NEWEST | PUT else _OTHERS if flags < DOOMED else _LEFT_OUT for flags in range(256))
+_Item = TypeVar("_Item")
 
 
 def spilled_bytes(point: PointReader) -> int:
@@ -129,16 +127,24 @@ def _merged(
     """The records of the state of `point`, or all its records, up to `until`; None if Python must process them."""
     readers = point.chain() if is_state else [*point.chain(), *point.histories()]
     merger = _merger(point, readers, until, spill, entropy(_KEY_SIZE), is_state=is_state, is_digested=is_digested)
-    total = sum(reader.size for reader in readers)
     with ExitStack() as stack:
         pool = ThreadPoolExecutor(1, thread_name_prefix="backstay-frames")
         stack.callback(pool.shutdown, cancel_futures=True)
-        frames = [_read_ahead(reader, pool, _AHEAD_BYTES * reader.size // total) for reader in readers]
-        while (wanted := merger.merge()) is not None:
-            content, items = next(frames[wanted], (None, 0))
-            merger.give(content, items)
-            progress.advance(len(content or b""))
+        for size in _merge_frames(merger, readers, pool):
+            progress.advance(size)
     return None if merger.is_unusual else merger
+
+
+def _merge_frames(
+    merger: native.extension.PointMerger, readers: Sequence[RunReader], pool: ThreadPoolExecutor
+) -> Iterator[int]:
+    """Give `merger` each frame that it asks for, and yield the frame's size. The one thread of `pool` reads ahead."""
+    total = sum(reader.size for reader in readers)
+    frames = [_read_ahead(reader, pool, _AHEAD_BYTES * reader.size // total) for reader in readers]
+    while not merger.is_unusual and (wanted := merger.merge()) is not None:
+        content, items = next(frames[wanted], (None, 0))
+        merger.give(content, items)
+        yield len(content or b"")
 
 
 def _merger(
@@ -166,68 +172,49 @@ def _merger(
 
 
 def streamed_records(point: PointReader, readers: Sequence[RunReader], *, is_state: bool) -> Iterator[StoredRecord]:
-    """Does the same as `PointReader.state` or `everything`, whose runs are `readers`.
+    """Does the same as `PointReader.state` or `everything`, whose runs are `readers`."""
+    twin = point.state if is_state else point.everything
+    return _streamed(
+        point, readers, lambda merger: list(map(StoredRecord._make, merger.take_records())), twin, is_state=is_state
+    )
 
-    One thread reads the frames ahead. On another one, the extension checks their order and computes the digest. The caller's
-    thread only decodes and merges. If the extension has any doubt, `PointReader` reads the point again, and names the damage.
-    """
-    facts, total = point.facts, sum(reader.size for reader in readers)
-    with ExitStack() as stack:
-        reading, checking = (
-            ThreadPoolExecutor(1, thread_name_prefix=f"backstay-{job}") for job in ("frames", "digest")
+
+def streamed_fields(point: PointReader, readers: Sequence[RunReader], *, is_state: bool) -> Iterator[RecordFields]:
+    """The `fields` of those `streamed_records` that have a key."""
+
+    def twin() -> Iterator[RecordFields]:
+        return (record.fields for record in (point.state() if is_state else point.everything()) if record.key)
+
+    return _streamed(point, readers, native.extension.PointMerger.take_fields, twin, is_state=is_state)
+
+
+def _streamed(
+    point: PointReader,
+    readers: Sequence[RunReader],
+    take: Callable[[native.extension.PointMerger], list[_Item]],
+    twin: Callable[[], Iterator[_Item]],
+    *,
+    is_state: bool,
+) -> Iterator[_Item]:
+    """If the extension meets anything unusual, `twin` reads the point again. It gives the remaining items, or names the damage."""
+    with open(os.devnull, "rb") as unused:  # a merger that keeps no record writes no file
+        merger = _merger(
+            point, readers, 0, unused.fileno(), bytes(_KEY_SIZE), is_state=is_state, is_digested=point.has_digest
         )
-        for pool in (reading, checking):
-            stack.callback(pool.shutdown, wait=False, cancel_futures=True)
-        with open(os.devnull, "rb") as unused:  # a merger that keeps no record writes no file
-            merger = _merger(
-                point, readers, 0, unused.fileno(), bytes(_KEY_SIZE), is_state=is_state, is_digested=point.has_digest
-            )
-        check = _Check(merger, len(readers), checking)
-
-        def records(number: int, reader: RunReader) -> Iterator[StoredRecord]:
-            for content, items in _read_ahead(reader, reading, _AHEAD_BYTES * reader.size // total):
-                check.add(number, content, items)
-                yield from decode_rows(content, reader.name)
-            check.add(number, None, 0)
-
-        merged, vanished = merge.merged(map(records, range(len(readers)), readers)), vanished_records(readers)
-        yield from (
-            merge.state(merged, facts.revision, vanished)
-            if is_state
-            else merge.everything(merged, facts.rule, vanished)
-        )
-        check.wait()
-    if merger.is_unusual or (
-        point.has_digest and merger.digest != (facts.state_digest if is_state else facts.records_digest)
-    ):
-        deque(point.state() if is_state else point.everything(), maxlen=0)
-
-
-class _Check:
-    """Gives a merger the frames that Python has read, in the order in which it asks for them, on the one thread of `pool`."""
-
-    def __init__(self, merger: native.extension.PointMerger, runs: int, pool: ThreadPoolExecutor) -> None:
-        self._merger, self._pool = merger, pool
-        self._waiting = [deque[tuple[bytes | None, int]]() for _ in range(runs)]
-        self._jobs = deque[Future[None]]()
-
-    def add(self, run: int, content: bytes | None, items: int) -> None:
-        """Add the next frame of a run; None after its last frame."""
-        self._jobs.append(self._pool.submit(self._give, run, content, items))
-        if len(self._jobs) > _BEHIND_FRAMES:
-            self._jobs.popleft().result()
-
-    def wait(self) -> None:
-        """Wait until the merger has processed all frames."""
-        while self._jobs:
-            self._jobs.popleft().result()
-
-    def _give(self, run: int, content: bytes | None, items: int) -> None:
-        merger = self._merger
-        if not merger.is_unusual:
-            self._waiting[run].append((content, items))
-        while not merger.is_unusual and (wanted := merger.merge()) is not None and self._waiting[wanted]:
-            merger.give(*self._waiting[wanted].popleft())
+    merger.start_stream()
+    pool, given = ThreadPoolExecutor(1, thread_name_prefix="backstay-frames"), 0
+    try:
+        for _ in chain(_merge_frames(merger, readers, pool), [0]):  # and once more, for the last record
+            if not merger.is_unusual:
+                given += len(items := take(merger))
+                yield from items
+    finally:
+        pool.shutdown(wait=False, cancel_futures=True)
+    if merger.is_unusual:
+        yield from islice(twin(), given, None)
+    elif point.has_digest and merger.digest != (point.facts.state_digest if is_state else point.facts.records_digest):
+        deque(twin(), maxlen=0)  # it can name the damaged file
+        point.require_digest(merger.digest, is_state=is_state)
 
 
 def _read_ahead(reader: RunReader, pool: ThreadPoolExecutor, size: int) -> Iterator[tuple[bytes, int]]:

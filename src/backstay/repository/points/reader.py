@@ -181,9 +181,9 @@ class PointReader:
             yield record
         self._require(total.text, wanted, what)
 
-    def require_digest(self, found: str) -> None:
-        """Raise `POINT_UNPROVEN` unless `found` is the digest of `everything`."""
-        if self.manifest.is_state_only:
+    def require_digest(self, found: str, *, is_state: bool = False) -> None:
+        """Raise `POINT_UNPROVEN` unless `found` is the digest of `everything`, or with `is_state` that of `state`."""
+        if is_state or self.manifest.is_state_only:
             self._require(found, self.facts.state_digest, "state")
         else:
             self._require(found, self.facts.records_digest, "records")

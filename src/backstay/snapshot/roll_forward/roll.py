@@ -184,7 +184,7 @@ class _Roll:
             nameless.flush()
             with open_nameless(nameless.fileno()) as whole:
                 self._progress.begin("compacting", None)
-                records = surviving(whole.all_elements(), Base(whole.database), whole.compact_revision)
+                records = surviving(Base(whole.database), whole.compact_revision)
                 return build_canonical(whole.entries(), records, page_size=page_size, sink=snapshot.add)
 
     def _buckets(self) -> Iterator[Bucket]:

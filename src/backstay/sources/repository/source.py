@@ -9,18 +9,24 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
+from typing import Final
 
 from backstay.errors.findings import Finding
 from backstay.formats import hashkv, mvcc, schema
 from backstay.formats.mvcc import KeyValue, Record, RevisionKey
 from backstay.repository.external_sort import RecordSorter, by_revision
 from backstay.repository.points.key_reader import PointView
-from backstay.repository.records import Seek, StoredRecord
+from backstay.repository.records import RecordFields, Seek, StoredRecord
 from backstay.repository.repository import Entropy
 from backstay.runtime.closeable import Closing
 from backstay.sources.selection import Selection
 from backstay.sources.source import FIRST, NEWEST, Counts, Entry
 from backstay.text.values import Revision, after_prefix
+
+_SIZE: Final = 5
+_MAIN: Final = 6
+_TOMBSTONE: Final = 7
+"""Positions in `RecordFields`. Those before `_MAIN` are the fields of an `Entry`."""
 
 
 class RepositorySource(Closing):
@@ -75,7 +81,11 @@ class RepositorySource(Closing):
 
     def keys(self, selection: Selection, revision: Revision = NEWEST, *, sizes: bool = True) -> Iterator[Entry]:
         at = self._checked(revision)
-        return (_entry(record, sizes) for record in self._alive(selection, at))
+        if selection == Selection():
+            found = (fields for fields in self._view.alive_fields(at) if fields[_MAIN] >= 1)
+        else:
+            found = (record.fields for record in self._alive(selection, at))
+        return (_entry(fields, sizes) for fields in found)
 
     def count(self, selection: Selection, revision: Revision = NEWEST, *, sizes: bool = True) -> Counts:
         keys = value_bytes = 0
@@ -137,10 +147,8 @@ class RepositorySource(Closing):
     def stored_entries(self, revision: Revision = NEWEST) -> Iterator[tuple[Entry, int, bool]]:
         """Every stored record up to a revision, in the order of keys: its entry, its revision, and whether it is a deletion."""
         at = self._checked(revision)
-        records = self._view.records()
-        return (
-            (_entry(each, True), each.main, each.tombstone) for each in records if each.key and 1 <= each.main <= at
-        )
+        found = (fields for fields in self._view.all_fields() if 1 <= fields[_MAIN] <= at)
+        return ((_entry(fields, True), fields[_MAIN], fields[_TOMBSTONE]) for fields in found)
 
     def require_unchanged(self) -> None:
         """Does nothing: the digests of a backup prove every object that was read."""
@@ -166,11 +174,8 @@ class RepositorySource(Closing):
         return bool(record.key) and 1 <= record.main <= self._revision
 
 
-def _entry(record: StoredRecord, sizes: bool) -> Entry:
-    key, create, mod, version, value, lease = mvcc.decode_key_value(record.value)
-    return tuple.__new__(
-        Entry, (key, create, mod, version, lease, len(value) if sizes else None)
-    )  # faster than `Entry()`
+def _entry(fields: RecordFields, sizes: bool) -> Entry:
+    return tuple.__new__(Entry, fields[:_MAIN] if sizes else (*fields[:_SIZE], None))  # faster than `Entry()`
 
 
 def _record(record: StoredRecord) -> Record:

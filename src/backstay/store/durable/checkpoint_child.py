@@ -27,7 +27,6 @@ from backstay.formats.bbolt import Database, layout
 from backstay.formats.data_directory import DATABASE, FILE_MODE, SNAP, WAL
 from backstay.formats.mvcc import Record
 from backstay.formats.raft import LogEntry
-from backstay.store.base import Base
 from backstay.store.compaction import surviving
 from backstay.store.durable.disk import LocalStoreDisk, StoreDisk
 from backstay.store.durable.paced_writes import PacedWriter
@@ -41,7 +40,6 @@ from backstay.store.durable.wal_replay import (
     unmap,
 )
 from backstay.store.encryption import Sealing
-from backstay.store.key_index import pack
 from backstay.store.loader import load_state
 from backstay.store.state import StoreState
 from backstay.store.touched_keys import Interest
@@ -121,12 +119,9 @@ def _records(database: Database, state: StoreState, compacted: Revision) -> Iter
     newer = map(mvcc.encode_record, state.records())
     if (records := database.bucket(schema.KEY)) is None:
         return newer
-    everything = bbolt.Grown(database, records, newer)
-    at = state.compact_revision
-    if at == compacted:
-        return everything
-    newer_heads = ((pack(revision), item.key) for revision, item in state.records())
-    return surviving(everything, Base(database), at, newer_heads)
+    if state.compact_revision == compacted:
+        return bbolt.Grown(database, records, newer)
+    return surviving(state.base, state.compact_revision, state.frozen_rows())
 
 
 def end_with_parent() -> None:
