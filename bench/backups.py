@@ -7,12 +7,14 @@ from __future__ import annotations
 
 import sys
 
-from bench import cells_objects, files
+from bench import cells_objects, files, table
 
-INTRODUCTION = """## Backups and restores
+INTRODUCTION = f"""## Backups and restores
 
 backstay also verifies, sorts, compresses and encrypts the records; etcd's tools copy a file. The values are random, so they do not
-compress. The columns are those of [the table of snapshots](#snapshots-and-data-directories).
+compress.
+
+{table.COLUMNS}
 """
 
 if __name__ == "__main__":

@@ -29,7 +29,7 @@ from typing import NamedTuple
 
 from bench import console_inputs, kubernetes_store
 from bench.cells import OURS
-from bench.document import DOCUMENT, put_section
+from bench.document import publish
 from bench.measure import memory, processor_seconds, run
 
 MOST_MIB = 300
@@ -204,7 +204,7 @@ def main(arguments: Sequence[str]) -> int:
     """Measure, and print a table. The status is 1 if a goal was missed."""
     parser = argparse.ArgumentParser(prog="python -m bench.console", description=__doc__)
     parser.add_argument("--parts", default=",".join(PARTS), help="which parts to measure")
-    parser.add_argument("--write", action="store_true", help=f"put the table into {DOCUMENT.name}")
+    parser.add_argument("--write", action="store_true", help="put the results on their page")
     chosen, load = parser.parse_args(arguments), os.getloadavg()[0]
     rows = [
         "| what | seconds | processor seconds | peak memory of the process so far, MiB | size of the page, kB |",
@@ -228,7 +228,7 @@ def main(arguments: Sequence[str]) -> int:
             f"with {console_inputs.BACKUPS_OF_EACH} small backups in each.\n\n"
             f"The machine had a load of {load:.0f} on {os.cpu_count()} processors."
         )
-        put_section("console", "\n\n".join(("## The console", about, "\n".join(rows))))
+        publish("console", "\n\n".join(("## The console", about, "\n".join(rows))))
     return int(missed > 0)
 
 

@@ -1,18 +1,43 @@
-"""docs/performance.md: one section for each bench, between two comments of its own; the rest of the page stays as it is.
+"""The pages of results. Each bench has one section, between two comments of its own; the rest of its page stays as it is.
 
 <!-- server: made by `python -m bench.server --write` -->
 ...
 <!-- /server -->
+
+The manual has four tables, which were all measured with the version and on the machine that it names. Each other section names its
+own machine.
 """
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 
-DOCUMENT = Path(__file__).resolve().parent.parent / "docs" / "performance.md"
+from bench import surroundings
+
+_HERE = Path(__file__).resolve().parent
+MANUAL, RESULTS = _HERE.parent / "docs" / "performance.md", _HERE / "results.md"
+IN_MANUAL = ("outage", "backups", "kubernetes_repository", "server")
+_SETUP = re.compile(r"^Measured with .*$", re.MULTILINE)
 
 
-def put_section(name: str, text: str, document: Path = DOCUMENT) -> None:
+def publish(name: str, text: str) -> None:
+    """Put the results of the bench `name` on its page."""
+    if name in IN_MANUAL:
+        name_setup(surroundings.setup(), MANUAL)
+    put_section(name, text, MANUAL if name in IN_MANUAL else RESULTS)
+
+
+def name_setup(setup: str, manual: Path) -> None:
+    """Name the versions and the machine. If they have changed, the tables must all be measured again."""
+    old = manual.read_text(encoding="utf-8")
+    if (new := _SETUP.sub(lambda _: f"Measured with {setup}.", old)) != old:
+        manual.write_text(new, encoding="utf-8")
+        for name in IN_MANUAL:
+            put_section(name, "Not measured yet.", manual)
+
+
+def put_section(name: str, text: str, document: Path) -> None:
     """Put `text` in the place of the section `name`, or behind all others."""
     begin, end = f"<!-- {name}: made by `python -m bench.{name} --write` -->", f"<!-- /{name} -->"
     before, _, rest = document.read_text(encoding="utf-8").partition(begin)

@@ -18,7 +18,7 @@ from statistics import median
 from backstay.store.encryption.key_file import new_key_file
 from backstay.testing import Certificates
 from bench import stores, surroundings
-from bench.document import put_section
+from bench.document import publish
 from bench.server import load
 from bench.server.sides import Served, Side, sides
 
@@ -44,7 +44,7 @@ def main(arguments: list[str]) -> int:
     """Measure, and print the table; returns the exit status."""
     parser = argparse.ArgumentParser(prog="python -m bench.encryption")
     parser.add_argument("--rounds", type=int, default=2)
-    parser.add_argument("--write", action="store_true", help="put the table into docs/performance.md")
+    parser.add_argument("--write", action="store_true", help="put the results on their page")
     chosen = parser.parse_args(arguments)
     peer = surroundings.newest_peer()
     if peer is None:
@@ -75,7 +75,7 @@ def main(arguments: list[str]) -> int:
     text += "\nThe last column is the median of the ratios in the single turns, so it can differ from the ratio of the two medians."
     print(text)
     if chosen.write:
-        put_section("encryption", text)
+        publish("encryption", text)
     return 0
 
 

@@ -13,8 +13,8 @@ from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 
 from bench import cells, cells_objects, stores, table
-from bench.document import DOCUMENT, put_section
-from bench.surroundings import file_system, newest_peer
+from bench.document import IN_MANUAL, publish
+from bench.surroundings import file_system, load, newest_peer, setup
 
 SIZES = {"10MiB": 10 * stores.MIB, "100MiB": 100 * stores.MIB, "1GiB": stores.GIB, "8GiB": 8 * stores.GIB}
 USUAL_SIZES = "10MiB,100MiB,1GiB"
@@ -34,7 +34,7 @@ def main(
     parser.add_argument("--runs", type=int, default=3, help="of each command, except for 8GiB; the table gives medians")
     parser.add_argument("--beside", metavar="SRC", help="also measure the backstay in this `src` directory")
     parser.add_argument("--directory", type=Path, default=stores.cache_directory(), help="for what the commands write")
-    parser.add_argument("--write", action="store_true", help=f"write {DOCUMENT.name}")
+    parser.add_argument("--write", action="store_true", help="put the results on their page")
     chosen = parser.parse_args(arguments)
     peer = newest_peer()
     if peer is None or not sys.platform.startswith("linux"):
@@ -55,12 +55,13 @@ def main(
                 print(
                     table.line(row) + table.beside_earlier(row), file=sys.stderr
                 )  # a later cell may fail, after an hour
+    method = [*([] if name in IN_MANUAL else [setup()]), f"runs of each command: {chosen.runs}"]
     document = table.render(
-        introduction, rows, measured_stores, f"{peer}, {file_system(chosen.directory)}", chosen.runs
+        introduction, rows, measured_stores, "; ".join([*method, file_system(chosen.directory), load()])
     )
     print(document)
     if chosen.write:
-        put_section(name, document)
+        publish(name, document)
     return 0
 
 

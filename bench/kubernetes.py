@@ -24,7 +24,7 @@ import time
 from pathlib import Path
 
 from bench import kubernetes_store
-from bench.document import DOCUMENT, put_section
+from bench.document import publish
 from bench.measure import run
 from bench.stores import cache_directory
 
@@ -35,7 +35,7 @@ def main(arguments: list[str]) -> int:
     """Measure; with --measure be the process that is measured."""
     parser = argparse.ArgumentParser(prog="python -m bench.kubernetes", description=__doc__)
     parser.add_argument("--scale", type=float, default=1.0, help="of 1 GiB")
-    parser.add_argument("--write", action="store_true", help=f"put the table into {DOCUMENT.name}")
+    parser.add_argument("--write", action="store_true", help="put the results on their page")
     parser.add_argument("--measure", choices=("listing", "decode", "read", "diff"), help=argparse.SUPPRESS)
     parser.add_argument("--store", type=Path, help=argparse.SUPPRESS)
     chosen = parser.parse_args(arguments)
@@ -52,7 +52,7 @@ def main(arguments: list[str]) -> int:
     document = _table(path, found, get.seconds, get.processor_seconds, difference)
     print(document)
     if chosen.write:
-        put_section("kubernetes", document)
+        publish("kubernetes", document)
     return 0
 
 

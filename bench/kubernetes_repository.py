@@ -18,7 +18,7 @@ from pathlib import Path
 from backstay.testing import Etcd
 from bench import console_inputs, kubernetes_store, surroundings
 from bench.cells import OURS
-from bench.document import DOCUMENT, put_section
+from bench.document import publish
 from bench.measure import Measurement, of_several, run
 from bench.stores import cache_directory
 from tests.support.small_api_server import small_api_server
@@ -36,7 +36,7 @@ def main(arguments: list[str]) -> int:
     parser = argparse.ArgumentParser(prog="python -m bench.kubernetes_repository", description=__doc__)
     parser.add_argument("--scale", type=float, default=1.0, help="of 1 GiB and 200 namespaces; at least 0.4")
     parser.add_argument("--runs", type=int, default=3, help="of each command")
-    parser.add_argument("--write", action="store_true", help=f"put the table into {DOCUMENT.name}")
+    parser.add_argument("--write", action="store_true", help="put the results on their page")
     chosen = parser.parse_args(arguments)
     size, namespaces = int(kubernetes_store.GIB * chosen.scale), round(kubernetes_store.NAMESPACES * chosen.scale)
     lines = [
@@ -48,11 +48,11 @@ def main(arguments: list[str]) -> int:
         "|---|---:|---:|---:|---:|---:|",
         *(_line(what, *_in_turns(ours, other, chosen.runs)) for what, ours, other in _rows(size, namespaces)),
         "",
-        f"{surroundings.machine()}, {surroundings.sha_instructions()}; {surroundings.load()}. Medians of {chosen.runs} runs.",
+        f"Medians of {chosen.runs} runs; {surroundings.load()}.",
     ]
     print("\n".join(lines))
     if chosen.write:
-        put_section("kubernetes_repository", "\n".join(lines))
+        publish("kubernetes_repository", "\n".join(lines))
     return 0
 
 

@@ -14,14 +14,17 @@ import subprocess
 import sys
 import tempfile
 import time
+from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import astuple, dataclass
 from pathlib import Path
 from statistics import median
+from subprocess import PIPE
 
 from backstay.host.api_server_readiness import readiness
 from bench import stores, surroundings
 from bench.cells import OURS, remove
-from bench.document import DOCUMENT, put_section
+from bench.document import publish
 from bench.files import SIZES
 from bench.measure import run
 from bench.stores import Store
@@ -29,12 +32,13 @@ from tests.support.kubelet import ControlPlane
 from tests.support.peers import Peer
 from tests.support.protected_host import ProtectedHost
 
-INTRODUCTION = """## The outage
+READING_SECONDS = 10
+INTRODUCTION = f"""## The outage
 
-etcd's data directory is lost, and the kubelet has started an empty etcd. The table shows the seconds from the command to a ready
-API server. *By hand* is a script without a pause and without a check: move the manifests away, run `etcdutl snapshot restore` on a
-plain snapshot, and move the manifests back. `recover` reads an encrypted repository, whose newest backup has had a drill.
-*Plan* is the time of `recover --plan`, and *forecast* the duration that this plan names. The last column is the first `run --once`.
+etcd's data directory is lost, and the kubelet has started an empty etcd. The times end when the API server is ready. *By hand* is
+a script without a pause and without a check: move the manifests away, run `etcdutl snapshot restore` on a plain snapshot, and move
+the manifests back. `recover` reads an encrypted repository, whose newest backup has had a drill. *After "yes"* counts from the
+answer of a person who has read the plan for {READING_SECONDS} seconds. *Plan* is the time of `recover --plan`.
 """
 
 
@@ -42,11 +46,10 @@ plain snapshot, and move the manifests back. `recover` reads an encrypted reposi
 class Round:
     """Seconds."""
 
-    ours: float
     by_hand: float
+    unattended: float
+    after_yes: float
     plan: float
-    forecast: float
-    backup_and_drill: float
 
 
 class Outage:
@@ -55,26 +58,34 @@ class Outage:
     def __init__(self, plane: ControlPlane, store: Store) -> None:
         self._plane = plane
         self._store = store
-        self._host = ProtectedHost(plane, plane.root.with_name("backups"))
+        self._backups = plane.root.with_name("backups")
+        self._host = ProtectedHost(plane, self._backups)
         self._host.environment["PATH"] = str(plane.peer.etcd.parent)
 
     def measure(self) -> Round:
-        """Recover by hand, back up, lose the data, and recover with backstay."""
+        """Recover by hand, back up, and then lose the data and recover with backstay, twice from the same backup."""
         self._lose_data()
         by_hand = self._recover_by_hand()
         self._host.configure(archives=False)
         with self._host.config.open("a", encoding="utf-8") as config:
             config.write("maintain = true\n")  # as `config init` does, for the daily drill
-        first_run = run([*OURS, "run", "--once"], self._host.environment)
+        run([*OURS, "run", "--once"], self._host.environment)
+        with self._taken_back():
+            self._lose_data()
+            plan = run([*OURS, "recover", "--plan"], self._host.environment).seconds
+            unattended = self._recover(is_read=False)
         self._lose_data()
-        began = time.monotonic()
-        printed = subprocess.check_output([*OURS, "recover", "--plan", "-o", "json"], env=self._host.environment)
-        plan = time.monotonic() - began
-        assert json.loads(printed)["is_timed_by_drill"]
-        forecast = sum(step["seconds"] for step in json.loads(printed)["steps"])
-        return Round(
-            ours=self._recover(), by_hand=by_hand, plan=plan, forecast=forecast, backup_and_drill=first_run.seconds
-        )
+        return Round(by_hand=by_hand, unattended=unattended, after_yes=self._recover(is_read=True), plan=plan)
+
+    @contextmanager
+    def _taken_back(self) -> Iterator[None]:
+        """Afterwards, neither the host nor the repository knows of a recovery in the block."""
+        before = shutil.copytree(self._backups, self._backups.with_suffix(".before"))
+        yield
+        old_data = self._plane.data.parent.glob("*.before-recover-*")
+        for each in (self._backups, self._plane.path("/var/lib/backstay"), *old_data):
+            remove(each)
+        before.rename(self._backups)
 
     def _lose_data(self) -> None:
         self._stop()
@@ -98,15 +109,29 @@ class Outage:
         self._start()
         return time.monotonic() - began
 
-    def _recover(self) -> float:
+    def _recover(self, *, is_read: bool) -> float:
         plane = self._plane
-        command = [*OURS, "recover", "--yes", "--cluster-name", plane.name, "--quiet", "-o", "json"]
+        command = [
+            *OURS,
+            "recover",
+            *([] if is_read else ["--yes"]),
+            "--cluster-name",
+            plane.name,
+            "--quiet",
+            "-o",
+            "json",
+        ]
         began = time.monotonic()
-        with subprocess.Popen(command, env=self._host.environment, stdout=subprocess.PIPE) as process:
+        with subprocess.Popen(command, env=self._host.environment, stdin=PIPE, stdout=PIPE, stderr=PIPE) as process:
+            if is_read:
+                _read_and_confirm(process)
+                began = time.monotonic()
             plane.wait_for(lambda: process.poll() is not None or self._is_stopped(), "nothing was stopped")
             plane.wait_for(lambda: process.poll() is not None or readiness(plane.ports.api_server) == 200, "not ready")
             seconds = time.monotonic() - began
-            report = json.loads(process.communicate()[0])
+            printed, problem = process.communicate()
+        assert process.returncode == 0, problem
+        report = json.loads(printed[printed.index(b"{") :])
         assert (report["proof"], report["keys"]) == ("quarantine", self._store.live_keys), report
         print(f"seconds of the steps: {report['seconds']}", file=sys.stderr)
         return seconds
@@ -124,6 +149,17 @@ class Outage:
         return not any(map(self._plane.kubelet.process, self._plane.commands()))
 
 
+def _read_and_confirm(process: subprocess.Popen[bytes]) -> None:
+    assert process.stdin is not None and process.stderr is not None
+    shown = b""
+    while b"[y/N]" not in shown:
+        shown += (more := os.read(process.stderr.fileno(), 4096))
+        assert more, shown
+    time.sleep(READING_SECONDS)
+    process.stdin.write(b"y\n")
+    process.stdin.flush()
+
+
 def measure(store: Store, peer: Peer, directory: Path) -> Round:
     """One round on a new host."""
     with tempfile.TemporaryDirectory(dir=directory) as place, ControlPlane(Path(place, "root"), peer) as plane:
@@ -134,9 +170,9 @@ def measure(store: Store, peer: Peer, directory: Path) -> Round:
 
 def line(store: Store, rounds: list[Round]) -> str:
     """One row of the table, with medians."""
-    ours, by_hand, *others = map(median, zip(*map(astuple, rounds), strict=True))
-    rest = " | ".join(f"{seconds:.1f} s" for seconds in others)
-    return f"| {store.label} | {ours:.1f} s | {by_hand:.1f} s | {ours / by_hand:.2f} | {rest} |"
+    by_hand, *ours, plan = map(median, zip(*map(astuple, rounds), strict=True))
+    cells = " | ".join(f"{seconds:.1f} s | {seconds / by_hand:.2f}" for seconds in ours)
+    return f"| {store.label} | {by_hand:.1f} s | {cells} | {plan:.1f} s |"
 
 
 def main(arguments: list[str]) -> int:
@@ -145,7 +181,7 @@ def main(arguments: list[str]) -> int:
     parser.add_argument("--sizes", default="100MiB,1GiB", help=f"of {','.join(SIZES)}")
     parser.add_argument("--runs", type=int, default=3, help="the table gives medians")
     parser.add_argument("--directory", type=Path, default=stores.cache_directory(), help="for the host's files")
-    parser.add_argument("--write", action="store_true", help=f"write {DOCUMENT.name}")
+    parser.add_argument("--write", action="store_true", help="put the results on their page")
     chosen = parser.parse_args(arguments)
     peer = surroundings.newest_peer()
     if peer is None:
@@ -153,19 +189,17 @@ def main(arguments: list[str]) -> int:
         return 1
     lines = [
         INTRODUCTION,
-        "| store | `recover` | by hand | ratio | plan | forecast | backup and drill |",
+        '| store | by hand | `recover --yes` | ratio | after "yes" | ratio | plan |',
         "|---|---:|---:|---:|---:|---:|---:|",
     ]
     for size in chosen.sizes.split(","):
         store = stores.prepare(SIZES[size], stores.cache_directory())
         lines.append(line(store, [measure(store, peer, chosen.directory) for _ in range(chosen.runs)]))
-    method = f"{peer}; {surroundings.machine()}; {surroundings.file_system(chosen.directory)}; {surroundings.load()}."
-    document = "\n".join(
-        [*lines, "", f"{method} Medians of {chosen.runs} runs. The kubelet and the API server are stand-ins."]
-    )
+    method = f"Medians of {chosen.runs} runs; {surroundings.file_system(chosen.directory)}; {surroundings.load()}."
+    document = "\n".join([*lines, "", f"{method} The kubelet and the API server are stand-ins."])
     print(document)
     if chosen.write:
-        put_section("outage", document)
+        publish("outage", document)
     return 0
 
 

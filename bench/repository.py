@@ -29,7 +29,7 @@ from typing import NamedTuple
 from bench import cells, stores
 from bench.busy import INTERVAL_SECONDS, BusyCluster
 from bench.busy_store import BusyStore, advance
-from bench.document import DOCUMENT, put_section
+from bench.document import publish
 from bench.measure import Measurement
 from bench.places import Place, Restic
 from bench.surroundings import newest_peer
@@ -63,7 +63,7 @@ def main(arguments: list[str]) -> int:
     parser.add_argument("--scale", type=float, default=0.1, help="of the busy cluster; 1 is its full size")
     parser.add_argument("--size", type=int, default=1024, help="MiB of the store of `living`")
     parser.add_argument("--runs", type=int, default=2, help="of each command of `living`")
-    parser.add_argument("--write", action="store_true", help=f"write the section of {DOCUMENT.name}")
+    parser.add_argument("--write", action="store_true", help="put the results on their page")
     chosen = parser.parse_args(arguments)
     results = Results(["## The repository", ""])
     with tempfile.TemporaryDirectory(prefix="backstay-bench-", dir=stores.cache_directory().parent) as place:
@@ -80,7 +80,7 @@ def main(arguments: list[str]) -> int:
     text = "\n".join(results.lines)
     print(text)
     if chosen.write:
-        put_section("repository", text)
+        publish("repository", text)
     return 0
 
 

@@ -44,7 +44,7 @@ from backstay.snapshot.opened import open_file
 from backstay.store.durable.wal_replay import read_segments
 from backstay.text.values import Revision
 from bench import measure
-from bench.document import put_section
+from bench.document import publish
 from bench.measure import BenchFailed, Measurement
 from tests.support import peers
 from tests.support.etcd_process import EtcdProcess
@@ -121,7 +121,7 @@ def main(arguments: Sequence[str]) -> int:
     parser = argparse.ArgumentParser(prog="python -m bench.roll_forward", description=__doc__)
     parser.add_argument("--mb", type=int, default=300, help="size of the log")
     parser.add_argument("--shapes", default=",".join(SHAPES), help="kinds of writes")
-    parser.add_argument("--write", action="store_true", help="put the table into docs/performance.md")
+    parser.add_argument("--write", action="store_true", help="put the results on their page")
     chosen = parser.parse_args(arguments)
     lines = ["| entries | job | seconds | CPU s | private MiB |\n|---|---|---:|---:|---:|"]
     print(lines[0])
@@ -136,7 +136,7 @@ def main(arguments: Sequence[str]) -> int:
         is_missed |= found["roll"].seconds > MOST_TIMES_ETCD * found["etcd"].seconds
         is_missed |= found["roll"].private_bytes > MOST_PRIVATE_BYTES
     if chosen.write:
-        put_section(
+        publish(
             "roll_forward",
             _SECTION.format(mb=chosen.mb, load=os.getloadavg()[2], cores=os.cpu_count()) + "\n".join(lines),
         )

@@ -7,6 +7,7 @@ import platform
 import subprocess
 from pathlib import Path
 
+import backstay
 from tests.support import peers
 from tests.support.peers import Peer
 
@@ -15,6 +16,12 @@ def newest_peer() -> Peer | None:
     """The newest release that is here, with its etcdutl."""
     found = [peer for version in peers.VERSIONS if isinstance(peer := peers.find(version), Peer) and peer.etcdutl]
     return max(found, key=lambda peer: [int(part) for part in peer.version.split(".")], default=None)
+
+
+def setup() -> str:
+    """The versions, and the machine."""
+    python = f"{platform.python_implementation()} {platform.python_version()}"
+    return f"backstay {backstay.__version__} ({python}) and {newest_peer()} on {machine()}, {sha_instructions()}"
 
 
 def machine() -> str:

@@ -1,49 +1,35 @@
-"""The rows as a Markdown table, with what they were measured on: a section of docs/performance.md."""
+"""The rows as a Markdown table, with what they were measured on."""
 
 from __future__ import annotations
 
-import platform
 from collections.abc import Iterable, Sequence
 
-import backstay
-from bench import surroundings
 from bench.cells import Row
 from bench.stores import Store
 
 MIB = 1 << 20
 LARGEST_REPEATED = 4 << 30
 """Each command runs only once on a larger store."""
-INTRODUCTION = """## Snapshots and data directories
+COLUMNS = """Times are medians, from the start of the process to its end. *Ratio* is ours / theirs: below 1, backstay is faster.
+In a cell such as "13, 8", the first figure is ours. *Private* memory is the highest of all runs, without mapped files, whose pages
+the kernel takes back when memory is short. The two commands run in turns, and their input is in the page cache."""
+INTRODUCTION = f"""## Snapshots and data directories
 
-Each row compares a command of backstay (*ours*) with the command in the last column (*theirs*). Times are medians, from the start
-of the process to its end. *Ratio* is ours / theirs: below 1, backstay is faster.
+Each row compares a command of backstay (*ours*) with the command in the last column (*theirs*). Each row is measured separately, so
+one command can have different times in two rows. `bench/stores.py` generates the stores from a seed.
 
-*Private* memory is the memory that a process needs for itself. It does not include mapped files, whose pages the kernel takes back
-when memory is short. The table shows the highest value of all runs. In a cell such as "13, 8", the first figure is ours, and the
-second is theirs.
-
-Each row is measured separately, so one command can have different times in two rows.
-The two commands run in turns, and their input is in the page cache. `bench/stores.py` generates the stores from a seed.
+{COLUMNS}
 """
 
 
-def render(introduction: str, rows: Iterable[Row], stores: Sequence[Store], peer: str, runs: int) -> str:
+def render(introduction: str, rows: Iterable[Row], stores: Sequence[Store], method: str) -> str:
     """The whole section."""
-    return "\n".join([introduction, *_circumstances(stores, peer, runs), "", *_table(list(rows)), ""])
+    return "\n".join([introduction, *_table(list(rows)), "", f"* {method}", *map(_describe, stores), ""])
 
 
-def _circumstances(stores: Sequence[Store], peer: str, runs: int) -> list[str]:
-    lines = [
-        f"* backstay {backstay.__version__}, {platform.python_implementation()} {platform.python_version()}, {peer};"
-        f" {runs} {'run' if runs == 1 else 'runs'} of each command",
-        f"* {surroundings.machine()}, {surroundings.sha_instructions()}; {surroundings.load()}",
-    ]
-    for store in stores:
-        once = "; only one run" if store.size > LARGEST_REPEATED else ""
-        lines.append(
-            f"* store of {store.label}: {store.size:,} bytes, {store.record_count:,} records, {store.live_keys:,} live keys{once}"
-        )
-    return lines
+def _describe(store: Store) -> str:
+    once = "; only one run" if store.size > LARGEST_REPEATED else ""
+    return f"* store of {store.label}: {store.size:,} bytes, {store.record_count:,} records, {store.live_keys:,} live keys{once}"
 
 
 def _table(rows: list[Row]) -> list[str]:

@@ -23,6 +23,7 @@ MOVED = {
     ROOT / "SECURITY.md": "security.md",
     ROOT / "CONTRIBUTING.md": "contributing.md",
     ROOT / "bench/README.md": "benchmarks.md",
+    ROOT / "bench/results.md": "benchmark-results.md",
 }
 """The pages that have another path in the site."""
 

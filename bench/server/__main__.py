@@ -16,7 +16,7 @@ from contextlib import ExitStack, closing
 from pathlib import Path
 
 from bench import stores, surroundings
-from bench.document import put_section
+from bench.document import publish
 from bench.server import chart, goals, load, page
 from bench.server.record import Record, Wish
 from bench.server.sessions import JOBS, SESSIONS, Place
@@ -38,7 +38,7 @@ def main(arguments: list[str]) -> int:
         "--continue", dest="goes_on", action="store_true", help="go on with the last run, as it was asked for"
     )
     parser.add_argument("--beside", metavar="SRC", help="also measure the backstay in this `src` directory")
-    parser.add_argument("--write", action="store_true", help="put the results into docs/performance.md")
+    parser.add_argument("--write", action="store_true", help="put the results on their page")
     chosen = parser.parse_args(arguments)
     jobs = tuple(chosen.jobs.split(","))
     if unknown := set(jobs) - set(JOBS):
@@ -68,7 +68,7 @@ def main(arguments: list[str]) -> int:
         print(f"\nnot everything was measured {record.wish.rounds} times; --continue goes on", file=sys.stderr)
     if chosen.write:
         chart.write(found, record.wish.peer)
-        put_section("server", page.section(record, found))
+        publish("server", page.section(record, found))
     return 0
 
 

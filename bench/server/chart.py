@@ -6,10 +6,10 @@ from collections.abc import Sequence
 from html import escape
 from pathlib import Path
 
-from bench.document import DOCUMENT
+from bench.document import MANUAL
 from bench.server.goals import Reached
 
-CHART = DOCUMENT.with_name("performance.svg")
+CHART = MANUAL.with_name("performance.svg")
 
 _WIDTH, _LABELS, _VALUES = 760, 210, 60
 _ROW, _BAR, _HEAD, _FOOT = 26, 16, 44, 12

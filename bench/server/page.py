@@ -13,7 +13,7 @@ _SCALE = {"/s": 1.0, "µs": 1e6, "ms": 1e3, "s": 1.0, "MiB": 1 / (1 << 20)}
 
 _SECTION = """## The server
 
-`backstay serve` and its Rust extension are compared with {peer} on the same machine. Both wait until each write
+`backstay serve` and its Rust extension are compared with etcd. Both wait until each write
 is on the disk. *Ratio* is our figure divided by etcd's. For rates (/s), more than 1 is better; for times and memory, less than 1.
 
 {table}
@@ -23,7 +23,7 @@ is on the disk. *Ratio* is our figure divided by etcd's. For rates (/s), more th
 We measured the processor time of a put and of a get under six loads: 16, 64 or 256 calls at a time, over one connection or sixteen.
 For each kind of call, the table has the times from the load with the worst ratio.
 
-{machine}; {load}. Medians of at least {rounds} rounds. The two servers took turns at each job, and
+Medians of at least {rounds} rounds; {load}. The two servers took turns at each job, and
 finished their background work in between. Some jobs were measured over one connection and over sixteen: the table shows the worse
 ratio. All features were on: log synced to disk, quota, leases, metrics, checkpoints.
 
@@ -59,10 +59,8 @@ def ratios(found: Sequence[Reached], other: str) -> str:
 def section(record: Record, found: Sequence[Reached]) -> str:
     """The section of docs/performance.md."""
     return _SECTION.format(
-        peer=record.wish.peer,
         table=ratios(found, "etcd"),
         chart=CHART.name,
-        machine=surroundings.machine(),
         load=surroundings.load(),
         rounds=record.rounds(),
     )

@@ -19,7 +19,7 @@ from functools import partial
 from pathlib import Path
 
 from bench import stores, surroundings
-from bench.document import put_section
+from bench.document import publish
 from bench.server.load import Figures
 from bench.server.record import Record, Wish
 from bench.server.sides import Side, sides
@@ -40,7 +40,7 @@ may reuse what an earlier job has freed. Each column *etcd* has the figure of {p
 |---|---:|---:|---:|---:|---:|---:|---:|---:|
 {rows}
 
-{machine}; {rounds}. [How the store splits requests](store.md#large-requests)."""
+Measured with {machine}; {rounds}. [How the store splits requests](../docs/store.md#large-requests)."""
 
 
 def main(arguments: list[str]) -> int:
@@ -50,7 +50,7 @@ def main(arguments: list[str]) -> int:
     parser.add_argument("--rounds", type=int, default=1, help="in which both servers take turns")
     parser.add_argument("--minutes", type=float, default=math.inf, help="after which no further server is started")
     parser.add_argument("--continue", dest="goes_on", action="store_true", help="go on with the last run")
-    parser.add_argument("--write", action="store_true", help="put the results into docs/performance.md")
+    parser.add_argument("--write", action="store_true", help="put the results on their page")
     chosen = parser.parse_args(arguments)
     jobs, peer = tuple(chosen.jobs.split(",")), surroundings.newest_peer()
     if unknown := set(jobs) - set(JOBS):
@@ -74,7 +74,7 @@ def main(arguments: list[str]) -> int:
     missed = [name for name in record.cells() if not meets_goals(record, name)]
     print(f"{section(record)}\n\ngoals missed: {', '.join(missed) or 'none'}")
     if chosen.write:
-        put_section("stalls", section(record))
+        publish("stalls", section(record))
     return 1 if missed else 0
 
 
@@ -107,7 +107,7 @@ def meets_goals(record: Record, name: str) -> bool:
 
 
 def section(record: Record) -> str:
-    """The part of docs/performance.md."""
+    """The section of bench/results.md."""
     rows = []
     for name in filter(record.cells().__contains__, JOBS):
         cells = [
@@ -118,7 +118,7 @@ def section(record: Record) -> str:
         rows.append(f"| {JOBS[name].title} | {' | '.join(cells)} |")
     rounds = f"medians of {record.rounds()} rounds" if record.rounds() > 1 else "one run of each server"
     return _SECTION.format(
-        keys=KEYS, peer=record.wish.peer, rows="\n".join(rows), machine=surroundings.machine(), rounds=rounds
+        keys=KEYS, peer=record.wish.peer, rows="\n".join(rows), machine=surroundings.setup(), rounds=rounds
     )
 
 
