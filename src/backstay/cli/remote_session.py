@@ -21,7 +21,7 @@ FUNCTIONS = (
     *(deployment.plan_host, deployment.create_key, deployment.store_trust, deployment.start_backups),
     *(lock.lock_host, lock.announce),
     *(inspection.inspect_host, inspection.is_serving, inspection.list_sources),
-    *(inspection.hash_own_member, inspection.ask_members, inspection.find_refusal),
+    *(inspection.read_log_end, inspection.hash_own_member, inspection.ask_members, inspection.find_refusal),
     *(preview.preview_bootstrap, preview.preview_host, preview.read_files),
     *(journal.read_progress, journal.store_plan, journal.record_event),
     *(steps.stop_api_server, steps.stand_by, steps.bootstrap, steps.remove_members, steps.join, steps.start_api_server),

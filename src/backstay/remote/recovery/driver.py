@@ -43,6 +43,7 @@ from backstay.remote.tunnel import needs_tunnel
 from backstay.runtime.clock import SystemClock
 from backstay.verdict.description import describe
 from backstay.verdict.source_options import SourceOptions
+from backstay.verdict.state import Status
 from backstay.verdict.table import decide
 from backstay.verdict.verdicts import Conflict, Healthy
 
@@ -196,7 +197,10 @@ class Driver:
     def _next_problem(self, plan: ClusterPlan) -> str:
         """Observe and decide again."""
         self._announce("checking the cluster")
-        verdict = decide(observe_members(self._hosts, self._request.public).state)
+        state = observe_members(self._hosts, self._request.public).state
+        if any(member.status is Status.RUNS for member in state.members):  # the new backup may keep it busy
+            state = observe_members(self._hosts, self._request.public).state
+        verdict = decide(state)
         if isinstance(verdict, Healthy):
             return Conflict.BREAK.value if plan.has_open_break else ""
         return describe(verdict)

@@ -101,6 +101,12 @@ def is_serving(session: Session, request: Request, patience: float) -> bool:
     return _serves(session, this_host(session, request).facts(), patience)
 
 
+def read_log_end(session: Session, request: Request) -> tuple[int, int]:
+    """The term and the index that the member has reached by now."""
+    etcd = this_host(session, request).facts().etcd
+    return ask_own_member(etcd, files_of_member(etcd), session.clock).log.last
+
+
 def hash_own_member(session: Session, request: Request, member: MemberState, revision: int) -> DataHash | None:
     """For a member that serves."""
     etcd = this_host(session, request).facts().etcd

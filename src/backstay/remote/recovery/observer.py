@@ -20,6 +20,7 @@ from backstay.remote.recovery.inspection import (
     hash_own_member,
     inspect_host,
     list_sources,
+    read_log_end,
 )
 from backstay.remote.recovery.request import Request
 from backstay.verdict.membership import name_of, serving_clusters
@@ -99,6 +100,8 @@ def observe_members(hosts: Hosts, request: Request) -> Observation:
             elsewhere |= {one.name: replace(one, host=f"the host of {one.name}") for one in answers}
     if members and all(member.serves for member in members):  # otherwise, an API server has a reason not to be ready
         found |= _with_refusals(hosts, request, {member.host: found[member.host] for member in members})
+    else:
+        found |= _with_later_logs(hosts, request, {one.host: found[one.host] for one in members if one.serves})
     return Observation(found, tuple(elsewhere.values()))
 
 
@@ -123,6 +126,13 @@ def _with_hashes(hosts: Hosts, request: Request, cluster: Mapping[str, HostState
         return {}
     hashes = hosts.run(lambda host: host.call(hash_own_member, request, cluster[host.name].member, revision), cluster)
     return {name: replace(state, member=replace(state.member, hash=hashes[name])) for name, state in cluster.items()}
+
+
+def _with_later_logs(hosts: Hosts, request: Request, serving: Mapping[str, HostState]) -> dict[str, HostState]:
+    """A slow member answers last, with entries that were written meanwhile. So the serving members are asked again."""
+    ends = hosts.run(lambda host: host.call(read_log_end, request), serving)
+    logs = {name: one.member.log._replace(last=max(one.member.log.last, ends[name])) for name, one in serving.items()}
+    return {name: replace(one, member=replace(one.member, log=logs[name])) for name, one in serving.items()}
 
 
 def _with_refusals(hosts: Hosts, request: Request, serving: Mapping[str, HostState]) -> dict[str, HostState]:
