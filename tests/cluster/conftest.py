@@ -65,8 +65,8 @@ def boot(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactor
 
         def start(kind: str, *parameters: str, copies: int = 1, is_busy: bool = False) -> list[Host]:
             saved = disks.with_backstay(kind) * copies
-            if is_busy or len(saved) > 1:  # one such test at a time: on two cores, etcd would miss its heartbeats
-                fcntl.flock(lock, fcntl.LOCK_EX)
+            runs_alone = is_busy or len(saved) > 1  # on two cores, etcd would miss its heartbeats beside another test
+            fcntl.flock(lock, fcntl.LOCK_EX if runs_alone else fcntl.LOCK_SH)
             place = tmp_path_factory.mktemp("guests")
             running.callback(_remove_disks, place)
             guests = running.enter_context(disks.guests(saved, place))
