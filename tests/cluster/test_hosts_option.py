@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Sequence
 from typing import Any
 
@@ -23,7 +24,7 @@ class Administrator:
     """Works on the first host, as an ordinary user."""
 
     def __init__(self, hosts: Sequence[Host], names: str) -> None:
-        self._desk, self._names = hosts[0], names
+        self._hosts, self._desk, self._names = hosts, hosts[0], names
         for host in hosts:
             host.check(_INSTALL_SSH)
         key = self._desk.check(
@@ -38,6 +39,22 @@ class Administrator:
         assert result.status in status, result
         return json.loads(result.out)
 
+    def recover(self, options: str = "") -> Any:
+        """In a guest, an API server can miss its probe. `recover` then ends with 4, and the cluster must settle by itself."""
+        report = self.confirm(f"recover {options}", status=(0, 4))
+        if report["problem"]:
+            assert re.fullmatch("the API server of .* is not ready", report["problem"]), report
+            for host in self._hosts:
+                host.until_ready()
+        return report
+
+    def diagnose(self) -> Any:
+        """Run doctor again if it asks for that."""
+        for _ in range(3):
+            if (answer := self.confirm("doctor", status=(3, 4)))["cause"] != "checks-unfinished":
+                break
+        return answer
+
 
 def unserved_writes(host: Host) -> set[str]:
     acknowledged = set(host.until("cat /srv/ledger").split())
@@ -47,6 +64,9 @@ def unserved_writes(host: Host) -> set[str]:
 def test_three_new_machines_become_the_cluster_and_survive_four_accidents(host: Host, boot: Boot) -> None:
     written = host.create("before")
     host.check(f"rm {MANIFESTS}/kube-{{controller-manager,scheduler}}.yaml")  # in a guest, they hold no election
+    host.check("systemctl stop kubelet")
+    for flag in ("--heartbeat-interval=300", "--election-timeout=3000"):  # for the new machines, which share two cores
+        host.set_flag(flag)
     host.check("mkdir -p /backup/near; cd /etc/backstay; backstay config init --to /backup/near; backstay run --now")
     host.check("cp /etc/backstay/recovery-near.txt /backup/kit.txt; tar -czf saved.tgz -C / backup")
     saved = host.guest.read("saved.tgz")
@@ -64,7 +84,7 @@ def test_three_new_machines_become_the_cluster_and_survive_four_accidents(host: 
     for new in hosts:  # the guests share no storage, so each has a copy of the repository
         new.guest.write("saved.tgz", saved)
         new.check("tar -xzf saved.tgz -C /; install -o admin -m 600 /backup/kit.txt ~admin; rm /backup/kit.txt")
-    notes = admin.confirm("recover --from /backup/near --identity kit.txt")["notes"]
+    notes = admin.recover("--from /backup/near --identity kit.txt")["notes"]
     assert any(note.startswith("backups run again") for note in notes), notes
     assert_three_equal_voters(hosts)
     assert written in third.stored_keys()
@@ -76,23 +96,23 @@ def test_three_new_machines_become_the_cluster_and_survive_four_accidents(host: 
     first.until("test -s /srv/ledger")
 
     second.check(f"{_DESTROY}; pkill -KILL -x etcd")
-    assert admin.confirm("doctor", status=(4,))["next_command"] == f"backstay recover --hosts {ADDRESSES}"
-    assert [host["action"] for host in admin.confirm("recover")["hosts"]] == ["keep", "join", "keep"]
+    assert admin.diagnose()["next_command"] == f"backstay recover --hosts {ADDRESSES}"
+    assert [host["action"] for host in admin.recover()["hosts"]] == ["keep", "join", "keep"]
     assert not unserved_writes(first)
 
     for script in (_DESTROY, "pkill -KILL -x etcd"):
         for host in hosts:
             host.check(script)
-    assert admin.confirm("recover")["recovered"]["lost_nothing"]
+    assert admin.recover()["recovered"]["lost_nothing"]
     assert not unserved_writes(first)
     assert_three_equal_voters(hosts)
 
-    assert admin.confirm(f"recover --from {yesterday} --cluster-name new11")["recovered"]["loss"]["created"]["count"]
+    assert admin.recover(f"--from {yesterday} --cluster-name new11")["recovered"]["loss"]["created"]["count"]
     given_up = unserved_writes(first)
     assert given_up
 
     second.guest.power_off()
     third.guest.power_off()
-    admin.confirm("recover --gone 10.0.0.12 --gone 10.0.0.13")
+    admin.recover("--gone 10.0.0.12 --gone 10.0.0.13")
     first.until_ready()
     assert unserved_writes(first) == given_up

@@ -93,8 +93,9 @@ class UserModeLinux:
     def command(self, kernel: Path, devices: Devices, parameters: Sequence[str], scratch: Path) -> list[str]:
         # The kernel and its processes wake each other at every system call, which is twice as fast on one core.
         cores = sorted(os.sched_getaffinity(0))
-        # The guest's number chooses it, so that a reboot does not move the guest to the core of other guests.
-        core = cores[-(self._worker + int(devices.mac[-2:], 16)) % len(cores)]
+        # The guest's number chooses it, so that a reboot does not move the guest to the core of other guests. The first guest
+        # has the most work, so the others share a core if there are too few.
+        core = cores[-(self._worker + min(int(devices.mac[-2:], 16), len(cores))) % len(cores)]
         return [
             "taskset", "-c", str(core), "env", "-C", str(kernel), "./linux.uml",
             f"mem={MEMORY}", "seccomp=on",
