@@ -27,6 +27,7 @@ def assert_ranges_equal_the_whole(source: RepositorySource, chance: random.Rando
             wanted = {key for key in keys if seek is None or seek(key) == key}
             alive = [each for key, each in newest.items() if key in wanted and not each.tombstone]
             assert list(source.items(Selection(seek=seek), at)) == [mvcc.decode_key_value(each.value) for each in alive]
+            assert list(source.keys(Selection(seek=seek), at)) == list(map(_entry, alive))
             since = [(each.main, each.sub, each.key) for each in stored if each.key in wanted and each.main >= at]
             found = [(*each.revision[:2], each.item.key) for each in source.records(Selection(seek=seek), at)]
             assert found == sorted(since)

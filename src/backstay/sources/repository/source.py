@@ -81,7 +81,7 @@ class RepositorySource(Closing):
 
     def keys(self, selection: Selection, revision: Revision = NEWEST, *, sizes: bool = True) -> Iterator[Entry]:
         at = self._checked(revision)
-        if selection == Selection():
+        if selection == Selection() and selection.seek is None:
             found = (fields for fields in self._view.alive_fields(at) if fields[_MAIN] >= 1)
         else:
             found = (record.fields for record in self._alive(selection, at))
