@@ -237,6 +237,8 @@ def _unfinished_on(session: Session, facts: Facts, diagnosis: Diagnosis) -> Unfi
 
 
 def _state_of(facts: Facts) -> str:
+    if facts.blocked is not None:
+        return UNKNOWN
     if facts.discovery is not None and external_etcd(facts.discovery) is not None:
         return API_SERVER_ONLY
     if facts.discovery is not None and is_new(facts.discovery):
