@@ -173,8 +173,8 @@ class Planner:
         return replace(plan, notices=(*plan.notices, *self._preview_others(plan, kept.host, BEST_SOURCE)))
 
     def _plan_bootstrap(self, places: Sequence[str], wanted: SourceOptions, *, is_named: bool) -> ClusterPlan:
-        founder, (preview, exact) = self._find_founder(places, wanted)
-        chosen = _source_of(preview, self._seen.state, founder)
+        founder, (preview, exact, has_own_log) = self._find_founder(places, wanted)
+        chosen = _source_of(preview, self._seen.state, founder, has_own_log=has_own_log)
         state = replace(self._seen.state, sources=(*self._seen.state.sources, chosen))
         verdict = table.decide(state, table.Request(source=chosen, is_named=is_named, gone=self._gone))
         if not isinstance(verdict, verdicts.Bootstrap):
@@ -333,10 +333,10 @@ def _locked_in(verdict: Verdict) -> list[Source]:
     return []
 
 
-def _source_of(preview: RecoverPlan, state: ClusterState, founder: str) -> Source:
+def _source_of(preview: RecoverPlan, state: ClusterState, founder: str, *, has_own_log: bool) -> Source:
     """The source of the founder's plan. It is never the data of a cluster that keeps serving."""
     member: MemberState = state.member_on(founder)
-    has_own_log, own = preview.local.reads_log_of(preview.own), state.data_of(member)
+    own = state.data_of(member)
     is_known = has_own_log and own is not None and own.fingerprint.revision == preview.revision_before
     return Source(
         host=founder,

@@ -29,10 +29,14 @@ from backstay.verdict.source_options import SourceOptions
 
 
 class Preview(NamedTuple):
-    """The plan of the first host, and the options that choose exactly its source."""
+    """The plan of the first host, and the options that choose exactly its source.
+
+    The paths in the plan are those of that host. So only the host can tell whether the source `has_own_log`, that of its member.
+    """
 
     plan: RecoverPlan
     source: SourceOptions
+    has_own_log: bool
 
 
 def preview_bootstrap(
@@ -58,7 +62,8 @@ def preview_bootstrap(
     wanted = replace(source_request(here, source, elsewhere), command_for=command_for)
     with here.plan_bootstrap(wanted, asked) as planned:
         refuse_missing_members(planned.facts, accounted_for)
-        return Preview(planned.plan, planned.facts.choice.options)
+        plan = planned.plan
+        return Preview(plan=plan, source=planned.facts.choice.options, has_own_log=plan.local.reads_log_of(plan.own))
 
 
 def preview_host(
