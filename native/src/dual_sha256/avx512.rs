@@ -1,0 +1,128 @@
+//! Two digests in two lanes of a vector, for the Xeons that have AVX-512 but no SHA instructions. Both digests hash the same
+//! blocks, so they share the message schedule. The names are those of FIPS 180-4, section 6.2.2.
+//!
+//! Rust has intrinsics for AVX-512 only since 1.89, so the two instructions that are needed are written in assembly.
+
+use std::arch::x86_64::*;
+use std::arch::{asm, is_x86_feature_detected};
+
+use super::{BLOCK, CONSTANTS, Compress, State};
+
+/// The number of blocks whose schedules are computed side by side.
+const GROUP: usize = 8;
+// The truth tables of three functions of three bits.
+const PARITY: u8 = 0x96;
+const CHOICE: u8 = 0xCA;
+const MAJORITY: u8 = 0xE8;
+
+/// None if this processor lacks the instructions.
+pub fn detect() -> Option<Compress> {
+    let are_there = is_x86_feature_detected!("avx2")
+        && is_x86_feature_detected!("avx512f")
+        && is_x86_feature_detected!("avx512vl");
+    // SAFETY: the processor has the instructions.
+    are_there.then_some(|states, blocks| unsafe { compress(states, blocks) })
+}
+
+#[target_feature(enable = "avx2")]
+unsafe fn compress(states: &mut [State; 2], blocks: &[u8]) {
+    // SAFETY: the caller has checked that the processor has the instructions. None of them accesses memory.
+    unsafe {
+        let mut hash = [_mm_setzero_si128(); 8];
+        for (at, word) in hash.iter_mut().enumerate() {
+            *word = _mm_set_epi32(0, 0, states[1][at] as i32, states[0][at] as i32);
+        }
+        let mut schedules = [[0; GROUP]; 64];
+        for group in blocks.chunks(GROUP * BLOCK) {
+            schedule(group, &mut schedules);
+            for block in 0..group.len() / BLOCK {
+                let mut working = hash;
+                for eight in schedules.chunks_exact(8) {
+                    for words in eight {
+                        working = round(working, _mm_set1_epi32(words[block] as i32));
+                    }
+                }
+                for (word, added) in hash.iter_mut().zip(working) {
+                    *word = _mm_add_epi32(*word, added);
+                }
+            }
+        }
+        for (at, word) in hash.into_iter().enumerate() {
+            states[0][at] = _mm_extract_epi32::<0>(word) as u32;
+            states[1][at] = _mm_extract_epi32::<1>(word) as u32;
+        }
+    }
+}
+
+/// Sets `words[t][n]` to the sum of the constant and the word of round `t`, for the block `n` of `group`.
+#[inline(always)]
+fn schedule(group: &[u8], words: &mut [[u32; GROUP]; 64]) {
+    for (n, block) in group.chunks_exact(BLOCK).enumerate() {
+        for (t, bytes) in block.chunks_exact(4).enumerate() {
+            words[t][n] = u32::from_be_bytes([bytes[0], bytes[1], bytes[2], bytes[3]]);
+        }
+    }
+    for t in 16..64 {
+        words[t] = std::array::from_fn(|n| {
+            let (early, late) = (words[t - 15][n], words[t - 2][n]);
+            let sigma0 = early.rotate_right(7) ^ early.rotate_right(18) ^ (early >> 3);
+            let sigma1 = late.rotate_right(17) ^ late.rotate_right(19) ^ (late >> 10);
+            let sum = words[t - 16][n].wrapping_add(words[t - 7][n]);
+            sum.wrapping_add(sigma0).wrapping_add(sigma1)
+        });
+    }
+    for (row, constant) in words.iter_mut().zip(CONSTANTS) {
+        *row = row.map(|word| word.wrapping_add(constant));
+    }
+}
+
+#[inline(always)]
+unsafe fn round([a, b, c, d, e, f, g, h]: [__m128i; 8], word: __m128i) -> [__m128i; 8] {
+    // SAFETY: as in `compress`.
+    unsafe {
+        let sum0 = logic::<PARITY>(rotated::<2>(a), rotated::<13>(a), rotated::<22>(a));
+        let sum1 = logic::<PARITY>(rotated::<6>(e), rotated::<11>(e), rotated::<25>(e));
+        let chosen = _mm_add_epi32(_mm_add_epi32(h, word), logic::<CHOICE>(e, f, g));
+        let t1 = _mm_add_epi32(chosen, sum1);
+        let t2 = _mm_add_epi32(sum0, logic::<MAJORITY>(a, b, c));
+        [
+            _mm_add_epi32(t1, t2),
+            a,
+            b,
+            c,
+            _mm_add_epi32(d, t1),
+            e,
+            f,
+            g,
+        ]
+    }
+}
+
+/// Each lane of `words`, rotated to the right.
+#[inline(always)]
+unsafe fn rotated<const BITS: u8>(words: __m128i) -> __m128i {
+    let result;
+    // SAFETY: as in `compress`.
+    unsafe {
+        asm!(
+            "vprord {}, {}, {}",
+            lateout(xmm_reg) result, in(xmm_reg) words, const BITS,
+            options(pure, nomem, nostack, preserves_flags),
+        );
+    }
+    result
+}
+
+/// The function with this truth table, bit by bit.
+#[inline(always)]
+unsafe fn logic<const TABLE: u8>(mut x: __m128i, y: __m128i, z: __m128i) -> __m128i {
+    // SAFETY: as in `compress`.
+    unsafe {
+        asm!(
+            "vpternlogd {}, {}, {}, {}",
+            inout(xmm_reg) x, in(xmm_reg) y, in(xmm_reg) z, const TABLE,
+            options(pure, nomem, nostack, preserves_flags),
+        );
+    }
+    x
+}

@@ -1,0 +1,162 @@
+//! Computes two SHA-256 digests in one pass: of a file, and of the same pages with the first ones moved to the end. The Python
+//! twin is in `snapshot/canonical.py`.
+//!
+//! A restore needs both: it writes the first digest at the end of the file, and compares the second with the digest in the
+//! backup. With SHA instructions or AVX-512, two digests take hardly longer than one. Otherwise, each gets a core of its own.
+
+#[cfg(target_arch = "x86_64")]
+mod avx512;
+#[cfg(target_arch = "x86_64")]
+mod sha_ni;
+
+use std::thread;
+
+use ring::digest::{Context, SHA256};
+
+type State = [u32; 8];
+/// Adds the same whole blocks to both states.
+type Compress = fn(&mut [State; 2], &[u8]);
+
+const BLOCK: usize = 64;
+const BEGIN: State = [
+    0x6a09_e667,
+    0xbb67_ae85,
+    0x3c6e_f372,
+    0xa54f_f53a,
+    0x510e_527f,
+    0x9b05_688c,
+    0x1f83_d9ab,
+    0x5be0_cd19,
+];
+#[cfg(target_arch = "x86_64")]
+const CONSTANTS: [u32; 64] = [
+    0x428a2f98, 0x71374491, 0xb5c0fbcf, 0xe9b5dba5, 0x3956c25b, 0x59f111f1, 0x923f82a4, 0xab1c5ed5,
+    0xd807aa98, 0x12835b01, 0x243185be, 0x550c7dc3, 0x72be5d74, 0x80deb1fe, 0x9bdc06a7, 0xc19bf174,
+    0xe49b69c1, 0xefbe4786, 0x0fc19dc6, 0x240ca1cc, 0x2de92c6f, 0x4a7484aa, 0x5cb0a9dc, 0x76f988da,
+    0x983e5152, 0xa831c66d, 0xb00327c8, 0xbf597fc7, 0xc6e00bf3, 0xd5a79147, 0x06ca6351, 0x14292967,
+    0x27b70a85, 0x2e1b2138, 0x4d2c6dfc, 0x53380d13, 0x650a7354, 0x766a0abb, 0x81c2c92e, 0x92722c85,
+    0xa2bfe8a1, 0xa81a664b, 0xc24b8b70, 0xc76c51a3, 0xd192e819, 0xd6990624, 0xf40e3585, 0x106aa070,
+    0x19a4c116, 0x1e376c08, 0x2748774c, 0x34b0bcb5, 0x391c0cb3, 0x4ed8aa4a, 0x5b9cca4f, 0x682e6ff3,
+    0x748f82ee, 0x78a5636f, 0x84c87814, 0x8cc70208, 0x90befffa, 0xa4506ceb, 0xbef9a3f7, 0xc67178f2,
+];
+
+/// The kernels that this processor can run, the fastest first.
+fn kernels() -> impl Iterator<Item = Compress> {
+    #[cfg(target_arch = "x86_64")]
+    let detected = [sha_ni::detect(), avx512::detect()];
+    #[cfg(not(target_arch = "x86_64"))]
+    let detected = [None];
+    detected.into_iter().flatten()
+}
+
+/// The two digests of a file. `new` takes the file's first pages, and `update` the other ones.
+pub struct TwoDigests {
+    first: Vec<u8>,
+    size: u64,
+    hashers: Hashers,
+}
+
+/// Computes the digest that begins with the first pages, and the one that ends with them.
+enum Hashers {
+    Together(Compress, [State; 2]),
+    Contexts(Box<[Context; 2]>),
+}
+
+impl TwoDigests {
+    /// For a file that begins with the pages `first`. All sizes must be multiples of 64 bytes.
+    pub fn new(first: Vec<u8>) -> Self {
+        Self::with_kernel(first, kernels().next())
+    }
+
+    fn with_kernel(first: Vec<u8>, kernel: Option<Compress>) -> Self {
+        assert!(first.len() % BLOCK == 0);
+        let hashers = if let Some(compress) = kernel {
+            Hashers::Together(compress, [continued(compress, BEGIN, &first), BEGIN])
+        } else {
+            let mut whole = Context::new(&SHA256);
+            whole.update(&first);
+            Hashers::Contexts(Box::new([whole, Context::new(&SHA256)]))
+        };
+        let size = first.len() as u64;
+        Self {
+            first,
+            size,
+            hashers,
+        }
+    }
+
+    /// Adds the next pages.
+    pub fn update(&mut self, pages: &[u8]) {
+        assert!(pages.len() % BLOCK == 0);
+        self.size += pages.len() as u64;
+        match &mut self.hashers {
+            Hashers::Together(compress, states) => compress(states, pages),
+            Hashers::Contexts(both) => update_both(both, pages),
+        }
+    }
+
+    /// The SHA-256 of the file, and of its pages with the first ones moved to the end.
+    pub fn finish(self) -> [[u8; 32]; 2] {
+        match self.hashers {
+            Hashers::Together(compress, [whole, turned]) => {
+                let mut states = [whole, continued(compress, turned, &self.first)];
+                let mut last = [0; BLOCK];
+                last[0] = 0x80;
+                last[BLOCK - 8..].copy_from_slice(&(self.size * 8).to_be_bytes());
+                compress(&mut states, &last);
+                states.map(|state| std::array::from_fn(|at| state[at / 4].to_be_bytes()[at % 4]))
+            }
+            Hashers::Contexts(both) => {
+                let [whole, mut turned] = *both;
+                turned.update(&self.first);
+                [whole, turned].map(|each| {
+                    let digest = each.finish();
+                    std::array::from_fn(|at| digest.as_ref()[at])
+                })
+            }
+        }
+    }
+}
+
+/// One `state` after further `blocks`.
+fn continued(compress: Compress, state: State, blocks: &[u8]) -> State {
+    let mut states = [state; 2];
+    compress(&mut states, blocks);
+    states[0]
+}
+
+/// Adds `pages` to both digests, on two threads if the system gives us a second one.
+fn update_both([whole, turned]: &mut [Context; 2], pages: &[u8]) {
+    let is_done = thread::scope(|scope| {
+        let second = thread::Builder::new().spawn_scoped(scope, || turned.update(pages));
+        whole.update(pages);
+        second.is_ok()
+    });
+    if !is_done {
+        turned.update(pages);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::records::digests;
+
+    #[test]
+    fn both_are_sha_256() {
+        let file: Vec<u8> = (0..64 * 300_u32)
+            .map(|each| ((each * each) >> 5) as u8)
+            .collect();
+        for (first, piece) in [(0, 64), (64, 640), (8192, 4096), (file.len(), 64)] {
+            let (first, rest) = file.split_at(first);
+            for kernel in kernels().map(Some).chain([None]) {
+                let mut both = TwoDigests::with_kernel(first.to_vec(), kernel);
+                rest.chunks(piece).for_each(|pages| both.update(pages));
+                assert_eq!(
+                    both.finish(),
+                    [digests::of(&file), digests::of(&[rest, first].concat())]
+                );
+            }
+        }
+    }
+}
