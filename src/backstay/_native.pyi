@@ -161,6 +161,9 @@ def find_record(
 def find_records(
     file: Buffer, page_size: int, starts: array[int], pages: array[int], packed: Sequence[int]
 ) -> list[tuple[bytes, int, int, int, bytes, int] | None]: ...
+def record_sizes(
+    file: Buffer, page_size: int, starts: array[int], pages: array[int], packed: Sequence[int]
+) -> list[int | None]: ...
 def prefetch_records(
     keys: list[bytes], histories: dict[bytes, int | list[int]], table: dict[int, KeyValue]
 ) -> None: ...

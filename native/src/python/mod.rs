@@ -65,7 +65,7 @@ mod _native {
     #[pymodule_export]
     use super::points::{PointMerger, SortedRecords};
     #[pymodule_export]
-    use super::record::{encode_found, find_record, find_records};
+    use super::record::{encode_found, find_record, find_records, record_sizes};
     #[pymodule_export]
     use super::tables::{live_keys, newest_of, prefetch_records};
     #[pymodule_export]

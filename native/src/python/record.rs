@@ -102,6 +102,20 @@ pub fn find_records<'py>(
     Ok(found.collect())
 }
 
+/// Like `find_records`, but gives the size of each encoded record.
+#[pyfunction]
+pub fn record_sizes(
+    file: &Bound<'_, PyAny>,
+    page_size: usize,
+    starts: PyBuffer<u64>,
+    pages: PyBuffer<u64>,
+    packed: Vec<u128>,
+) -> PyResult<Vec<Option<usize>>> {
+    let leaves = Leaves::new(file, page_size, starts, pages)?;
+    let size = |packed| leaves.find_packed(packed).map(|item| item.length());
+    Ok(packed.into_iter().map(size).collect())
+}
+
 /// A file, its page size, and the leaves with their first revisions.
 type LentLeaves<'py> = (Bound<'py, PyAny>, usize, PyBuffer<u64>, PyBuffer<u64>);
 

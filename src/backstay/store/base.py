@@ -90,9 +90,9 @@ class Base:
     def _missing(self, main: int) -> NoReturn:
         raise FormatError(f"the record at revision {main} is missing from bucket `key`", offset=0)
 
-    def record_size(self, main: int, sub: int) -> int:
-        """About how many bytes the put at this revision takes; 0 if the base does not have it. Raises `FormatError`."""
-        return self._lookup.size(main, sub) if self._lookup is not None else 0
+    def size_of(self, packed: Sequence[int]) -> int:
+        """About how many bytes those puts at these revisions take that the base has. Raises `FormatError`."""
+        return self._lookup.size_of(packed) if self._lookup is not None else 0
 
     def items(self, bucket: bytes) -> list[tuple[bytes, bytes]]:
         """All elements of a small bucket; an empty list if it does not exist."""

@@ -99,8 +99,14 @@ class RecordLookup:
         span = self._span(main, sub)
         return self._buffer[span[0] : span[1]] if span is not None else None
 
-    def size(self, main: int, sub: int) -> int:
-        """The size of `value`, without reading it; 0 if there is no such record. Raises `FormatError`."""
+    def size_of(self, packed: Sequence[int]) -> int:
+        """The total size of `value` for many packed revisions, without reading the values. Raises `FormatError`."""
+        sizes: Sequence[int | None] = [None] * len(packed)
+        if self._find is not None:
+            sizes = native.extension.record_sizes(self._buffer, self._page_size, self._starts, self.pages, packed)
+        return sum(size or self._size(*unpack(each)[:2]) for each, size in zip(packed, sizes, strict=True))
+
+    def _size(self, main: int, sub: int) -> int:
         if not self.pages:
             return len(self.value(main, sub) or b"")
         start, end = self._span(main, sub) or (0, 0)

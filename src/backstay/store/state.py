@@ -296,18 +296,17 @@ class StoreState:
         at = self.compact_revision
         for removed in self.index.compact_in_steps(at, keys_per_step):
             for start in range(0, max(len(removed), 1), _RECORDS_PER_STEP):
-                sizes = list(map(self._drop, removed[start : start + _RECORDS_PER_STEP]))
-                self.superseded.add(at, base=sum(base for base, _ in sizes), log=sum(log for _, log in sizes))
+                self._drop(removed[start : start + _RECORDS_PER_STEP], at)
                 yield
 
-    def _drop(self, packed: int) -> tuple[int, int]:
-        """Remove a record from memory, except a tombstone; returns how many bytes it takes in the base and in the log."""
-        if packed & 1:
-            return 0, 0
-        item = self._recent.pop(packed, None)
-        if item is not None:
-            return 0, len(item.key) + len(item.value)
-        return self.base.record_size(packed >> MAIN_SHIFT, packed >> SUB_SHIFT & MOST_SUB), 0
+    def _drop(self, removed: list[int], at: Revision) -> None:
+        """Remove records from memory, except tombstones, and count the bytes that they take in the base and in the log."""
+        puts = {packed: self._recent.pop(packed, None) for packed in removed if not packed & 1}
+        self.superseded.add(
+            at,
+            base=self.base.size_of([packed for packed, item in puts.items() if item is None]),
+            log=sum(len(item.key) + len(item.value) for item in puts.values() if item is not None),
+        )
 
     def pages(self) -> Iterator[RecordPage]:
         """All stored records for `hashkv`, including compacted ones; those of the base come first."""

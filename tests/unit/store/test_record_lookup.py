@@ -42,6 +42,14 @@ def test_every_put_is_found_and_nothing_else(count: int, subs: int, size: int) -
             base.record(main, sub)
 
 
+@pytest.mark.parametrize(("count", "subs"), [(1, 1), (900, 1), (3, 2_000)])
+def test_the_size_of_records_is_that_of_their_stored_puts(count: int, subs: int) -> None:
+    everything = records(count, subs, 7)
+    asked = [pack(revision) for revision, _ in everything] + [pack(RevisionKey(count + 2, 0, False))]
+    stored = [mvcc.encode_record(each)[1] for each in everything if not each.revision.tombstone]
+    assert Base(database(everything)).size_of(asked) == sum(map(len, stored))
+
+
 @pytest.mark.skipif(native.absent is not None, reason="the extension is absent")
 def test_the_extension_finds_every_put_of_a_big_transaction_without_its_twin(monkeypatch: pytest.MonkeyPatch) -> None:
     everything = [each for each in records(3, 2_000, 1) if not each.revision.tombstone]
