@@ -12,6 +12,7 @@ parses the keys. The child reads the keys from its standard input, up to a zero 
 
 from __future__ import annotations
 
+import gc
 import os
 import sys
 import threading
@@ -151,6 +152,7 @@ def main(member: str, index: str, target: str, sealing: Sealing | None) -> int:
 
 
 if __name__ == "__main__":
+    gc.disable()  # records have no cycles, and the collector would search them again and again
     keys = read_sealing(sys.argv[4]) if len(sys.argv) > 4 else None
     threading.Thread(target=end_with_parent, daemon=True).start()
     sys.exit(main(sys.argv[1], sys.argv[2], sys.argv[3], keys))
