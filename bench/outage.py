@@ -163,6 +163,7 @@ def _read_and_confirm(process: subprocess.Popen[bytes]) -> None:
 def measure(store: Store, peer: Peer, directory: Path) -> Round:
     """One round on a new host."""
     with tempfile.TemporaryDirectory(dir=directory) as place, ControlPlane(Path(place, "root"), peer) as plane:
+        plane.wait_ready()
         found = Outage(plane, store).measure()
     print(f"{store.label}: {found}", file=sys.stderr)
     return found

@@ -29,7 +29,9 @@ from bench.stalls.raw_client import RawClient
 MIB = 1 << 20
 WAIT_SECONDS, WAIT_RATIO, NEWEST_BYTES = 0.1, 2, 50 * MIB
 """The goals: a wait within one of the first two limits, and the memory for the newest ten keys."""
-_COLUMNS = (("wait", 1e3, ",.0f"), ("seconds", 1, ".1f"), ("memory", 1 / MIB, ",.0f"), ("lost", 1, "g"))
+REQUEST_RATIO = 1.2
+"""The goal for the time of each request, against etcd's."""
+_COLUMNS = (("wait", 1e3, ",.0f"), ("seconds", 1, ".2f"), ("memory", 1 / MIB, ",.0f"), ("lost", 1, "g"))
 _SECTION = """## Small calls during a large request
 
 The store has {keys:,} keys of 2 KiB. One client makes the request. Another one gets and puts a small key every 10 ms, and renews
@@ -100,9 +102,10 @@ def measure(side: Side, names: list[str]) -> Iterator[tuple[str, Figures]]:
 
 
 def meets_goals(record: Record, name: str) -> bool:
-    """Whether the wait is short enough, no lease is lost, and the memory follows the limit."""
-    ours = partial(record.median, "ours", name)
-    is_quick = ours("wait") <= max(WAIT_SECONDS, WAIT_RATIO * record.median("theirs", name, "wait"))
+    """Whether the request and the wait are short enough, no lease is lost, and the memory follows the limit."""
+    ours, theirs = partial(record.median, "ours", name), partial(record.median, "theirs", name)
+    is_quick = ours("wait") <= max(WAIT_SECONDS, WAIT_RATIO * theirs("wait"))
+    is_quick &= ours("seconds") <= REQUEST_RATIO * theirs("seconds")
     return is_quick and not ours("lost") and (name != "newest" or ours("memory") <= NEWEST_BYTES)
 
 
