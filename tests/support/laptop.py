@@ -12,6 +12,7 @@ from typing import Any
 from tests.support import ssh_stand_in
 
 PATIENCE_SECONDS = 600
+_WATCHED_BACKSTAY = Path(__file__).with_name("laptop_disk.py")
 
 
 class Laptop:
@@ -37,7 +38,9 @@ class Laptop:
     def install_backstay(self, source: Path | None = None) -> None:
         """Give this machine and all hosts the backstay of this checkout, or the one in the directory `source`."""
         settings = [f"PYTHONPYCACHEPREFIX={sys.pycache_prefix or ''}", f"PYTHONPATH={source or ''}"]
-        self.install("backstay", f'exec {shlex.join(["env", *settings, sys.executable])} -m backstay "$@"')
+        python = shlex.join(["env", *settings, sys.executable])
+        on_laptop = f'case "$*" in *--hosts=*) exec {python} -P {shlex.quote(str(_WATCHED_BACKSTAY))} "$@";; esac\n'
+        self.install("backstay", f'{"" if source else on_laptop}exec {python} -m backstay "$@"')
 
     def start(self, *words: str | Path, **variables: str) -> subprocess.Popen[str]:
         """Begin `backstay WORDS --hosts ...`."""
@@ -54,6 +57,10 @@ class Laptop:
             finally:
                 process.kill()
         sys.stdout.write(f"$ backstay {' '.join(map(str, words))}\n{err}{out}[status {process.returncode}]\n")
+        trespassed = self.place / "laptop.trespassed"
+        assert not trespassed.exists(), (
+            f"the laptop has looked for a host's file on its own disk: {trespassed.read_text()}"
+        )
         return subprocess.CompletedProcess(words, process.returncode, out, err)
 
     def json(self, *words: str | Path, status: int = 0) -> Any:

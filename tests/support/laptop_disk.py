@@ -1,0 +1,36 @@
+"""`backstay`, as the laptop runs it. Real hosts have their own disks, so the command must not look into the stand-ins' roots.
+
+The paths at which it does are noted in $HOSTS/laptop.trespassed, because the command could swallow an exception.
+"""
+
+from __future__ import annotations
+
+import os
+import runpy
+import sys
+import traceback
+from collections.abc import Callable
+from typing import Any
+
+_PLACE = os.environ["HOSTS"]
+_ROOTS = tuple(f"{_PLACE}/{name}/" for name in sys.argv[-1].removeprefix("--hosts=").split(","))
+
+
+def _note(path: object) -> None:
+    if isinstance(path, str | os.PathLike) and str(path).startswith(_ROOTS):
+        with open(f"{_PLACE}/laptop.trespassed", "a", encoding="utf-8") as notes:
+            notes.write(f"{path}\n{''.join(traceback.format_stack(limit=8))}")
+
+
+def _noting(look: Callable[..., Any]) -> Callable[..., Any]:
+    def noted(path: object, *more: Any, **options: Any) -> Any:
+        _note(path)
+        return look(path, *more, **options)
+
+    return noted
+
+
+if __name__ == "__main__":
+    os.stat, os.lstat = _noting(os.stat), _noting(os.lstat)  # these two have no audit event
+    sys.addaudithook(lambda event, details: event in ("open", "os.scandir", "os.listdir") and _note(details[0]))
+    runpy.run_module("backstay", run_name="__main__", alter_sys=True)
