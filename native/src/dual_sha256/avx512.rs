@@ -6,7 +6,7 @@
 use std::arch::x86_64::*;
 use std::arch::{asm, is_x86_feature_detected};
 
-use super::{BLOCK, CONSTANTS, Compress, State};
+use super::kernel::{BLOCK, CONSTANTS, Compress, State};
 
 /// The number of blocks whose schedules are computed side by side.
 const GROUP: usize = 8;

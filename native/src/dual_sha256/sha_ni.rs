@@ -4,7 +4,7 @@
 use std::arch::is_x86_feature_detected;
 use std::arch::x86_64::*;
 
-use super::{BLOCK, CONSTANTS, Compress, State};
+use super::kernel::{BLOCK, CONSTANTS, Compress, State};
 
 /// None if this processor lacks the instructions.
 pub fn detect() -> Option<Compress> {
