@@ -168,9 +168,13 @@ def test_the_data_is_built_before_the_answer_and_no_leaves_nothing(
     files = {*beside.iterdir(), *(path for path in host.near.rglob("*") if path.is_file())}
     answers, built = iter([False, True]), []
 
+    def finished() -> list[Path]:
+        """Unlike `glob`, `walk` passes over a directory that the build has just renamed."""
+        return [Path(directory) for directory, _, names in os.walk(beside) if "restored.json" in names]
+
     def confirm(*_: Any, **__: Any) -> None:
-        assert wait_until(lambda: any(beside.glob("**/restored.json")), SystemClock(), timeout=120)
-        built.append(next(beside.glob("**/restored.json")).with_name("data").joinpath("member/snap/db").stat().st_ino)
+        assert wait_until(lambda: any(finished()), SystemClock(), timeout=120)
+        built.append((finished()[0] / "data/member/snap/db").stat().st_ino)
         if not next(answers):
             raise click.Abort
 
