@@ -221,6 +221,8 @@ def test_a_refused_flag_is_no_reason_to_replace_data(hosts: Hosts, ssh: OverSsh,
     cp2 = hosts["cp2"]
     right = (cp2.manifests / "etcd.yaml").read_text()
     halt(cp2)
+    with (cp2.root / "etcd.log").open("a") as file:  # the last run has ended long before the edit
+        file.write('{"level":"info","ts":"2020-01-01T00:00:00Z","msg":"closed etcd server"}\n')
     cp2.write_manifest("etcd", cp2.etcd_command(flag))
     log = cp2.path("/var/log/pods/kube-system_etcd-cp2_1/etcd/0.log")
     log.parent.mkdir(parents=True)

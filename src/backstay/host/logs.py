@@ -38,7 +38,8 @@ _OF_SYSTEMD = re.compile(r"^(?:Start|Stopp|Failed to start|\S+\.service: )")
 class Log:
     """The lines since etcd last served, oldest first, and their times. `place` is the file or the command that shows them.
 
-    `killed` is how many times in a row etcd was ended within minutes of its start.
+    `killed` is how many times in a row etcd was ended within minutes of its start. A line without a time has that of the line
+    before it. The last `undated` lines are of this kind, and `modified` is the time of their file.
     """
 
     place: str
@@ -46,6 +47,17 @@ class Log:
     times: tuple[datetime | None, ...]
     killed: int = 0
     has_served: bool = False
+    undated: int = 0
+    modified: datetime | None = None
+
+    def is_older(self, number: int, moment: datetime) -> bool:
+        """Whether a line is known to be older than `moment`.
+
+        Undated lines at the end may be from a later start than the line before them: etcd refuses a flag before it has a logger.
+        """
+        is_undated = self.modified is not None and number >= len(self.lines) - self.undated
+        written = self.modified if is_undated else self.times[number]
+        return written is not None and written < moment
 
     @property
     def last_error(self) -> str:
@@ -74,7 +86,7 @@ class Log:
         return (f"{written:%Y-%m-%d %H:%M} UTC: " if written is not None else "") + message_of(self.lines[number])
 
 
-def parse_log(place: str, raw_lines: Sequence[str]) -> Log:
+def parse_log(place: str, raw_lines: Sequence[str], modified: datetime | None = None) -> Log:
     """The part of a log that can explain a failure. Lines from before etcd last served prove nothing."""
     plain = [_plain(line) for line in raw_lines]
     first = max((number + 1 for number, line in enumerate(plain) if _SERVES in line), default=0)
@@ -82,12 +94,22 @@ def parse_log(place: str, raw_lines: Sequence[str]) -> Log:
     repeated = {f"panic: {found[1]}" for line in plain[first:] if (found := _PANIC.search(line))}
     lines: list[str] = []
     times: list[datetime | None] = []
+    undated = 0
     for raw, line in zip(raw_lines[first:], plain[first:], strict=True):
         if line.strip() and line not in repeated:
             moment = _MOMENT.search(raw)
             lines.append(line)
             times.append(datetime.fromisoformat(moment[0]).astimezone(UTC) if moment else (times or [None])[-1])
-    return Log(place, tuple(lines), tuple(times), _killed(plain), first > 0)
+            undated = 0 if moment else undated + 1
+    return Log(
+        place,
+        tuple(lines),
+        tuple(times),
+        killed=_killed(plain),
+        has_served=first > 0,
+        undated=undated,
+        modified=modified,
+    )
 
 
 def message_of(line: str) -> str:

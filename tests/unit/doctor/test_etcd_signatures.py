@@ -129,6 +129,16 @@ def test_a_line_says_nothing_about_settings_that_were_edited_since(minutes: int,
     assert reason_in(f"{written.isoformat()} {line}", edited) == ("flag-unknown" if holds else "last-failure-solved")
 
 
+@pytest.mark.parametrize(("minutes", "holds"), [(-5, True), (5, False)], ids=["edited before", "edited since"])
+@pytest.mark.parametrize("earlier", [[], ['{"ts":"2026-11-20T17:00:00Z","msg":"closed etcd server"}']])
+def test_a_last_line_without_a_time_is_as_new_as_its_file(earlier: list[str], minutes: int, holds: bool) -> None:
+    """It had the time of the last run, so doctor called a flag repaired that somebody had just mistyped."""
+    modified = datetime(2026, 11, 20, 18, 0, tzinfo=UTC)
+    log = parse_log("etcd.log", [*earlier, "flag provided but not defined: -debug", "Usage:"], modified)
+    (found,) = etcd_log.examine(replace(EMPTIED, log=log, changed=modified + timedelta(minutes=minutes)))
+    assert found.code == ("flag-unknown" if holds else "last-failure-solved")
+
+
 def test_a_port_that_is_free_again_is_no_reason() -> None:
     line = "listen tcp 127.0.0.1:2379: bind: address already in use"
     ended = replace(EMPTIED, listeners=(Listener("0.0.0.0", 22, 7),), connections=())

@@ -152,8 +152,7 @@ def _newest_reason(log: Log, facts: Facts) -> Finding | None:
 
 
 def _still_holds(signature: Signature, log: Log, number: int, facts: Facts) -> bool:
-    written = log.times[number]
-    is_older = written is not None and facts.changed is not None and facts.changed > written + _CLOCK_STEP
+    is_older = facts.changed is not None and log.is_older(number, facts.changed - _CLOCK_STEP)
     return bool(signature.holds(facts)) and not (is_older and signature.proves in signatures.ABOUT_FILES)
 
 

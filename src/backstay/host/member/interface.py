@@ -10,9 +10,11 @@ from __future__ import annotations
 
 import logging
 import math
+import os
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import ClassVar, NamedTuple
 
@@ -51,6 +53,7 @@ class LogTail(NamedTuple):
 
     place: str
     lines: Sequence[str]
+    modified: datetime | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -104,8 +107,8 @@ class HostMember(ABC):
         outputs = [output.strip() for output in etcd.flags.get("log-outputs", "").split(",")]
         paths = [self.host.path(output) for output in outputs if output not in _LOG_STREAMS]
         for path in (*paths, etcd.output):
-            if path is not None and (lines := last_lines(path)):
-                return LogTail(str(path), lines)
+            if path is not None and (tail := read_tail(path)).lines:
+                return tail
         return next((tail for tail in self._supervisor_logs(etcd) if tail.lines), None)
 
     @abstractmethod
@@ -233,11 +236,12 @@ def obstacle_of(unknown: Unknown) -> Obstacle:
     )
 
 
-def last_lines(path: Path) -> Sequence[str]:
-    """The end of a log file; nothing if it cannot be read."""
+def read_tail(path: Path) -> LogTail:
+    """The end of a log file; no lines if it cannot be read."""
     try:
         with path.open("rb") as file:
             file.seek(max(0, path.stat().st_size - LOG_BYTES))
-            return file.read(LOG_BYTES).decode(errors="replace").splitlines()[-LOG_LINES:]
+            lines = file.read(LOG_BYTES).decode(errors="replace").splitlines()[-LOG_LINES:]
+            return LogTail(str(path), lines, datetime.fromtimestamp(os.fstat(file.fileno()).st_mtime, UTC))
     except OSError:
-        return ()
+        return LogTail(str(path), ())

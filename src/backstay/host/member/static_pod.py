@@ -23,7 +23,7 @@ from backstay.host.control_plane import ETCD
 from backstay.host.discovery import FilesOfStoppedHost, HostFiles, Installation, InstallationKind, discover
 from backstay.host.discovery.kubelet import manifests_in, static_pods
 from backstay.host.images import check_images
-from backstay.host.member.interface import HostMember, LogTail, Obstacle, last_lines
+from backstay.host.member.interface import HostMember, LogTail, Obstacle, read_tail
 from backstay.host.member.kubelet import Kubelet, runtime_obstacles
 from backstay.host.member.processes import runs_program, unknown_owner
 from backstay.host.start_limits import is_without_probes, without_probes
@@ -165,8 +165,8 @@ class StaticPodMember(HostMember):
     def _supervisor_logs(self, etcd: Installation) -> Iterator[LogTail]:
         """An etcd that has just restarted has written little, so the log before its own counts too."""
         paths = sorted(self.host.path(POD_LOGS).glob(ETCD_LOGS[etcd.kind]), key=_modified)[-2:]
-        if paths:
-            yield LogTail(str(paths[-1]), [line for path in paths for line in last_lines(path)])
+        if tails := [read_tail(path) for path in paths]:
+            yield tails[-1]._replace(lines=[line for tail in tails for line in tail.lines])
 
     def _force_stop(self, *, kill: bool) -> None:
         if self.host.containers is not None:

@@ -20,7 +20,7 @@ from backstay.errors.unknown import Maybe, Unknown
 from backstay.host import Process, UnitControl, UnitState
 from backstay.host.discovery import HostFiles, Installation, InstallationKind, systemd_unit
 from backstay.host.journald import KLOG
-from backstay.host.member.interface import HostMember, LogTail, Obstacle, last_lines
+from backstay.host.member.interface import HostMember, LogTail, Obstacle, read_tail
 from backstay.host.member.processes import unknown_owner
 from backstay.host.start_limits import lift_timeout, restore_timeout
 
@@ -135,7 +135,8 @@ class UnitMember(HostMember):
         command = suggest(READ_ONLY, "journalctl -u {}", self.unit.removesuffix(".service"))
         yield LogTail(command, list(filter(self._is_from_etcd, self.host.journal(self.unit))))
         if file := _USUAL_LOGS.get(etcd.kind):
-            yield LogTail(file, list(filter(self._is_from_etcd, last_lines(self.host.path(file)))))
+            tail = read_tail(self.host.path(file))
+            yield LogTail(file, list(filter(self._is_from_etcd, tail.lines)), tail.modified)
 
     def _is_from_etcd(self, line: str) -> bool:
         """k3s writes the logs of several programs into one journal."""
