@@ -87,10 +87,11 @@ def test_a_backup_replaces_the_lost_data_of_all_pods(pods: BitnamiChart) -> None
 
 @pytest.mark.parametrize("pods", [CHART_10, NEWEST], indirect=True, ids=str)
 def test_the_last_pod_has_the_only_data(pods: BitnamiChart) -> None:
+    """If the hooks of chart 10 have removed both other members, the last pod serves alone, and the others only join."""
     with pods.restarted():
         for index in (0, 1):
             damage(pods, index)
             shutil.rmtree(pods.data(index) / "member/wal")
     status, report = pods.run("recover", "--yes")
-    assert (status, report["recovered"]["cluster_name"]) == (0, "etcd-2")
+    assert (status, [join["joined"] for join in report["joined"]]) == (0, ["etcd-0", "etcd-1"])
     assert_whole(pods, "saved", "later")
