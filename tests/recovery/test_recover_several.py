@@ -26,6 +26,7 @@ from backstay.snapshot.members import members_of
 from backstay.snapshot.opened import open_file
 from backstay.telemetry import SilentProgress
 from tests.support import peers
+from tests.support.acknowledged import write_entries
 from tests.support.peers import Peer
 from tests.support.recoveries import fill, save
 from tests.support.three_hosts import Hosts, accepts, joining, killed, recover, refused
@@ -152,6 +153,23 @@ def test_a_join_outlasts_one_slow_answer_to_each_request(
         assert not [note for note in joined["notes"] if "in time" in note]
         assert hosts.voters() == ["cp1", "cp2", "cp3"]
         assert hosts.same_everywhere().hash == joined["hash"]
+
+
+@pytest.mark.parametrize("version", peers.each_release(OF_KUBEADM))
+def test_a_host_joins_an_idle_cluster_that_sends_a_snapshot(version: str, tmp_path: Path) -> None:
+    """The new member waited in vain for an entry after the snapshot. etcd 3.5 sends one only after its --snapshot-count."""
+    with Hosts(tmp_path, peers.peer(version)) as hosts:
+        hosts.wait_ready()
+        hosts["cp3"].kubelet.pause()
+        hosts["cp3"].kubelet.kill_all()
+        hosts.wipe("cp3")
+        with hosts["cp1"].client() as client:
+            write_entries(client, 10_100)
+            revision = client.kv.range(b"entries").header.revision
+        hosts.power_on("cp3")
+        joined = recover(hosts["cp3"], "--join", hosts["cp1"].endpoint)
+        assert "applied snapshot" in (hosts["cp3"].root / "etcd.log").read_text()
+        assert (hosts.voters(), joined["revision"]) == (["cp1", "cp2", "cp3"], revision)
 
 
 @pytest.mark.integration

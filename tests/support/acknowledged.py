@@ -11,9 +11,12 @@ from __future__ import annotations
 import contextlib
 import threading
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 
 from backstay.errors import BackstayError
 from backstay.etcd import Client
+from backstay.runtime.clock import SystemClock
+from backstay.runtime.wait import retry
 
 WAIT_SECONDS = 60.0
 
@@ -72,6 +75,16 @@ def writing(client: Client, prefix: str = "written") -> Iterator[Writer]:
         yield writer
     finally:
         writer.stop()
+
+
+def write_entries(client: Client, count: int) -> None:
+    """Add `count` entries to the log, quickly, and through an election: each is a put of the key `entries`."""
+
+    def put(_: int) -> None:
+        retry(lambda: client.kv.put(b"entries", b"1"), SystemClock(), on=(BackstayError,), timeout=WAIT_SECONDS)
+
+    with ThreadPoolExecutor(16) as pool:
+        list(pool.map(put, range(count)))
 
 
 def held(client: Client) -> dict[str, str]:

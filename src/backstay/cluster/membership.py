@@ -117,6 +117,18 @@ class Membership:
             has_urls, lambda: self.client.cluster.update(member_id, peer_urls), f"changing the peer URLs of {name}"
         )
 
+    def append_entry(self) -> bool:
+        """Add an entry that changes nothing to the log. Returns False if the cluster does not take it now.
+
+        A member that has got the leader's snapshot keeps its old applied index until the next entry. If that index is more than
+        5,000 behind, the member refuses its own announcement, and so takes no clients. In an idle cluster, no entry comes.
+        """
+        try:
+            self.client.maintenance.alarms()  # this list goes through the log, also during an alarm
+        except BackstayError:
+            return False
+        return True
+
     def settle(self) -> None:
         """Write two entries to the log, but no key. With each entry, a member stores that all earlier entries are committed.
 

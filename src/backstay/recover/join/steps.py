@@ -273,11 +273,21 @@ def _wait_copied(work: Work[JoinPlan], membership: Membership) -> None:
     plan = work.plan
     work.progress.begin("waiting until etcd has copied everything", None)
     wanted = membership.ask(membership.client.maintenance.status).raft_applied_index
+    database = plan.data_directory / "member/snap/db"
+    followed_inode = None
 
     def runs_without_clients() -> bool:
-        return is_locked(plan.data_directory / "member/snap/db") and not accepts(plan.client_url)
+        return is_locked(database) and not accepts(plan.client_url)
+
+    def follow_snapshot() -> None:
+        """One entry after each snapshot, which replaces the database. More entries would look like progress of the copy."""
+        nonlocal followed_inode
+        with contextlib.suppress(OSError):
+            if (inode := database.stat().st_ino) != followed_inode and membership.append_entry():
+                followed_inode = inode
 
     def has_copied() -> bool:
+        follow_snapshot()
         if work.etcd.may_hide_from_clients and lasts(runs_without_clients, work.clock):
             return True
         try:
