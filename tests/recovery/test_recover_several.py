@@ -30,6 +30,7 @@ from tests.support.acknowledged import write_entries
 from tests.support.peers import Peer
 from tests.support.recoveries import fill, save
 from tests.support.three_hosts import Hosts, accepts, joining, killed, recover, refused
+from tests.support.ways_in import commands_in
 
 KEYS = 400
 OF_KUBEADM = [version for version in reversed(peers.VERSIONS) if version not in ("3.5.1", "3.4.23")]
@@ -170,6 +171,28 @@ def test_a_host_joins_an_idle_cluster_that_sends_a_snapshot(version: str, tmp_pa
         joined = recover(hosts["cp3"], "--join", hosts["cp1"].endpoint)
         assert "applied snapshot" in (hosts["cp3"].root / "etcd.log").read_text()
         assert (hosts.voters(), joined["revision"]) == (["cp1", "cp2", "cp3"], revision)
+
+
+def test_a_learner_that_somebody_removes_is_not_waited_for(
+    newest_peer: Peer, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The join looked at the members only after the learner had answered, and a removed one never does."""
+
+    def remove_and_start(work: steps.Work) -> steps.Result:
+        with hosts["cp1"].client() as client:
+            (learner,) = (member for member in client.cluster.members().members if member.is_learner)
+            client.cluster.remove(learner.member_id)
+        return steps.start_etcd(work)
+
+    with Hosts(tmp_path, newest_peer) as hosts:
+        hosts.wait_ready()
+        with monkeypatch.context() as patch:
+            patch.setitem(steps.ACTS, steps.ETCD, remove_and_start)
+            said = refused(hosts["cp3"], "--join", hosts["cp1"].endpoint, "--cluster-name", "cp3")
+        assert "cp3 was removed from the cluster while this host was joining" in said
+        for advised in commands_in(said):
+            recover(hosts["cp3"], *advised.removeprefix("sudo backstay recover ").split())
+        assert hosts.voters() == ["cp1", "cp2", "cp3"]
 
 
 @pytest.mark.integration

@@ -287,6 +287,7 @@ def _wait_copied(work: Work[JoinPlan], membership: Membership) -> None:
                 followed_inode = inode
 
     def has_copied() -> bool:
+        _refuse_removed(membership, plan)
         follow_snapshot()
         if work.etcd.may_hide_from_clients and lasts(runs_without_clients, work.clock):
             return True
@@ -296,10 +297,7 @@ def _wait_copied(work: Work[JoinPlan], membership: Membership) -> None:
         except REFUSED_AND_ALIVE:
             return True  # it answers clients only after it has applied the entry with which it announces itself
 
-    def check_membership() -> None:
-        _refuse_removed(membership, plan)
+    def complain() -> None:
         raise errors.CLUSTER_UNAVAILABLE.error("the new member has not copied all data yet")
 
-    membership.until(
-        has_copied, check_membership, f"copying to {plan.cluster_name}", lambda: newest_write(plan.data_directory)
-    )
+    membership.until(has_copied, complain, f"copying to {plan.cluster_name}", lambda: newest_write(plan.data_directory))
