@@ -41,7 +41,7 @@ test: environment ## lint, types, the fast tests, and the main journeys on real 
 test-integration: environment ## real etcd and storage servers, crashes, faults, the manual, and every release's formats: 20 minutes
 	@$(SUITE)
 
-test-recovery: environment ## every written scenario of hosts, pods and repairs, with its interruptions: 45 minutes
+test-recovery: environment ## every written scenario of hosts, pods and repairs, with its interruptions: 75 minutes
 	@$(SUITE)
 
 soak: environment ## generated cases and older releases of etcd, in a random order, for MINUTES=30; SEED=N repeats a run
