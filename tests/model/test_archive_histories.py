@@ -21,3 +21,11 @@ def test_every_listed_moment_is_restored_no_other_is_and_none_leaves_without_a_p
         life = Life(seed, tmp_path, dated=dated)
         for _ in range(STEPS):
             life.step()
+
+
+def test_a_recalled_backup_offers_no_revision_whose_history_was_swept(tmp_path: Path) -> None:
+    """This life fades, sweeps, expires and recalls a backup. `--at` then took a deleted revision, and restored no keys."""
+    life = Life(278, tmp_path, dated=True)
+    for _ in range(STEPS):
+        life.step()
+    assert any(point.may_lack_history for point in life.place.catalogue().points)

@@ -82,7 +82,7 @@ class ArchiveReader:
     def facts(self, point: Manifest) -> PointFacts:
         """The facts of a backup. Raises `KEY_UNAVAILABLE`, `OBJECT_DAMAGED`."""
         if point.id not in self._facts:
-            self._facts[point.id] = facts_of(self._repository, point)
+            self._facts[point.id] = facts_of(self._repository, self._as_stored(point))
         return self._facts[point.id]
 
     def windows(self) -> list[Window]:
@@ -154,7 +154,11 @@ class ArchiveReader:
         return not is_joined and self._has_history(point) and self._has_history(later)
 
     def _has_history(self, point: Manifest) -> bool:
-        return not (as_stored(point, self.sizes(point.lineage)) if point.may_lack_history else point).is_state_only
+        return not self._as_stored(point).is_state_only
+
+    def _as_stored(self, point: Manifest) -> Manifest:
+        """A recall cannot bring back the history that a sweep has deleted."""
+        return as_stored(point, self.sizes(point.lineage)) if point.may_lack_history else point
 
     def _replaces_batches(self, complete: Window) -> bool:
         """Whether `complete` and the window after it have every moment of the batches after `complete.point`.
