@@ -64,6 +64,10 @@ def _leave(status: int) -> NoReturn:
     Otherwise the interpreter would spend a tenth of a short command's time on freeing memory, exit with another status if
     Ctrl-C came during an import, and wait forever for an interrupted gRPC call.
     """
+    if "backstay.durable.temporary" in sys.modules:  # most commands write no file, and need not load this module
+        from backstay.durable.temporary import remove_own
+
+        remove_own()
     for stream in (sys.stdout, sys.stderr):
         with contextlib.suppress(OSError, ValueError):
             stream.flush()

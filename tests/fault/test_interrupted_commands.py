@@ -29,7 +29,7 @@ COMMANDS = {
     "drill": ("drill", "-q", "--skip-hash-check", "{file}"),
     "snapshot restore": ("snapshot", "restore", "--skip-hash-check", "{file}", "--data-dir", "{target}"),
     "backup": ("backup", "{place}", "--from", "{file}"),
-    "restore": ("restore", "{place}", "--to", "{target}", "-i", "{key}"),
+    "restore": ("restore", "{place}", "--to", "{target}", "-i", "{key}", "--cluster", "etcd"),
     "verify": ("verify", "{place}", "--level", "rebuilt", "-i", "{key}"),
 }
 SOAKED = {
@@ -77,6 +77,25 @@ def environment_of(directory: Path) -> dict[str, str]:
 @pytest.mark.parametrize("name", COMMANDS)
 def test_ctrl_c_ends_a_command_and_leaves_nothing_behind(cli: Path, name: str) -> None:
     interrupt(cli, name, TRIES, seed=3)
+
+
+@pytest.mark.parametrize(
+    ("name", "step"),
+    [("import", "_lock"), ("import", "shutil.rmtree"), ("restore", "_lock"), ("snapshot restore", "_lock")],
+)
+def test_ctrl_c_leaves_nothing_behind_while_a_temporary_is_made_or_removed(cli: Path, name: str, step: str) -> None:
+    """The signal comes once, in place of the step."""
+    code = (
+        "import signal; from backstay.durable import temporary\n"
+        f"step = temporary.{step}\n"
+        f"def interrupt(*_, **__): temporary.{step} = step; signal.raise_signal(signal.SIGINT)\n"
+        f"temporary.{step} = interrupt\n"
+        "from backstay.__main__ import main; main()"
+    )
+    command = [sys.executable, "-c", code, *arguments(cli, name, step.strip("_").replace(".", "-"))]
+    done = subprocess.run(command, env=environment_of(cli), capture_output=True, text=True, check=False)
+    assert done.returncode == 130, done.stderr
+    assert not list(cli.rglob("*.part-*"))
 
 
 def test_ctrl_c_while_a_command_is_loaded_prints_no_traceback() -> None:
@@ -171,13 +190,17 @@ def interrupt(cli: Path, name: str, tries: int, *, seed: int, live: str = "") ->
     pytest.fail(f"{name} was over before every interruption")
 
 
-def started(cli: Path, name: str, environment: dict[str, str], run_name: str, live: str) -> subprocess.Popen[str]:
+def arguments(cli: Path, name: str, run_name: str, live: str = "") -> Sequence[str]:
     places = {each: cli / each for each in ("place", "key", "packed")}
     target = cli / f"{name.replace(' ', '-')}-{run_name}"
     if name in ("snapshot rotate", "copy"):
         target.mkdir()
     given = {**places, "file": cli / "one.db", "target": target, "run": target.name, "live": live}
-    words: Sequence[str] = [word.format_map(given) for word in SOAKED[name]]
+    return [word.format_map(given) for word in SOAKED[name]]
+
+
+def started(cli: Path, name: str, environment: dict[str, str], run_name: str, live: str) -> subprocess.Popen[str]:
+    words = arguments(cli, name, run_name, live)
     return subprocess.Popen(
         [sys.executable, "-m", "backstay", *words], env=environment, start_new_session=True, text=True,
         stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,

@@ -4,7 +4,7 @@
 
 A leftover of a killed process has such a name, and nobody holds its lock. All processes of one kernel share locks, but other
 machines on a shared file system may not. So files of another kernel are removed only if they have not changed for an hour.
-Nothing else is ever removed.
+A process that ends by itself also removes what it has made (`remove_own`). Nothing else is ever removed.
 """
 
 from __future__ import annotations
@@ -16,6 +16,7 @@ import os
 import re
 import shutil
 import stat
+import threading
 import time
 from collections.abc import Iterator
 from pathlib import Path
@@ -35,6 +36,8 @@ _RELEASED = r"\.backstay-rotate-[a-z0-9_]{8}|backstay-drill-[a-z0-9_]{8}"
 _NAME = re.compile(rf".*{re.escape(_MARK)}([0-9a-f]{{8}})[0-9a-f]{{8}}|{_RELEASED}", re.DOTALL)
 _LONGEST_NAME = 255
 _STILL_SECONDS = 3600.0
+_own: list[Path] = []
+"""The temporary names of the main thread that may exist. Only this thread can be interrupted by a signal."""
 
 
 class Held(NamedTuple):
@@ -74,15 +77,28 @@ def hold_directory(disk: Disk, parent: Path, mode: int, *, name: str = "") -> He
 
 def remove_leftovers(directory: Path) -> None:
     """Remove what killed processes left in `directory`; anything that cannot be removed stays."""
-    for path, status in _leftovers(directory):
-        with contextlib.suppress(OSError):
-            if stat.S_ISDIR(status.st_mode):
-                # Rename the directory first. If its process still runs, that process cannot publish a half-removed directory.
-                doomed = _fresh(directory, path.name.rpartition(_MARK)[0])
-                path.rename(doomed)
-                shutil.rmtree(doomed, ignore_errors=True)
-            else:
-                path.unlink()
+    for path, _ in _leftovers(directory):
+        _remove(path)
+
+
+def remove_own() -> None:
+    """Remove the temporary files and directories of the main thread. Call it only at the end of the process.
+
+    No `finally` helps if a signal comes just before its `try`, or while it runs.
+    """
+    for path in tuple(_own):
+        _remove(path)
+
+
+def _remove(path: Path) -> None:
+    with contextlib.suppress(OSError):
+        if stat.S_ISDIR(path.lstat().st_mode):
+            # Rename the directory first. If its process still runs, that process cannot publish a half-removed directory.
+            doomed = _fresh(path.parent, path.name.rpartition(_MARK)[0])
+            path.rename(doomed)
+            shutil.rmtree(doomed, ignore_errors=True)
+        else:
+            path.unlink()
 
 
 def leftover_bytes(directory: Path) -> int:
@@ -103,7 +119,10 @@ def is_temporary(path: Path) -> bool:
 def _fresh(directory: Path, name: str) -> Path:
     ending = f"{_MARK}{_kernel()}{os.urandom(4).hex()}"
     fits = len(os.fsencode(name)) + len(ending) <= _LONGEST_NAME
-    return directory / ((name if fits else "") + ending)
+    path = directory / ((name if fits else "") + ending)
+    if threading.current_thread() is threading.main_thread():
+        _own[:] = [*filter(os.path.lexists, _own), path]
+    return path
 
 
 def _kernel() -> str:
