@@ -66,8 +66,9 @@ def rebuild(
     """Build the file of `point`, at a `revision` of its history if one is given.
 
     With `is_read_back`, the caller reads the written file back and compares its SHA-256 with the recorded one.
-    Raises `POINT_UNPROVEN` for any difference, and the errors of reading.
+    Raises `POINT_NOT_FOUND` for another revision, `POINT_UNPROVEN` for any difference, and the errors of reading.
     """
+    point.require_revision(revision)
     facts = point.facts
     at = facts.revision if revision is None else revision
     is_promised = at == facts.revision and not point.manifest.is_state_only

@@ -97,11 +97,7 @@ def plan_restore(
     """The plan. Raises `TARGET_EXISTS`, and `POINT_NOT_FOUND` for a revision that the point does not hold."""
     manifest, facts = point.manifest, point.facts
     at = facts.revision if revision is None else revision
-    if not max(1, facts.compact_revision) <= at <= point.newest_revision:
-        raise errors.POINT_NOT_FOUND.error(
-            f"the backup {manifest.id} does not contain revision {at}",
-            why=f"it contains the revisions {max(1, facts.compact_revision)} to {point.newest_revision}",
-        )
+    point.require_revision(at)
     if directory is not None:
         snapshot_restore.refuse_occupied_targets(directory.targets, directory.parent)
     elif target.exists() or target.is_symlink():

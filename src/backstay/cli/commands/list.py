@@ -26,7 +26,7 @@ from backstay.errors.suggest import OWN, advice, suggest
 from backstay.history.retained import left_behind
 from backstay.repository.archive.spans import ArchivedSpan, archived_spans
 from backstay.repository.archive.timeline import Timeline
-from backstay.repository.lineage.catalogue import read_catalogue, readable_facts
+from backstay.repository.lineage.catalogue import read_catalogue, readable_facts, without_lost_history
 from backstay.repository.lineage.manifest import Manifest, PointFacts
 from backstay.repository.notes.tags import read_tags, tags_by_point
 from backstay.repository.notes.verification_results import failed_points, newest_by_point, read_facts
@@ -78,7 +78,8 @@ def list_backups(call: RepositoryCall, *, cluster: str, expired: bool, archive: 
         staying = left_behind(opened, catalogue)
         say_shared_names(opened, points, call.reporting)
         known = [
-            (point, readable_facts(opened, point), verified.get(point.id), tags.get(point.id, ())) for point in points
+            (point, readable_facts(opened, point), verified.get(point.id), tags.get(point.id, ()))
+            for point in (without_lost_history(opened, listed) for listed in points)
         ]
     place = call.location if call.access.named is None else call.access.named.entry.name
     nothing = "Nothing is marked." if expired else "No backups yet."

@@ -6,7 +6,7 @@ from backstay.cli.commands.restore.companions import companion_plain, companions
 from backstay.cli.options.repository import RepositoryCall, at_option, cluster_option, repository_command
 from backstay.cli.output.backups import point_plain, point_rows, summary_rows, verified_cell
 from backstay.cli.output.tables import columns, pairs
-from backstay.repository.lineage.catalogue import read_catalogue, readable_facts
+from backstay.repository.lineage.catalogue import read_catalogue, readable_facts, without_lost_history
 from backstay.repository.notes.tags import read_tags, tags_by_point
 from backstay.repository.notes.verification_results import failed_points, newest_by_point, read_facts
 from backstay.repository.points.companions import companions_of
@@ -31,7 +31,7 @@ def show(call: RepositoryCall, *, at: str, cluster: str) -> None:
     """
     with call.opened() as opened:
         points = read_catalogue(opened).require_sound().of_cluster(cluster)
-        point = choose_point(opened, points, at)
+        point = without_lost_history(opened, choose_point(opened, points, at))
         facts = readable_facts(opened, point)
         results = read_facts(opened)
         verified = newest_by_point(results).get(point.id)

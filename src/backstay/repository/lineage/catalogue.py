@@ -25,7 +25,7 @@ from backstay.blobs.interface import list_after
 from backstay.repository import object_names
 from backstay.repository.lineage.maintenance_changes import Floor, Sweep
 from backstay.repository.lineage.manifest import BACKUP, Manifest, Parent, PointFacts, decode_manifest, open_facts
-from backstay.repository.lineage.point_states import PointStates, point_states_of
+from backstay.repository.lineage.point_states import PointStates, as_stored, point_states_of, without_history
 from backstay.repository.losses import NO_LOSSES, Losses
 from backstay.repository.notes.write_offs import written_off
 from backstay.repository.repository import Repository, sha256_text
@@ -379,6 +379,14 @@ def head_number(repository: Repository, lineage: str, known: int = 0) -> int:
         blobs = repository.store.list(prefix)
     positions = (object_names.parse_manifest_name(blob.name) for blob in blobs)
     return max((position[1] for position in positions if position is not None), default=0)
+
+
+def without_lost_history(repository: Repository, point: Manifest) -> Manifest:
+    """The point, but state-only if a sweep has deleted its history. A recall cannot bring that history back."""
+    if point.is_state_only or not point.may_lack_history:
+        return point
+    sizes = {blob.name: blob.size for blob in repository.store.list(f"{object_names.RUNS}{point.lineage}/")}
+    return without_history(point) if as_stored(point, sizes).is_state_only else point
 
 
 def facts_of(repository: Repository, manifest: Manifest) -> PointFacts:

@@ -56,6 +56,15 @@ class PointReader:
         """The newest revision that can be read."""
         return self.facts.revision
 
+    def require_revision(self, revision: int | None) -> None:
+        """Raise `POINT_NOT_FOUND` unless the records make up the whole state at `revision`. None is the backup itself."""
+        oldest = max(1, self.facts.compact_revision)
+        if revision is not None and not oldest <= revision <= self.newest_revision:
+            raise errors.POINT_NOT_FOUND.error(
+                f"the backup {self.manifest.id} does not contain revision {revision}",
+                why=f"it contains the revisions {oldest} to {self.newest_revision}",
+            )
+
     def to_restore(self, revision: int) -> PointReader:
         """The reader whose records belong into a restored `revision`. A backup has only history that its source still had."""
         return self

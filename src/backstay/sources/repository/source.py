@@ -42,6 +42,7 @@ class RepositorySource(Closing):
         entropy: Entropy,
         close: Callable[[], None] | None = None,
     ) -> None:
+        view.point.require_revision(revision)
         self.point = view.point
         self._spill, self._entropy = spill, entropy
         self._view = view

@@ -34,6 +34,7 @@ from backstay.errors.suggest import OWN, advice, fragment, suggest
 from backstay.formats.times import lacks_offset, read_time
 from backstay.repository.archive.moments import open_chosen
 from backstay.repository.archive.timeline import State
+from backstay.repository.lineage.catalogue import without_lost_history
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.points.candidates import read_candidates
 from backstay.repository.points.reader import PointReader
@@ -162,7 +163,8 @@ def command(
     options = directory.directory_options(target) if target else None
     with call.progress() as progress, call.opened(accepts_remains=True) as opened:
         choice = _choose(call, opened, at, cluster)
-        state, point = choice.state, open_chosen(opened, choice.state)
+        point = open_chosen(opened, choice.state)
+        state = choice.state._replace(point=without_lost_history(opened, choice.state.point))
         beside = None
         if companions is not None and not only_plan:
             beside = CompanionsRestore(PointReader(opened, choice.backup), companions, call.access)
