@@ -1,4 +1,4 @@
-"""A backup that was recalled after a sweep had deleted its history: every command says that it has only its own revision."""
+"""A backup that was recalled after a sweep had deleted its history: it has only its own revision, until a copy repairs it."""
 
 from __future__ import annotations
 
@@ -9,14 +9,17 @@ import pytest
 
 from backstay import errors
 from backstay.blobs.local import LocalStore
+from backstay.console.backup_list import read_backups
 from backstay.errors import BackstayError
-from backstay.repository.archive.timeline import State
+from backstay.repository.archive.timeline import State, Timeline
 from backstay.repository.lineage.maintenance_changes import Recall
+from backstay.repository.points.key_history import KeyHistory
 from backstay.repository.points.reader import PointReader
 from backstay.restore.temporary_snapshot import open_private
 from backstay.retention.mark import commit_change
 from backstay.sources.repository.open import open_state
 from backstay.telemetry import SilentProgress
+from tests.support.followed_cluster import state_of
 from tests.support.maintained_repository import MaintainedRepository
 from tests.support.repository_cli import RepositoryCli
 from tests.support.sample_repository import Cluster
@@ -37,6 +40,7 @@ def repo(cli: RepositoryCli) -> MaintainedRepository:
     for number in range(2, OWN + 1):
         cluster.put(b"a", b"%d" % number)
     point = repo.back_up(cluster).manifest
+    write_out(repo, cli.directory / "copy")
     repo.fade([point])
     repo.pass_time(days=2)
     assert repo.sweep().removed
@@ -46,9 +50,21 @@ def repo(cli: RepositoryCli) -> MaintainedRepository:
         lineage=lineage.id, cluster=point.cluster, since=lineage.last, now=repo.now,
     )  # fmt: skip
     assert not repo.catalogue().points[0].is_state_only
-    for blob in repo.store.list():
-        LocalStore(cli.place).put(blob.name, b"".join(repo.store.get(blob.name)))
+    write_out(repo, cli.place)
+    state_of(repo, cli.state)
+    cluster.file(cli.directory / "source.db")
     return repo
+
+
+def write_out(repo: MaintainedRepository, directory: Path) -> None:
+    directory.mkdir(exist_ok=True)
+    for blob in repo.store.list():
+        LocalStore(directory).put(blob.name, b"".join(repo.store.get(blob.name)))
+
+
+def repair(cli: RepositoryCli, *options: object) -> None:
+    status = cli.run("repair", cli.place, "-i", cli.key, "--yes", "--from", cli.directory / "source.db", *options)
+    assert status == 0, cli.out + cli.err
 
 
 def test_it_is_shown_without_history(cli: RepositoryCli) -> None:
@@ -78,3 +94,31 @@ def test_its_readers_refuse_a_deleted_revision_whoever_has_chosen_it(repo: Maint
         open_private(
             PointReader(repository, point), repo.spill, entropy=os.urandom, progress=SilentProgress(), revision=DELETED
         )
+    with pytest.raises(BackstayError, match=f"does not contain revision {DELETED}"):
+        KeyHistory(Timeline(repository, [point]), b"a").at(State(point, DELETED))
+
+
+def test_the_console_counts_only_the_bytes_that_are_stored(repo: MaintainedRepository) -> None:
+    (backup,) = read_backups(repo.repository(), "")
+    assert backup.stored_bytes == sum(blob.size for blob in repo.store.list("runs/"))
+
+
+def test_verify_reports_the_missing_history_and_repair_takes_it_from_a_copy(
+    cli: RepositoryCli, repo: MaintainedRepository
+) -> None:
+    """The same commits are left if the recall had found the history, and the storage has lost it since."""
+    opened = (cli.place, "-i", cli.key)
+    assert cli.run("verify", *opened, "--all") == 4
+    assert "run-missing" in cli.out + cli.err
+    repair(cli, "--copy", cli.directory / "copy")
+    assert cli.run("verify", *opened, "--all") == 0, cli.err
+    assert cli.run("keys", *opened, "--at", f"{repo.catalogue().points[0].id}@{DELETED}") == 0, cli.err
+
+
+def test_without_a_copy_repair_gives_up_the_history_and_keeps_the_backup(
+    cli: RepositoryCli, repo: MaintainedRepository
+) -> None:
+    opened = (cli.place, "-i", cli.key)
+    repair(cli)
+    assert cli.run("verify", *opened, "--all") == 0, cli.out + cli.err
+    assert not cli.json("show", *opened, "--at", repo.catalogue().points[0].id)["history"]

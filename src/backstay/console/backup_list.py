@@ -10,7 +10,7 @@ from datetime import datetime
 
 from backstay import errors
 from backstay.console.text_format import stamp
-from backstay.repository.lineage.catalogue import read_catalogue, readable_facts
+from backstay.repository.lineage.catalogue import read_catalogue, readable_facts, without_lost_history
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.notes.tags import read_tags, tags_by_point
 from backstay.repository.notes.verification_results import newest_by_point, read_facts
@@ -48,7 +48,7 @@ class Backup:
 def read_backups(repository: Repository, cluster: str) -> tuple[Backup, ...]:
     """The backups of one cluster, oldest first. If the signed list is damaged, the backups after the damage are missing."""
     catalogue = read_catalogue(repository)
-    points = [point for point in catalogue.points if cluster in ("", point.cluster)]
+    points = [without_lost_history(repository, point) for point in catalogue.points if cluster in ("", point.cluster)]
     verified = newest_by_point(read_facts(repository))
     tags = tags_by_point(read_tags(repository))
     times = Counter(stamp(point.time) for point in points)

@@ -36,7 +36,7 @@ from backstay.repository.damage_reports import stored_sha256
 from backstay.repository.lineage.catalogue import Catalogue, read_catalogue
 from backstay.repository.lineage.maintenance_changes import Expiry
 from backstay.repository.lineage.manifest import Manifest, RunReference
-from backstay.repository.lineage.point_states import as_stored
+from backstay.repository.lineage.point_states import as_promised
 from backstay.repository.losses import Losses
 from backstay.repository.notes.write_offs import written_off
 from backstay.repository.points.damage import ESSENTIAL, epoch_of_run, expected_sha256, lost_points
@@ -122,7 +122,7 @@ def plan_repair(
     quarantine: set[str] = set()
     lost_files = set(holds.unreadable_holds(repository))
     for point in catalogue.points:
-        best = as_stored(point, usable)
+        best = as_promised(point, usable)
         lost = [run for run in best.runs if run.name not in usable]
         unusable = {run.name for run in _possible_runs(point) if run.name in files.sizes and run.name not in usable}
         lost_files.update(run.name for run in lost)

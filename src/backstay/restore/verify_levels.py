@@ -24,7 +24,7 @@ from backstay.repository import object_names
 from backstay.repository.damage_reports import stored_sha256
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.lineage.manifest import Manifest, RunReference, SlotReference
-from backstay.repository.lineage.point_states import as_stored
+from backstay.repository.lineage.point_states import as_promised
 from backstay.repository.lineage.references import Reference
 from backstay.repository.notes.verification_results import DRILLED
 from backstay.repository.points.damage import expected_sha256, is_accepted_loss
@@ -131,7 +131,7 @@ class PointVerifier:
 
     def verify(self, point: Manifest, wanted: Level) -> PointVerification | None:
         """Verify a point. Returns None if a sweep has deleted it. Objects that a sweep deletes meanwhile are not damage."""
-        outcome = self._verify(as_stored(point, self.listed), wanted)
+        outcome = self._verify(as_promised(point, self.listed), wanted)
         while any(finding.severity is Severity.ERROR for finding in outcome.findings):
             now = self._stored()
             if self.listed.keys() <= now.keys():
@@ -140,7 +140,7 @@ class PointVerifier:
             left = _as_swept(self._repository, point)
             if left is None:
                 return None
-            outcome = self._verify(as_stored(left, self.listed), wanted)
+            outcome = self._verify(as_promised(left, self.listed), wanted)
         damaged = {found.subject for found in outcome.findings if found.code in (RUN_MISSING.code, RUN_CHANGED.code)}
         for name in sorted(damaged - self._reported):
             self._repository.damage_reports.add(name)

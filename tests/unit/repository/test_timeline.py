@@ -10,8 +10,10 @@ import pytest
 from backstay import errors
 from backstay.copy.transfer import copy_repository
 from backstay.crypto.signatures import SigningKey
+from backstay.repository.archive.moments import open_chosen
 from backstay.repository.archive.spans import archived_spans, gap_ends
 from backstay.repository.archive.timeline import Timeline
+from backstay.repository.lineage.maintenance_changes import Sweep
 from backstay.repository.points.selection import choose, choose_newest
 from backstay.repository.trust.documents import TrustedWriter
 from backstay.repository.trust.revocation import archive_loss, put_revocation
@@ -21,6 +23,8 @@ from backstay.retention.plan import lost_archive
 from backstay.retention.sweep import sweep
 from backstay.telemetry import SilentProgress
 from tests.support.followed_cluster import BatchWriter
+from tests.support.forged_commits import Forger
+from tests.support.maintained_repository import MaintainedRepository
 from tests.support.memory_store import MemoryStore
 from tests.support.sample_repository import BEGIN, Cluster, SampleRepository, small_history
 
@@ -292,3 +296,30 @@ def test_a_plan_of_retention_names_the_archived_times_that_it_loses_or_says_that
     (lost,) = lost_archive(repo.repository(), repo.catalogue(), plan)
     assert (lost.begin - BEGIN, lost.end - BEGIN) == (timedelta(0, 1), timedelta(0, 2))
     assert lost_archive(repo.repository(readable=False), repo.catalogue(), plan) is None
+
+
+def test_no_moment_is_read_from_a_backup_whose_history_was_deleted_after_the_choice() -> None:
+    repo, cluster = MaintainedRepository(), small_history()
+    point = repo.back_up(cluster)
+    change(cluster, BatchWriter(repo, point), 1)
+    history = [name for name in point.new_runs if "/history/" in name]
+    forger = Forger(repo, repo.writer)
+    forger.commit(point.manifest.lineage, Sweep((), tuple(history), None))
+    forger.recall([point.manifest])
+    chosen = choose(repo.repository(), repo.catalogue().points, str(cluster.revision))
+    repo.store.delete(history[0])
+    with pytest.raises(errors.BackstayError, match="can no longer be restored"):
+        open_chosen(repo.repository(), chosen)
+
+
+def test_the_archive_does_not_reach_a_recalled_backup_whose_history_was_swept() -> None:
+    repo, cluster = MaintainedRepository(), small_history()
+    change(cluster, BatchWriter(repo, repo.back_up(cluster)), 1)
+    repo.back_up(cluster)
+    assert archive_ends(repo) == {(900, False)}
+    points = repo.catalogue().points
+    repo.fade(points)
+    repo.pass_time(days=5)
+    repo.sweep()
+    Forger(repo, repo.writer).recall(points)
+    assert archive_ends(repo) == {(0, False)}

@@ -36,12 +36,20 @@ def open_chosen(repository: Repository, chosen: State) -> PointReader:
 
 
 class MomentReader(PointReader):
-    """The backup at the beginning of `window`, with every record up to the end of it. Raises what `PointReader` raises."""
+    """The backup at the beginning of `window`, with every record up to the end of it.
+
+    Raises what `PointReader` raises, and `POINT_NOT_FOUND` if the backup has lost its history.
+    """
 
     has_digest = False
 
     def __init__(self, repository: Repository, window: Window, stored: Mapping[str, int] | None = None) -> None:
         super().__init__(repository, window.point, stored)
+        if self.manifest.is_state_only:  # the history was deleted after `window` had been read
+            raise errors.POINT_NOT_FOUND.error(
+                f"the changes after the backup {window.point.id} can no longer be restored",
+                why="the history of this backup has just been deleted",
+            )
         self._archived, self._stored = window, stored
         self._later: list[RunReader] | None = None
         self.granted = window.leases

@@ -74,6 +74,10 @@ class ArchiveReader:
         windows = (window for point in losses.archives for window in self._windows.get(point, ()))
         return [*of_notes, *(window.problem for window in windows if window.problem is not None)]
 
+    def has_taken_over(self, point: Manifest) -> bool:
+        """Whether the backup, as it is stored, has all records since an earlier backup."""
+        return has_taken_over(self._as_stored(point))
+
     def is_locked(self, point: Manifest) -> bool:
         """Whether a key is missing to read the batches after `point`."""
         problems = [*(window.problem for window in self.after(point)), self._unreadable.get(point.id)]

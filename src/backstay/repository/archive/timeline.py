@@ -23,7 +23,7 @@ from typing import NamedTuple
 from backstay import errors
 from backstay.errors.suggest import fragment
 from backstay.formats.comparison import Outcome
-from backstay.repository.archive.reader import ArchiveReader, has_taken_over
+from backstay.repository.archive.reader import ArchiveReader
 from backstay.repository.archive.windows import Window
 from backstay.repository.lineage.manifest import Manifest, PointFacts
 from backstay.repository.notes.write_offs import written_off
@@ -145,7 +145,7 @@ class Timeline:
     def locked_after(self, time: datetime) -> Manifest | None:
         """The newest backup with archived changes after `time` that no available key decrypts. The names of batches tell that."""
         for point in reversed(self.points) if self.has_archive else ():
-            if point.time > time and has_taken_over(point) and self.is_locked(point):
+            if point.time > time and self._archive.has_taken_over(point) and self.is_locked(point):
                 return point
             if self._reaches_beyond(point, time) and self._archive.is_locked(point):
                 return point
@@ -381,7 +381,7 @@ class Timeline:
         windows = self.after(point)
         if not self._archive.is_locked(point):
             if not windows:
-                return ArchiveEnd(point.time) if has_taken_over(point) else None
+                return ArchiveEnd(point.time) if self._archive.has_taken_over(point) else None
             noted = next(filter(None, (window.last_noted for window in reversed(windows))), None)
             return ArchiveEnd(time_of(noted[0]) if noted else point.time, str(windows[-1].problem or ""))
         index = self._archive.index(point.lineage)

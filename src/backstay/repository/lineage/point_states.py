@@ -256,6 +256,14 @@ def as_stored(point: Manifest, stored: Mapping[str, int], proven: Collection[str
     return without_history(seen) if point.may_lack_history and not has_history(seen, stored) else seen
 
 
+def as_promised(point: Manifest, stored: Mapping[str, int]) -> Manifest:
+    """Like `as_stored`, but a recalled point keeps its missing history, so that `verify` and `repair` report it.
+
+    No commit tells whether a sweep deleted that history before the recall, or whether it was lost afterwards.
+    """
+    return as_stored(replace(point, may_lack_history=False), stored)
+
+
 def replaced_by(
     row: MergedRow, point: Manifest, stored: Mapping[str, int], proven: Collection[str]
 ) -> tuple[RunReference, ...]:

@@ -67,6 +67,7 @@ class KeyHistory:
         revision = state.revision or reader.facts.revision
         if state.window is not None:
             return next(self._in_window(state.window, revision)).item
+        reader.require_revision(revision)
         return next(self._in_backup(reader, state.point, revision, revision)).item
 
     def _key_needed(self, locked: Manifest) -> errors.BackstayError:
