@@ -138,6 +138,25 @@ def test_a_killed_recovery_ends_although_pods_start_meanwhile(
     assert_whole(pods, "saved", *(["later"] if way_out == "--rollback" else []))
 
 
+@pytest.mark.parametrize(
+    "crash",
+    [
+        "etcd-0:waiting for etcd:etcd-0",
+        'etcd-1:steps.join":etcd-0',
+        'etcd-2:steps.join":etcd-0',
+        'etcd-2:steps.join":etcd-1',
+        "etcd-0:now: finishing:etcd-0",
+        "etcd-0:now: checking the cluster:etcd-0",
+    ],
+    ids=["bootstrap", "first join", "second join", "other member", "finish", "verdict"],
+)
+def test_a_recovery_waits_for_an_etcd_that_restarts(pods: SimulatedStatefulSet, crash: str) -> None:
+    """Bitnami's start script restarts the etcd of pod 0 some seconds after it has begun to serve."""
+    assert pods.run("recover", "--yes", "--cluster-name", "etcd-1", "--from", "backup.db", crash=crash)[0] == 0
+    assert f"POST crash/{crash.rpartition(':')[2]}" in pods.changes
+    assert_whole(pods, "saved")
+
+
 @pytest.mark.integration
 @pytest.mark.parametrize("pods", [{"replicas": 1}], indirect=True)
 def test_a_pod_that_does_not_start_shows_the_last_error_of_etcd(pods: SimulatedStatefulSet) -> None:

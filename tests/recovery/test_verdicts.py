@@ -22,6 +22,8 @@ from backstay.etcd.client import Client
 from backstay.etcd.messages.results import AlarmType
 from backstay.host.control_plane import API_SERVER, CONTROLLERS
 from backstay.recover.peers import accepts as listens
+from backstay.runtime.clock import SystemClock
+from backstay.runtime.wait import wait_until
 from tests.support import peers
 from tests.support.kubelet import ControlPlane
 from tests.support.laptop import Laptop
@@ -516,7 +518,6 @@ def test_pods_with_two_clusters_are_a_choice(tmp_path: Path) -> None:
 
 
 def test_pods_that_differ_are_a_choice(pods: SimulatedStatefulSet) -> None:
-    pods.ask(2, lambda client: client.maintenance.hash_kv())  # writes its database
     falsify(pods.data(2))
     assert InPods(pods).look() == Look("members-diverged", "recover", "source-unclear")
 
@@ -563,9 +564,11 @@ def write_in_pod(pods: SimulatedStatefulSet, index: int, *keys: str) -> None:
 
 def falsify(data: Path) -> None:
     """Change the values in the database of a running member, as bad memory does. No checksum covers them."""
-    with (data / "member/snap/db").open("r+b") as database:
+    path = data / "member/snap/db"
+    # etcd commits its writes in batches.
+    assert wait_until(lambda: all(key.encode() in path.read_bytes() for key in FIRST), SystemClock(), timeout=60)
+    with path.open("r+b") as database:
         pages = database.read()
-        assert VALUE in pages
         database.seek(0)
         database.write(pages.replace(VALUE, VALUE.upper()))
 

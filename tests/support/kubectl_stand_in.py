@@ -3,16 +3,19 @@
 The variable WRAPPER in that file names a program that starts the session.
 
 KILL=POD:TEXT kills the command and all its sessions when a line with that text passes.
+CRASH=POD:TEXT:VICTIM kills the etcd of the pod VICTIM before the first such line passes.
 """
 
 from __future__ import annotations
 
 import json
 import os
+import re
 import signal
 import subprocess
 import sys
 import threading
+import urllib.request
 from pathlib import Path
 from typing import IO
 
@@ -21,11 +24,14 @@ def main() -> None:
     job = sys.argv[sys.argv.index("--") - 1]
     variables = json.loads(Path(os.environ["JOBS"], f"{job}.json").read_text())
     pod, _, text = os.environ.get("KILL", "").partition(":")
+    crashes = re.findall(r"([^:]+):(.+):(.+)", os.environ.get("CRASH", ""))
 
     def forward(source: IO[bytes], target: IO[bytes]) -> None:
         for line in source:
             if pod and pod in job and text.encode() in line:
                 os.killpg(0, signal.SIGKILL)
+            if crashes and crashes[0][0] in job and crashes[0][1].encode() in line:
+                crash(crashes.pop()[2])
             target.write(line)
             target.flush()
         target.close()
@@ -35,6 +41,11 @@ def main() -> None:
     threading.Thread(target=forward, args=(sys.stdin.buffer, session.stdin), daemon=True).start()
     forward(session.stdout, sys.stdout.buffer)
     os._exit(session.wait())
+
+
+def crash(pod: str) -> None:
+    server = json.loads(Path(os.environ["KUBECONFIG"]).read_text())["clusters"][0]["cluster"]["server"]
+    urllib.request.urlopen(f"{server}/crash/{pod}", b"").close()
 
 
 if __name__ == "__main__":

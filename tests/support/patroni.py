@@ -103,7 +103,7 @@ class PatroniNode:
             opener.open(f"http://{self._api}/primary", timeout=10).close()
         except OSError:
             return False
-        return True
+        return self._query("select pg_is_in_recovery()").stdout == "f\n"  # Patroni answers before the promotion ends
 
     def commit_rows(self, count: int) -> None:
         statements = f"create table if not exists orders (n int); insert into orders select generate_series(1, {count})"

@@ -155,14 +155,14 @@ class SimulatedStatefulSet:
         self.spec["replicas"] = self.size
         assert wait_until(lambda: len(self.pods) == self.size, SystemClock(), timeout=_PATIENCE_SECONDS)
 
-    def run(self, *words: str | Path, kill: str = "") -> tuple[int, Any]:
+    def run(self, *words: str | Path, kill: str = "", crash: str = "") -> tuple[int, Any]:
         """The exit status of a command, and its result or its error."""
         place = str(self.place)
         variables = {"PATH": place, "JOBS": place, "HOME": place, "KUBECONFIG": f"{place}/kubeconfig", "KILL": kill}
         options = ("--statefulset", "shop/etcd", "--image", "backstay", "--quiet", "-o", "json")
         done = subprocess.run(
             [sys.executable, "-m", "backstay", *words, *options],
-            env=variables | {"BACKSTAY_HOST_ROOT": place},
+            env=variables | {"BACKSTAY_HOST_ROOT": place, "CRASH": crash},
             cwd=place,
             stdin=subprocess.DEVNULL,
             capture_output=True,
@@ -207,6 +207,10 @@ class SimulatedStatefulSet:
             case "PATCH", "pods" if name in self.pods:
                 self.pods[name]["metadata"] |= body["metadata"]
                 self.pods[name]["spec"] = body["spec"]
+            case "POST", "crash":
+                self._processes[name].kill()
+                self._processes[name].wait()
+                self._started[name] = time.monotonic()
             case "DELETE", "pods":
                 self._delete(name)
         return self.others.get(resource, {})

@@ -29,10 +29,10 @@ ANSWER_SECONDS = 30.0
 POLL_SECONDS = 0.2
 _LEASE_SECONDS = 60
 
-_UNANSWERED = (errors.ClusterUnavailable, errors.DeadlineExceeded, errors.EndpointUnreachable, errors.NoHealthyEndpoint)
+UNANSWERED = (errors.ClusterUnavailable, errors.DeadlineExceeded, errors.EndpointUnreachable, errors.NoHealthyEndpoint)
 _WORTH_ANOTHER_TRY = (
     errors.RequestRefused,  # the learner is not in sync yet, too few members have started, or a member has just connected
-    *_UNANSWERED,
+    *UNANSWERED,
 )
 
 
@@ -47,7 +47,7 @@ class Membership:
 
     def ask(self, request: Callable[[], T]) -> T:
         """The answer to a request that is safe to repeat. A cluster is slow while it elects a leader or copies to a learner."""
-        return retry(request, self.clock, on=_UNANSWERED, timeout=ANSWER_SECONDS, interval=POLL_SECONDS)
+        return retry(request, self.clock, on=UNANSWERED, timeout=ANSWER_SECONDS, interval=POLL_SECONDS)
 
     def members(self) -> tuple[Member, ...]:
         """All members, confirmed by a majority."""

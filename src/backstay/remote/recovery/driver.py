@@ -9,9 +9,10 @@ Each arrow waits for all hosts. So the old and the new cluster never run at the 
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
+from typing import TypeVar
 
 from backstay import errors
 from backstay.cluster.start_timeouts import ELECTION_SECONDS
@@ -46,6 +47,8 @@ from backstay.verdict.source_options import SourceOptions
 from backstay.verdict.state import Status
 from backstay.verdict.table import decide
 from backstay.verdict.verdicts import Conflict, Healthy
+
+T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -216,9 +219,8 @@ class Driver:
             votes = self._hosts.run(lambda host: host.call(steps.stand_by, self._request.public), members)
         self._announce(f"{founder} creates the new cluster")
         seen = tuple(vote for name, vote in votes.items() if name != founder)
-        return self._hosts[founder].call(
-            steps.bootstrap, self._request if plan.source.needs_secrets else self._request.public, seen
-        )
+        request = self._request if plan.source.needs_secrets else self._request.public
+        return self._run_step(lambda: self._hosts[founder].call(steps.bootstrap, request, seen))
 
     def _refuse_second_bootstrap(self) -> None:
         """If another host has joined, the founder has lost its journal, or somebody has gone on by hand."""
@@ -237,20 +239,14 @@ class Driver:
             members = [*self._doing(Action.BOOTSTRAP, Action.KEEP), *joining[: joining.index(name)]]
             linked = tuple(other for other in members if self._parts[other].member)
             link_hosts(self._hosts, name, linked, request)
-        report = self._hosts[name].call(steps.join, request, url, member, files, linked)
+        report = self._run_step(lambda: self._hosts[name].call(steps.join, request, url, member, files, linked))
         # The tunnels end with this command, so only a command for all hosts can let the next host join.
         return replace(report, url=url, next_command=self._command(Command(" --resume"))) if linked else report
 
     def _finish(self) -> tuple[tuple[str, ...], tuple[str, ...]]:
         """Returns the new backups, and a note for each one that failed."""
         self._announce("finishing")
-        members = [name for name, part in self._parts.items() if part.member]
-        if down := set(members).difference(self._serving(members, patience=ELECTION_SECONDS)):
-            doctor = suggest(OWN, "backstay doctor {}", self._hosts.option)
-            raise errors.CLUSTER_UNAVAILABLE.error(
-                f"all steps are done, but etcd on {', '.join(sorted(down))} does not serve",
-                next_step=f"run `{doctor}`",
-            )
+        self._run_step(self._require_serving)
         self._end_outage()
         backups, notes = self._back_up()
         self._hosts.run(lambda host: host.call(record_event, Event.FINISH), self._parts)
@@ -260,6 +256,19 @@ class Driver:
                 start_new_backups(self._hosts, new, secrets.identities, secrets.variables, SystemClock().now())
             )
         return tuple(backups), tuple(notes)
+
+    def _require_serving(self) -> None:
+        members = [name for name, part in self._parts.items() if part.member]
+        if down := set(members).difference(self._serving(members, patience=ELECTION_SECONDS)):
+            doctor = suggest(OWN, "backstay doctor {}", self._hosts.option)
+            raise errors.CLUSTER_UNAVAILABLE.error(
+                f"all steps are done, but etcd on {', '.join(sorted(down))} does not serve",
+                next_step=f"run `{doctor}`",
+            )
+
+    def _run_step(self, step: Callable[[], T]) -> T:
+        """Run a step that needs the answers of members, and that is safe to repeat."""
+        return step()
 
     def _begin_outage(self) -> None:
         self._hosts.run(lambda host: host.call(steps.stop_api_server), self._doing(Action.RESTART_API_SERVER))

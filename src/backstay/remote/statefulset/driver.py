@@ -2,27 +2,34 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import contextlib
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from pathlib import Path
 
 from backstay import errors
+from backstay.cluster.membership import ANSWER_SECONDS, UNANSWERED
 from backstay.recover import JoinReport
 from backstay.recover.rollback import RollbackLoss
 from backstay.recover.states import State
-from backstay.remote.recovery.driver import Driver
+from backstay.remote.recovery.driver import Driver, T
 from backstay.remote.recovery.plan import Action, ClusterPlan
 from backstay.remote.recovery.request import Request
 from backstay.remote.ssh import RemoteHost
 from backstay.remote.statefulset.backups import start_backup
 from backstay.remote.statefulset.connection import Volumes
 from backstay.remote.statefulset.interference import refuse_interference
+from backstay.remote.statefulset.pod_control import POLL_SECONDS
 from backstay.remote.statefulset.start_script import login_notices
 from backstay.remote.statefulset.volume import UPLOADS, append_to_upload
+from backstay.runtime.clock import SystemClock
+from backstay.runtime.wait import retry
 from backstay.snapshot.opened import source_error
 from backstay.verdict.source_options import SourceOptions
 
 _PIECE_BYTES = 1 << 20
+_DURING_RESTART = (*UNANSWERED, errors.JoinRefused)
+"""A join is refused while another member does not answer."""
 
 
 class StatefulSetDriver(Driver):
@@ -81,6 +88,20 @@ class StatefulSetDriver(Driver):
     def _join(self, name: str, first: str, url: str, member: str) -> JoinReport:
         self._start_recovered()
         return super()._join(name, first, url, member)
+
+    def _run_step(self, step: Callable[[], T]) -> T:
+        """A start script may restart etcd after it has served: Bitnami's does on pod 0, once it has set the password."""
+        with contextlib.suppress(*_DURING_RESTART):
+            return step()  # it may take longer than the time for the further attempts
+        return retry(step, SystemClock(), on=_DURING_RESTART, timeout=ANSWER_SECONDS, interval=POLL_SECONDS)
+
+    def _next_problem(self, plan: ClusterPlan) -> str:
+        """Such a restart is no problem of the cluster."""
+        if not super()._next_problem(plan):
+            return ""
+        with contextlib.suppress(errors.ClusterUnavailable):
+            self._run_step(self._require_serving)
+        return super()._next_problem(plan)
 
     def _start_recovered(self) -> None:
         """Somebody may have scaled the StatefulSet down while the recovery was interrupted."""
