@@ -406,8 +406,10 @@ class Life:
                 )
 
     def _has_overlap(self) -> bool:
-        """Whether a clock was set back, so that an earlier second has a higher number."""
-        return max(second for chain in self.chains for second, _ in chain.seconds) != self.chains[-1].seconds[-1][0]
+        """Whether a clock was set back, so that an earlier second of a batch or a backup has a higher number."""
+        seconds = [second for chain in self.chains for second, _ in chain.seconds]
+        seconds += [int(chain.root.time.timestamp()) for chain in self.chains]
+        return max(seconds) != self.chains[-1].seconds[-1][0]
 
     def _items_of_backups(self, timeline: Timeline) -> set[Item]:
         """The second of each backup, and the revisions of its history."""
