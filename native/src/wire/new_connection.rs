@@ -41,8 +41,10 @@ pub async fn serve(
         endpoint.listening,
     ));
     lock(&shared.connections).insert(conn.number, conn.clone());
-    let known =
-        async { first_bytes(&shared, enter(&shared, &endpoint, &conn, plain).await?).await };
+    // The state of a TLS handshake takes kilobytes. Without the box, the task would keep that room until the connection ends.
+    let known = Box::pin(async {
+        first_bytes(&shared, enter(&shared, &endpoint, &conn, plain).await?).await
+    });
     let known = tokio::select! {
         known = known => known,
         () = conn.closed() => None,
