@@ -66,8 +66,19 @@ class Host:
 
 
 @pytest.fixture
-def host(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> Iterator[Host]:
+def lineages() -> tuple[str, ...]:
+    """The ids of the lineages in `near` and `far`. They are random, unless a test parametrizes this name."""
+    return ()
+
+
+@pytest.fixture
+def host(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], lineages: tuple[str, ...]
+) -> Iterator[Host]:
     monkeypatch.chdir(tmp_path)
+    if lineages:
+        unused = iter(lineages)
+        monkeypatch.setattr("backstay.backup.continuity.lineage_id", lambda *_: next(unused))
     with Etcd(in_process=True) as etcd:
         yield Host(tmp_path, etcd, capsys)
 
@@ -126,14 +137,32 @@ def test_an_id_that_is_nowhere_names_the_repository_that_could_not_be_read(host:
     assert "far could not be read" in host.err
 
 
+@pytest.mark.parametrize("lineages", [("5d1c9f3a77e2b014", "cf999661f967bdaf")], ids=["letters"])
 def test_a_short_id_of_several_backups_is_refused_unless_it_is_their_lineage(host: Host) -> None:
     lineage = host.old.partition("-")[0]
-    short = next(lineage[:length] for length in range(8, 16) if not lineage[:length].isdecimal())
+    short = lineage[:8]
     for line in (f"restore near --at {short} --to a.db", f"restore {short} --to a.db", f"keys near@{short}"):
         assert host.run(*line.split()) != 0
         assert "matches 2 backups" in host.err
     assert not Path("a.db").exists()
     assert host.json("show", "near", "--at", lineage)["id"] == host.new
+
+
+@pytest.mark.parametrize("lineages", [("5310973877120014", "0299966109671234")], ids=["digits"])
+def test_a_lineage_whose_id_has_no_letter_is_not_taken_for_a_revision(host: Host, lineages: tuple[str, ...]) -> None:
+    assert [host.new, host.far] == [f"{lineages[0]}-2", f"{lineages[1]}-1"]
+    for others in ("", OTHER_CLUSTER):
+        host.config.write_text(host.config.read_text() + others)
+        for lineage, place, meant in zip(lineages, ("near", "far"), (host.new, host.far), strict=True):
+            for words in ([lineage], ["--at", lineage], [place, "--at", lineage]):
+                assert host.json("show", *words)["id"] == meant
+            assert host.json("restore", lineage, "--to", f"{place}{len(others)}.db")["point"]["id"] == meant
+            assert host.run("verify", lineage) == 0, host.err
+            for words in ([lineage], ["--at", lineage], [f"{place}@{lineage}"]):
+                assert host.json("keys", *words) == host.json("keys", meant)
+                assert host.json("kube", "counts", *words) == host.json("kube", "counts", meant)
+        assert host.run("show", "--at", "1700000000000000") != 0
+        assert "there is no backup of revision 1700000000000000" in host.err
 
 
 def test_two_backups_are_not_taken_for_one(host: Host) -> None:

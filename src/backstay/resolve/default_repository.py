@@ -82,16 +82,25 @@ def is_backup_name(text: str) -> bool:
     return bool(_ID.fullmatch(text) or _LATEST.fullmatch(text)) and not os.path.lexists(text)
 
 
-def is_backup_id(text: str) -> bool:
-    """Whether a value of --at is an id. A number is a revision."""
-    return _ID.fullmatch(text) is not None and not text.isdecimal()
+def repository_of(
+    backup: str, repositories: list[Named], access: Access, cluster: str = "", *, or_first: bool = False
+) -> Named:
+    """The one of `repositories` in which to look for `backup`, which is any value of --at. Raises `POINT_NOT_FOUND`, `USAGE`.
+
+    With `or_first`, the first repository stands in where there is no default.
+    """
+    if len(repositories) > 1 and (holder := _holder_of(backup, repositories, access)):
+        return holder
+    if or_first:
+        return default_repository(repositories, cluster) or repositories[0]
+    return require_default(repositories, cluster)
 
 
-def repository_of(backup: str, repositories: list[Named], access: Access, cluster: str = "") -> Named:
-    """The one of `repositories` in which to look for `backup`, which is any value of --at. Raises `POINT_NOT_FOUND`, `USAGE`."""
+def _holder_of(backup: str, repositories: list[Named], access: Access) -> Named | None:
+    """The repository that has the id `backup`; None if this is no id. A number is an id only if a lineage has exactly this id."""
     found = _ID.fullmatch(backup)
-    if found is None or not is_backup_id(backup) or len(repositories) == 1:
-        return require_default(repositories, cluster)
+    if found is None or (backup.isdecimal() and len(backup) < _LINEAGE_DIGITS):
+        return None
     by_lineage: dict[str, Named] = {}
     unread: list[str] = []
     for named in repositories:
@@ -109,6 +118,8 @@ def repository_of(backup: str, repositories: list[Named], access: Access, cluste
         raise errors.POINT_NOT_FOUND.error(
             f"`{backup}` matches several backups", why=several, next_step="write the whole id"
         )
+    if backup.isdecimal():
+        return None
     raise errors.POINT_NOT_FOUND.error(
         f"no backup with the id `{backup}` was found",
         where=", ".join(named.entry.name for named in repositories),

@@ -22,8 +22,6 @@ from backstay.cli.invocation import Invocation
 from backstay.cli.options.option_groups import CommandBody
 from backstay.resolve.default_repository import (
     configured_repositories,
-    default_repository,
-    is_backup_id,
     is_backup_name,
     name_as_source,
     repository_of,
@@ -52,10 +50,7 @@ class RepositoryArgument(CompletedArgument):
             words, arguments = [TypedOption(at, "--at", arguments[-1]), *words], arguments[:-1]
         if arguments or not (repositories := _repositories(ctx, words)):
             return words
-        backup, cluster = value_of("--at", words) or "", value_of("--cluster", words) or ""
-        if self._takes_first and not is_backup_id(backup) and default_repository(repositories, cluster) is None:
-            return [repositories[0].entry.name, *words]
-        return [_repository(ctx, words, repositories).entry.name, *words]
+        return [_repository(ctx, words, repositories, or_first=self._takes_first).entry.name, *words]
 
 
 class SourceArgument(CompletedArgument):
@@ -118,6 +113,6 @@ def _repositories(ctx: click.Context, words: list[Word]) -> list[Named]:
         return []
 
 
-def _repository(ctx: click.Context, words: list[Word], repositories: list[Named]) -> Named:
+def _repository(ctx: click.Context, words: list[Word], repositories: list[Named], *, or_first: bool = False) -> Named:
     backup, cluster = value_of("--at", words) or "", value_of("--cluster", words) or ""
-    return repository_of(backup, repositories, _access(ctx, words), cluster)
+    return repository_of(backup, repositories, _access(ctx, words), cluster, or_first=or_first)

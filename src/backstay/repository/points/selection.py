@@ -88,6 +88,8 @@ def choose(
     if found := _BEFORE_DELETE.fullmatch(wanted):
         return before_delete(Timeline(repository, _of_one_cluster(points)), found[1], only_backups=not within_history)
     if _REVISION.fullmatch(wanted):
+        if any(point.lineage == wanted for point in points):  # an id may happen to have no letter
+            return State(_one_with_id(points, wanted))
         if (day := _day(wanted)) and _is_above_all(repository, points, int(wanted)):
             return _at_time(_of_one_cluster(points), wanted, day, timeline, now)
         return _at_revision(repository, _of_one_cluster(points), int(wanted), timeline)
