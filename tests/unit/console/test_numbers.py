@@ -78,6 +78,14 @@ def test_a_number_is_the_length_of_its_list(page: str, console: ConsoleClient, s
         assert rows_behind(console, target) == number, target
 
 
+def test_a_folder_of_deleted_keys_has_a_size_but_no_list(console: ConsoleClient) -> None:
+    body = body_of(console, "/plain/size")
+    assert '<td>/old/</td><td class="num">0</td>' in body
+    assert dict(numbers_on(body)) == {
+        "/plain/keys?prefix=/kept/": 120, "/plain/keys?prefix=/thinned/": 119, "/plain/keys?prefix=/new/": 1,
+    }  # fmt: skip
+
+
 def test_a_net_difference_is_no_link(console: ConsoleClient) -> None:
     body = body_of(console, "/prod")
     assert "The number of keys fell by" in text_of(body) and not numbers_on(body)

@@ -126,7 +126,7 @@ def _parts(visit: Visit, usage: Usage) -> list[Part]:
         size, tile = max(1, sizes[index]), rectangles[index]
         found.append(
             Part(_label(name), share, tile, size / max(1, usage.total_bytes), share.history_bytes / size,
-                 _target(visit, name), tile.width > 0.09 and tile.height > 0.11)
+                 _target(visit, name, share), tile.width > 0.09 and tile.height > 0.11)
         )  # fmt: skip
     return found
 
@@ -136,9 +136,9 @@ def _label(name: str) -> str:
     return name if name.endswith("/") else name.partition(".")[0]
 
 
-def _target(visit: Visit, name: str) -> str:
+def _target(visit: Visit, name: str, share: Share) -> str:
     """The list of the objects or keys that a tile stands for; empty if no list has exactly these."""
     if name.endswith("/"):
-        return visit.link("keys", prefix=name)
+        return visit.link("keys", prefix=name) if share.live else ""  # that list would show the deleted keys
     is_kind = visit.dataset.has_objects and name not in SPECIAL and " " not in name
     return visit.link("objects", kind=name, sort="-Bytes") if is_kind else ""
