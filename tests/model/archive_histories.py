@@ -233,7 +233,7 @@ class Life:
         )  # fmt: skip
 
     def expire(self) -> Collection[Item]:
-        """Retention marks a backup, or drops its history. The moments next to this backup go with it."""
+        """Retention marks a backup, or drops its history. Its second and the moments next to it go with it."""
         points = [point for point in self.place.catalogue().points if point.id != self.chains[-1].root.id]
         if not points:
             return ()
@@ -241,7 +241,7 @@ class Life:
         self._change(point, self.random.choice([Expiry, Expiry, Fade])((point.sequence,), "", "test", 0))
         if not self.chains[-1].names and point.id == self.chains[-2].root.id:
             self.newest = None
-        return self._items_around({point.id})
+        return {int(point.time.timestamp()), *self._items_around({point.id})}
 
     def recall(self) -> None:
         if expired := self.place.catalogue().expired:
