@@ -32,6 +32,7 @@ EVERY_DAY = (
     Incident("unit", 1, "3.5.35", "save", ("07-unknown-cipher",), "log-unreadable"),
     Incident("pod", 1, "3.5.35", "drill", ("26-log-damaged",), "systemctl-fails"),
     Incident("container", 1, "3.5.35", "defragment", (), "client-port-refused"),
+    Incident("pod", 3, "3.6.16", "join", ("24-database-damaged", "28-proxy"), "log-silent"),
 )
 
 _RELEASED_DOCTOR = """

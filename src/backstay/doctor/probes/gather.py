@@ -11,7 +11,7 @@ from typing import Any, NamedTuple, TypeAlias
 
 from backstay.doctor.facts import Facts, History, LiveFacts, StoredFacts
 from backstay.doctor.probes import backups, disks, log_files, machine, members, peer_ports, store
-from backstay.doctor.probes.deadline import Probe, Probes
+from backstay.doctor.probes.deadline import Probes
 from backstay.errors.findings import Finding
 from backstay.errors.suggest import OWN, READ_ONLY, suggest
 from backstay.errors.unknown import Unknown, known
@@ -23,6 +23,7 @@ from backstay.host.control_plane import KUBELET
 from backstay.host.discovery import EtcdHost
 from backstay.host.images import check_images
 from backstay.host.member.find import read_log
+from backstay.host.probe import Probe
 from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.recover.bootstrap import survivors
 from backstay.recover.bootstrap.survivors import Survivor

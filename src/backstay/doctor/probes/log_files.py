@@ -8,11 +8,12 @@ all                         the file that --log-outputs or StandardOutput= names
 from __future__ import annotations
 
 from backstay.doctor.facts import Facts
-from backstay.doctor.probes.deadline import Probe, Probes
+from backstay.doctor.probes.deadline import Probes
 from backstay.host import Host
 from backstay.host.discovery import Installation
 from backstay.host.logs import Log, parse_log
 from backstay.host.member.static_pod import ETCD_LOGS, POD_LOGS
+from backstay.host.probe import Probe
 from backstay.host.service_commands import show_log
 
 

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import time
 from dataclasses import replace
 from datetime import datetime
 from pathlib import Path
 
 from backstay.durable import Disk, LocalDisk
+from backstay.errors.suggest import NO_COMMAND
 from backstay.errors.unknown import Unknown
 from backstay.host import Host, UnitState
 from backstay.host.control_plane import API_SERVER, ETCD, STOP_ORDER, Component, Supervisor
@@ -23,6 +25,7 @@ from backstay.host.member.static_pod import ETCD_LOGS, StaticPodMember
 from backstay.host.member.unit import UnitMember
 from backstay.host.member.unmanaged import UnmanagedMember
 from backstay.host.pod import PodHost
+from backstay.host.probe import PROGRAM_SECONDS, Probe
 from backstay.runtime.clock import Clock, SystemClock
 
 
@@ -108,9 +111,15 @@ def data_directories_of(etcd: Installation) -> tuple[str, ...]:
 
 
 def read_log(host: Host, etcd: Installation) -> Log | None:
-    """The end of etcd's log; None if it is in none of the usual places."""
+    """The end of etcd's log; None if it is in none of the usual places. This can hang, so call it in a `Probe`."""
     tail = Members(host).of_installation(etcd).read_log(etcd)
     return parse_log(tail.place, tail.lines, tail.modified) if tail is not None else None
+
+
+def read_log_in_time(host: Host, etcd: Installation) -> Log | None:
+    """As `read_log`. A log that does not answer, such as one on a dead NFS mount, counts as one that cannot be read."""
+    log = Probe("etcd's log", lambda: read_log(host, etcd), time.monotonic() + PROGRAM_SECONDS, NO_COMMAND).result()
+    return None if isinstance(log, Unknown) else log
 
 
 def last_error(host: Host, data_directory: Path, since: datetime) -> str:
@@ -118,7 +127,7 @@ def last_error(host: Host, data_directory: Path, since: datetime) -> str:
     found = discover(host.root, data_dir=data_directory)
     if found.chosen is None or not found.is_selected:
         return ""
-    log = read_log(host, found.chosen)
+    log = read_log_in_time(host, found.chosen)
     return log.error_since(since) if log is not None else ""
 
 

@@ -27,7 +27,7 @@ from backstay.host.discovery.k0s_snap import K0S_UNIT
 from backstay.host.discovery.pod_manifest import read_pod
 from backstay.host.discovery.urls import needs_socket
 from backstay.host.images import ImageState, check_images
-from backstay.host.member.find import Members, read_log
+from backstay.host.member.find import Members, read_log_in_time
 from backstay.host.member.interface import Obstacle, obstacle_of
 from backstay.host.member.kubelet import Kubelet, runtime_obstacles
 from backstay.recover.host.new_host import obstacles as new_host_obstacles
@@ -147,7 +147,7 @@ def _refused_settings(host: Host, etcd: Installation) -> Iterator[Obstacle]:
         return
     release = release_of(etcd)  # unknown for a script or `backstay serve`, which may accept more than etcd
     reasons = [why for _, why in refusals(etcd, release, host.addresses())] if release else []
-    log = None if reasons else read_log(host, etcd)
+    log = None if reasons else read_log_in_time(host, etcd)
     if log is not None and (logged := refusal_in_log(etcd, log.lines)):
         reasons.append(f"etcd has logged: {logged}")
     for why in reasons:
