@@ -254,7 +254,7 @@ def test_with_several_members_nothing_is_promised_without_the_sound_logs_of_a_ma
     host.has_file("last.db", 1)
     end = end_of_log(host.data / "member/wal")  # the source lists only this member, so the other one borrows its id
     plan = host.plan(
-        "--seen", f"cp2 member={end.owner.node_id:x} cluster=1 {line.format(term=end.last[0])} state=stopped"
+        "--seen", f"cp2 member={end.owner.node_id:x} cluster=1 {line.format(term=end.last.term)} state=stopped"
     )
     assert (plan["why_incomplete"], plan["sources"][0]["lost_revisions"]) == (why, None if why else 0)
 

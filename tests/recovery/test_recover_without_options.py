@@ -239,7 +239,7 @@ def test_the_member_with_the_longest_log_rolls_the_backup_forward(newest_peer: P
         words = ("--from", snapshot, "--roll-forward", "--seen", vote)
         report = recover(hosts["cp2"], *words)
         # Two whole logs are a majority. But after an election, the log of cp1 does not prove that it belongs to this history.
-        has_one_term = parse_survivor(behind).log.last[0] == parse_survivor(ahead).log.last[0]
+        has_one_term = parse_survivor(behind).log.last.term == parse_survivor(ahead).log.last.term
         assert report["lost_nothing"] is has_one_term
         assert ("only the logs of 1 of 3 members" in report["loss"]["why_unknown"]) is not has_one_term
         assert report["next_hosts"] == ["cp1", "cp3"]

@@ -15,7 +15,7 @@ from backstay.history.heads import KnownState
 from backstay.repository.points.source import RecordIndex
 from backstay.snapshot.restore.members import DEFAULT_PEER_URLS
 from backstay.verdict.source_options import SourceOptions
-from backstay.verdict.state import ClusterState, Data, DataHash, Log, MemberState, Source, Status
+from backstay.verdict.state import ClusterState, Data, DataHash, EntryId, MemberState, RaftLog, Source, Status
 
 History = tuple[str, ...]
 
@@ -229,11 +229,13 @@ def _list(world: World) -> tuple[Member, ...]:
     return tuple(Member(host.number, (f"http://{host.name}:2380",), host.name) for host in world.hosts)
 
 
-def _log(world: World, host: Host) -> Log:
+def _log(world: World, host: Host) -> RaftLog:
     """A monitor makes the new log of an emptied cluster longer than the old ones."""
     if host.condition is Condition.ALONE:
-        return Log((1, 2))
-    return Log((2, 10 + len(host.history) if host.history else 50), is_whole=host.condition is Condition.DAMAGED)
+        return RaftLog(EntryId(1, 2))
+    return RaftLog(
+        EntryId(2, 10 + len(host.history) if host.history else 50), has_its_end=host.condition is Condition.DAMAGED
+    )
 
 
 @cache

@@ -43,7 +43,7 @@ from backstay.repository.retention.break_holds import HISTORY_BREAK
 from backstay.snapshot.contents import Contents
 from backstay.snapshot.inspect import Inspection
 from backstay.text.values import ClusterId, MemberId, Revision
-from backstay.verdict.state import HERE, ClusterState, Source
+from backstay.verdict.state import HERE, ClusterState, EntryId, Source
 from tests.unit.doctor import healthy
 from tests.unit.doctor.healthy import (
     DISK,
@@ -70,7 +70,7 @@ def own_files(*peers: str, cluster: int = 1, revision: int = 900, last: int = 10
     inspection = SimpleNamespace(
         contents=contents, current_revision=revision, reachable_pages=9, page_size=4096, data_size=1
     )
-    log = LogEnd(Metadata(MemberId(2), ClusterId(cluster)), (2 if last else 0, last))
+    log = LogEnd(Metadata(MemberId(2), ClusterId(cluster)), EntryId(2 if last else 0, last))
     return StoredFacts(Path("db"), cast(Inspection, inspection), log=log, **changes)
 
 

@@ -26,7 +26,7 @@ ALL: tuple[Check, ...] = (
     *(settings.settings, data.directories, disk.space, quota.quota, quota.alarms, last_words.kubelet_log),
     *(process.processes, network.addresses, disk.owners, process.machine, api_server.readiness, api_server.address),
     *(data.database, releases.data_releases, tls.certificates, disk.permissions, quorum.members),
-    *(members.member_list, members.clusters, members.peers, network.connections, members.standing, quorum.hashes),
+    *(members.member_list, members.clusters, members.peers, network.connections, members.own_member, quorum.hashes),
     *(network.exposure, backups.backups, tls.clock, disk.sync_latency, quota.large_keys, releases.releases),
     *(last_words.etcd_log, releases.upgrade, installation.probes),
 )

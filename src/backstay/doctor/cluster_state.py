@@ -9,7 +9,7 @@ from backstay.errors.unknown import Unknown, known
 from backstay.etcd.connection_options import Endpoint
 from backstay.formats.membership import Member
 from backstay.host.discovery.urls import ADVERTISED, urls_of
-from backstay.verdict.state import HERE, ClusterState, Data, Log, MemberState, Source, Status, at_revision
+from backstay.verdict.state import HERE, ClusterState, Data, MemberState, RaftLog, Source, Status, at_revision
 
 
 def state_of(facts: Facts) -> ClusterState:
@@ -114,7 +114,7 @@ def _as_read(member: MemberState, read: MemberState | None, own: MemberState) ->
     if read is not None:
         member = replace(member, hash=read.hash, log=read.log, revision=read.revision or member.revision)
         member = replace(member, open_break=member.open_break or read.open_break)
-    is_new = len(member.lists) == 1 and member.log != Log() and member.log.last[1] >= member.revision
+    is_new = len(member.lists) == 1 and member.log != RaftLog() and member.log.last.index >= member.revision
     return replace(member, open_break=member.open_break or own.open_break) if is_new else member
 
 

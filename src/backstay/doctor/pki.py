@@ -11,7 +11,7 @@ from backstay import errors
 from backstay.cluster.certificates import AUTHORITY, KINDS, CertificateKind
 from backstay.cluster.certificates.inspect import CertificateFile, CertificatePaths, read
 from backstay.doctor.subjects.disk import MODE_TOO_OPEN
-from backstay.doctor.subjects.tls import judge
+from backstay.doctor.subjects.tls import check_certificate
 from backstay.errors.findings import Finding
 from backstay.errors.suggest import OWN, suggest
 
@@ -74,7 +74,7 @@ def _shown(kind: CertificateKind, found: CertificateFile, directory: Path, now: 
 
 
 def _findings(kind: CertificateKind, found: CertificateFile, directory: Path, now: datetime) -> Iterator[Finding]:
-    for finding in judge(found, now):
+    for finding in check_certificate(found, now):
         if finding.code.startswith("certificate-expire") and not kind.is_authority:
             again = suggest(OWN, "backstay pki init {}", directory)
             remedy = f"move it and its key aside and run `{again}` with the same --hosts"

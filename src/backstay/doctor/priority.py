@@ -109,7 +109,7 @@ RULES = (
     members.no_data,
     members.learner_waits,
     members.begun_apart,
-    members.data_apart,
+    members.other_history,
     members.cannot_join,
     disk.too_slow,
     data.log_empty,

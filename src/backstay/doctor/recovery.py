@@ -22,7 +22,7 @@ from backstay.recover.distributions import Distribution, distribution_of, stop_c
 from backstay.recover.host.eligibility import why_k0s_needs_steps
 from backstay.recover.peers import join_url_of
 from backstay.snapshot.opened.downloads import typed
-from backstay.verdict.membership import name_of, serving_apart
+from backstay.verdict.membership import name_of, serving_without
 from backstay.verdict.sources import best_sources
 from backstay.verdict.state import FIRST_REVISION, ClusterState, MemberState, Source, at_revision
 from backstay.verdict.table import decide
@@ -39,7 +39,7 @@ def restore(facts: Facts) -> Advice:
     state = state_of(facts)
     own, verdict = state.members[0], decide(state)
     missing, verdict = (verdict.missing, verdict.otherwise) if isinstance(verdict, Start) else ((), verdict)
-    apart = serving_apart(own, state.members)
+    apart = serving_without(own, state.members)
     if isinstance(verdict, Join):
         return join(facts, verdict.kept[0])
     if isinstance(verdict, Healthy) and (strays := [member for member in missing if member.serves]):

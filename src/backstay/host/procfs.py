@@ -86,13 +86,13 @@ def processes(proc: Path, containing: str = "") -> Iterator[Process]:
             static_pod=pod if len(pod) == _STATIC_UID_LENGTH else "",
         )
         if name == "etcd" or os.path.basename(arguments[0]).startswith(("etcd", "kube-")):
-            process = _with_surroundings(process, entry)
+            process = _with_environment(process, entry)
         if not containing and process.variables.get(LAB_VARIABLE) not in (None, os.environ.get(LAB_VARIABLE)):
             process = replace(process, is_workload=True)
         yield process
 
 
-def _with_surroundings(process: Process, entry: Path) -> Process:
+def _with_environment(process: Process, entry: Path) -> Process:
     process = replace(process, variables=_variables(entry))
     try:
         is_contained = os.readlink(entry / "ns/mnt") != os.readlink(entry.parent / "self/ns/mnt")

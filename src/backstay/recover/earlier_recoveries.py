@@ -50,7 +50,7 @@ def earlier_recoveries(host: Host, etcd: Installation | None) -> list[EarlierRec
     return recoveries
 
 
-def told_to_join(host: Host, etcd: Installation) -> frozenset[str]:
+def expected_to_join(host: Host, etcd: Installation) -> frozenset[str]:
     """The other hosts of the last recovery. Its own backup was made before they could join, so it does not show that they left."""
     kept = [earlier for earlier in earlier_recoveries(host, etcd) if not earlier.is_rolled_back]
     return kept[-1].joining if kept else frozenset()

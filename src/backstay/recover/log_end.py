@@ -14,6 +14,7 @@ from backstay.history.fingerprint import raft_index_of
 from backstay.recover.bootstrap.survivors import end_of_log, why_log_may_be_cut
 from backstay.recover.sources.candidate import MemberFiles
 from backstay.snapshot.opened import OpenedStore
+from backstay.verdict.state import EntryId
 
 
 def last_write(files: MemberFiles) -> datetime | None:
@@ -25,14 +26,12 @@ def last_write(files: MemberFiles) -> datetime | None:
     return datetime.fromtimestamp(max(times), UTC) if times else None
 
 
-def last_entry(store: OpenedStore, files: MemberFiles) -> tuple[int, int]:
-    """(term, index) of the last entry that `store` has from the log of `files`. The term is 0 if it is unknown."""
+def last_entry(store: OpenedStore, files: MemberFiles) -> EntryId:
+    """The last entry that `store` has from the log of `files`. The term is 0 if it is unknown."""
     end, term = end_of_log(files.log).last, store.item(schema.META, schema.TERM)
-    return (
-        end
-        if raft_index_of(store) >= end[1]
-        else (schema.decode_u64(term, "term") if term else 0, raft_index_of(store))
-    )
+    if raft_index_of(store) >= end.index:
+        return end
+    return EntryId(schema.decode_u64(term, "term") if term else 0, raft_index_of(store))
 
 
 def why_incomplete(store: OpenedStore, files: MemberFiles) -> str:
@@ -44,7 +43,7 @@ def why_not_the_end(applied: int, revision: int, files: MemberFiles) -> str:
     """Why the entry `applied`, which leads to `revision`, may not be the last entry of the member; "" if it is."""
     if last_write(files) is None:
         return "the member has no log"
-    _, last = end_of_log(files.log).last
+    last = end_of_log(files.log).last.index
     if why := why_log_may_be_cut(files.log, may_be_restored=applied < revision):
         return why
     names = (raft_snapshot.parse_name(path.name) for path in files.database.parent.glob("*.snap"))

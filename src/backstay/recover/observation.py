@@ -37,8 +37,8 @@ from backstay.verdict.state import (
     HERE,
     ClusterState,
     DataHash,
-    Log,
     MemberState,
+    RaftLog,
     Source,
     Status,
     at_revision,
@@ -83,7 +83,7 @@ def ask_own_member(etcd: Installation, files: MemberFiles, clock: Clock) -> Memb
         id=log.owner.node_id,
         cluster_id=log.owner.cluster_id,
         lists=members,
-        log=Log(log.last, uncommitted_entries(files.log)),
+        log=RaftLog(log.last, uncommitted_entries(files.log)),
     )
     is_open = member.status is Status.RUNS and accepts(etcd.endpoint)
     answer = ask_client_port(member, etcd.credentials, clock) if is_open else None
@@ -107,7 +107,7 @@ def with_data(
     own_hash = found[own.host][0].hash
     for other in apart:
         other, served = _read_serving(other, etcd, clock)
-        is_restored = 0 < other.log.last[1] < other.revision  # a person has chosen this data
+        is_restored = 0 < other.log.last.index < other.revision  # a person has chosen this data
         if served and not is_restored and not all(may_continue(served, backup) for backup in saved):
             other = replace(other, open_break="it does not continue the last backup of this host")
         hashed = hash_at(own_hash.revision, other, etcd, clock) if own_hash is not None else None
@@ -151,17 +151,17 @@ def _read_serving(member: MemberState, etcd: Installation, clock: Clock) -> tupl
     """It is asked again, because it must be read after the members that do not serve."""
     now = ask_client_port(member, etcd.credentials, clock) if member.url else None
     if now is None or not now.serves or not now.revision:
-        return replace(member, log=Log(), hash=None), None
+        return replace(member, log=RaftLog(), hash=None), None
     now = replace(now, hash=None)
     if now.revision == FIRST_REVISION:
         return now, at_revision(now.revision)
     keys = served_keys(now.url, now.revision, etcd)
-    return now, Fingerprint(revision=now.revision, raft_index=now.log.last[1], keys=keys)
+    return now, Fingerprint(revision=now.revision, raft_index=now.log.last.index, keys=keys)
 
 
 def read_member(member: MemberState, files: MemberFiles) -> tuple[MemberState, Fingerprint | None]:
     """The committed data: of the whole directory, or else of the database or the log, whichever goes further."""
-    member = replace(member, log=Log(end_of_log(files.log).last, uncommitted_entries(files.log)))
+    member = replace(member, log=RaftLog(end_of_log(files.log).last, uncommitted_entries(files.log)))
     parts: list[tuple[Fingerprint, DataHash | None]] = []
     for opener in (_whole_directory, _database_alone, _log_alone):
         with suppress(BackstayError, OSError), opener(files) as store:

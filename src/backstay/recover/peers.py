@@ -30,7 +30,7 @@ from backstay.https.loopback import is_loopback
 from backstay.runtime.clock import Clock
 from backstay.text.values import MemberId, Revision
 from backstay.verdict.membership import name_of
-from backstay.verdict.state import DataHash, Log, MemberState, Status
+from backstay.verdict.state import DataHash, EntryId, MemberState, RaftLog, Status
 
 ASK_SECONDS = 3.0
 HASH_SECONDS = 10.0
@@ -98,7 +98,7 @@ def ask_client_port(member: MemberState, credentials: Credentials, clock: Clock)
             cluster_id=status.header.cluster_id,
             revision=status.header.revision,
             is_learner=status.is_learner,
-            log=Log((status.raft_term, status.raft_index)),
+            log=RaftLog(EntryId(status.raft_term, status.raft_index)),
         )
     with suppress(BackstayError), Client(options, clock=clock) as client:  # a learner lists no members
         answer = client.cluster.members(linearizable=False)

@@ -57,7 +57,7 @@ from backstay.recover.states import (
     Task,
 )
 from backstay.recover.step_context import Deadlines, Work
-from backstay.recover.step_errors import record_failure, ways_on
+from backstay.recover.step_errors import record_failure, resume_advice
 from backstay.recover.tasks import PROCEDURES, leave_standby
 from backstay.recover.votes import NO_ANSWERS, Answers, line_with_answer, refuse_waiting, voter_of
 from backstay.recover.watch import describe_progress, running_recovery
@@ -123,7 +123,7 @@ class Recovery:
         raise errors.RECOVERY_UNFINISHED.error(
             f"the recovery {journal.plan.id}{source} is not finished",
             where=str(journal.path),
-            next_step=ways_on(journal),
+            next_step=resume_advice(journal),
         )
 
     @contextlib.contextmanager
@@ -527,7 +527,7 @@ def _instead_of_rollback(journal: RecoveryJournal) -> str:
         return ""
     if journal.task is Task.BOOTSTRAP and journal.result("exchange") is None:
         return advice(JOIN_IT)
-    return ways_on(journal) if journal.final_failure else advice(TO_ITS_END)
+    return resume_advice(journal) if journal.final_failure else advice(TO_ITS_END)
 
 
 def _refuse_unresumable(journal: RecoveryJournal) -> None:
@@ -537,13 +537,13 @@ def _refuse_unresumable(journal: RecoveryJournal) -> None:
             f"the join {journal.plan.id} has failed, and cannot be resumed",
             where=str(journal.path),
             why=journal.final_failure,
-            next_step=ways_on(journal),
+            next_step=resume_advice(journal),
         )
     if journal.state in IN_ROLLBACK:
         raise errors.RECOVERY_UNFINISHED.error(
             f"the rollback of the recovery {journal.plan.id} has begun, but is not finished",
             where=str(journal.path),
-            next_step=ways_on(journal),
+            next_step=resume_advice(journal),
         )
 
 

@@ -21,10 +21,10 @@ _NEED_ROLLBACK = (errors.RecoveryUnproven, RestoredDataLost)
 """The remedy of these errors is a rollback."""
 _FINAL = (errors.FounderUnknown, IncompleteCopy, LearnerRemoved)
 """After these errors, a join cannot be resumed. Their remedies say how to go on."""
-_OF_A_START = (errors.HostRefused, errors.ComponentStuck, errors.MembershipStuck)
+_CAUSES_DURING_START = (errors.HostRefused, errors.ComponentStuck, errors.MembershipStuck)
 
 
-def ways_on(journal: RecoveryJournal) -> str:
+def resume_advice(journal: RecoveryJournal) -> str:
     """The ways to end an unfinished plan, as far as it allows them."""
     if journal.state in IN_ROLLBACK:
         return advice("finish the rollback with `backstay recover --rollback`")
@@ -52,7 +52,9 @@ def record_failure(
         yield
     except errors.BackstayError as problem:
         is_start = (
-            step in (ETCD, "start", "rollback") and isinstance(problem, _OF_A_START) and not isinstance(problem, _FINAL)
+            step in (ETCD, "start", "rollback")
+            and isinstance(problem, _CAUSES_DURING_START)
+            and not isinstance(problem, _FINAL)
         )
         if is_start and (logged := last_error(host, journal.plan.data_directory, began)):
             add_last_error(problem, logged)
@@ -63,17 +65,17 @@ def record_failure(
         if isinstance(problem, errors.MembersRunning):  # resuming may be wrong, and its remedy says when it is not
             problem.next_step += advice("; `backstay recover --rollback` restores the old state")
         elif not isinstance(problem, (*_NEED_ROLLBACK, *_FINAL)):
-            problem.next_step += f"; then {ways_on(journal)}"
+            problem.next_step += f"; then {resume_advice(journal)}"
         raise
     except OSError as problem:
         _add_failure(journal, step, problem)
         error = target_error(problem, journal.plan.data_directory)
         error.what += f" in the step `{step}` of the recovery"
-        error.next_step = error.next_step if has_driver else ways_on(journal)
+        error.next_step = error.next_step if has_driver else resume_advice(journal)
         raise error from problem
     except KeyboardInterrupt as problem:
         raise errors.INTERRUPTED.error(
-            f"the recovery was interrupted in the step `{step}`", next_step=ways_on(journal)
+            f"the recovery was interrupted in the step `{step}`", next_step=resume_advice(journal)
         ) from problem
 
 

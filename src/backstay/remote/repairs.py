@@ -14,7 +14,7 @@ from backstay.doctor.checks import ALL
 from backstay.doctor.diagnosis import Diagnosis, diagnose, run_checks
 from backstay.doctor.facts import Facts
 from backstay.doctor.probes.gather import gather
-from backstay.doctor.repairs.executor import Executor, Plan, Verdict
+from backstay.doctor.repairs.executor import Executor, Plan, RepairResult
 from backstay.doctor.repairs.steps import Machine
 from backstay.remote.hosts import Hosts
 from backstay.remote.lock import lock_host
@@ -45,7 +45,7 @@ class HostRepair:
     diff: str = ""
     prevention: str = ""
     is_for_cluster: bool = False
-    state: Verdict | None = None
+    state: RepairResult | None = None
     proof: str = ""
 
 

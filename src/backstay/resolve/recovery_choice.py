@@ -20,7 +20,7 @@ from backstay.host.member import hold_file
 from backstay.recover import RecoverOptions, gather_host
 from backstay.recover.bootstrap.facts import refuse_in_use
 from backstay.recover.bootstrap.old_cluster import answers_at_once
-from backstay.recover.earlier_recoveries import earlier_recoveries, told_to_join
+from backstay.recover.earlier_recoveries import earlier_recoveries, expected_to_join
 from backstay.recover.host import new_host
 from backstay.recover.host.eligibility import refuse_unwritable
 from backstay.recover.host.facts import HostFacts, files_of
@@ -30,14 +30,14 @@ from backstay.recover.sources.candidate import Candidate, Kind
 from backstay.recover.sources.choice import (
     NO_OTHER_HOSTS,
     Ask,
-    Choice,
     CommandFor,
     OtherHostSources,
+    SourceChoice,
     choose,
     command_on_this_host,
     find_best,
 )
-from backstay.recover.sources.comparison import Comparison
+from backstay.recover.sources.comparison import SourceComparison
 from backstay.recover.sources.directories import find_directories
 from backstay.recover.sources.member import LocalMember, local_member
 from backstay.recover.sources.reader import Reader, Reading
@@ -107,7 +107,7 @@ class SourceChooser(Closing):
         options = replace(
             options,
             remembered_members=remembered_members(self._search.own_backups),
-            former_members=former_members(self._search.own_backups) - told_to_join(host, facts.etcd),
+            former_members=former_members(self._search.own_backups) - expected_to_join(host, facts.etcd),
             drill_times=recall_times(self._search.state_directory, choice.facts.file_size),
             is_drilled=was_drilled(self._search.state_directory, choice.facts.sha256, options.program),
         )
@@ -122,7 +122,7 @@ class SourceChooser(Closing):
         facts = replace(facts, disk=host.disk(facts.data_directory))
         return replace(options, snapshot=choice.local.path, choice=choice, host_facts=facts, new_files=staged)
 
-    def compare(self, facts: HostFacts, stopped: HostPlan | None) -> Comparison:
+    def compare(self, facts: HostFacts, stopped: HostPlan | None) -> SourceComparison:
         """All sources of this host, for a choice among several hosts."""
         files = files_of(self._host, stopped)
         found = discover(self._host.root, files=files)
@@ -159,7 +159,7 @@ class SourceChooser(Closing):
         beside: Path,
         options: RecoverOptions,
         refuse_running: Callable[[], None] = lambda: None,
-    ) -> tuple[Reader, Choice]:
+    ) -> tuple[Reader, SourceChoice]:
         """All sources are gathered; --from and --at only narrow the choice. `refuse_running` guards the member's own files."""
         comparison = self._gather(found, member, etcd, beside, skip_hash_check=options.skip_hash_check)
         reader, named = comparison.reader, self._named
@@ -182,7 +182,7 @@ class SourceChooser(Closing):
         beside: Path,
         *,
         skip_hash_check: bool = False,
-    ) -> Comparison:
+    ) -> SourceComparison:
         search = self._search
         urls = etcd.client_urls if etcd is not None else ()
         search.recall(etcd)
@@ -199,11 +199,11 @@ class SourceChooser(Closing):
             if etcd is not None and member.files is not None and directory.files == member.files:
                 directory.is_served = is_locked(member.files.database) and answers_at_once(etcd, self._clock)
         reader = self._reader([*candidates, *search.vanished(candidates)], beside)
-        return Comparison(
+        return SourceComparison(
             reader, member, earlier_recoveries(self._host, etcd), search.max_key_loss, defers=self._request.defers
         )
 
-    def _read_named(self, comparison: Comparison, named: Found) -> Reading:
+    def _read_named(self, comparison: SourceComparison, named: Found) -> Reading:
         """Raises the errors of reading the source, and `ROLL_FORWARD_UNPROVEN`."""
         reader, request, candidate = comparison.reader, self._request, named.candidates[0]
         if not named.is_exact:
@@ -225,9 +225,9 @@ class SourceChooser(Closing):
             return reader.roll(candidate.backup or candidate)
         return comparison.open(candidate)
 
-    def _best_in_repository(self, comparison: Comparison, candidates: Sequence[Candidate]) -> Candidate:
+    def _best_in_repository(self, comparison: SourceComparison, candidates: Sequence[Candidate]) -> Candidate:
         """The user has named the repository, so it counts even if it is of another cluster, or has only an empty one."""
-        as_on_new_host = Comparison(comparison.reader, LocalMember(), (), comparison.max_key_loss)
+        as_on_new_host = SourceComparison(comparison.reader, LocalMember(), (), comparison.max_key_loss)
         for attempt in (comparison, as_on_new_host):
             with contextlib.suppress(errors.SourceNotFound):
                 return find_best(attempt, candidates, self._request.ask, self._request.command_for)

@@ -44,7 +44,7 @@ from backstay.resolve.sources import Sources
 from backstay.runtime.wait import poll
 from backstay.telemetry import Reporter
 from backstay.verdict.description import names_of
-from backstay.verdict.membership import serving_apart
+from backstay.verdict.membership import serving_without
 from backstay.verdict.state import ClusterState
 from backstay.verdict.table import decide
 from backstay.verdict.verdicts import Healthy, Refusing, Verdict
@@ -197,7 +197,11 @@ class RecoveryHost:
             yield
         except errors.ClusterHealthy as problem:
             state = None if self.tools.has_driver else self.observe()
-            if state is not None and (own := state.members[0]).serves and (apart := serving_apart(own, state.members)):
+            if (
+                state is not None
+                and (own := state.members[0]).serves
+                and (apart := serving_without(own, state.members))
+            ):
                 problem.what = f"{own.name} serves this data already, but etcd on {names_of(apart)} serves other data"
                 problem.next_step = advice(
                     "to give that other data up, run `sudo backstay recover --join {}` on each of those hosts. Or {}",

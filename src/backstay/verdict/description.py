@@ -7,7 +7,7 @@ from backstay.verdict.verdicts import Members, Verdict
 
 
 def describe(verdict: Verdict) -> str:
-    """It begins with a small letter, and has no full stop."""
+    """What is wrong with the cluster, as a part of a sentence: it begins with a small letter, and has no full stop."""
     match verdict:
         case verdicts.Finish(members):
             return f"a recovery is not finished on {names_of(members)}"
@@ -29,5 +29,5 @@ def describe(verdict: Verdict) -> str:
 
 
 def names_of(members: Members) -> str:
-    """`cp1, cp2`."""
+    """The names of `members` for people: `cp1, cp2`."""
     return ", ".join(member.name for member in members)

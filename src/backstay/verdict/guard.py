@@ -13,7 +13,10 @@ from backstay.verdict.writes import has_open_break, lacks_writes
 
 
 def members_to_confirm(state: ClusterState, replaced: Iterable[MemberState], kept: Members = ()) -> Members:
-    """Those of `replaced` that serve, or that have acknowledged writes which the `kept` members lack."""
+    """The members whose data must not be replaced unless a person types a name.
+
+    These are the `replaced` members that serve, or that have acknowledged writes which the `kept` members lack.
+    """
     return tuple(
         member
         for member in replaced
@@ -22,7 +25,10 @@ def members_to_confirm(state: ClusterState, replaced: Iterable[MemberState], kep
 
 
 def _has_lost_everything(state: ClusterState, member: MemberState) -> bool:
-    """The one exception: a proven break has left nothing of users."""
+    """Whether a serving member has no keys of users, and a backup or another member proves that it had some.
+
+    This is the guard's one exception: replacing such a member gives up nothing. Being empty is not enough: a queue may be so.
+    """
     alone = (member,)
     is_proven = has_open_break(state, alone) or any(lacks_writes(state, alone, other) for other in state.members)
     return state.is_empty(member) and is_proven

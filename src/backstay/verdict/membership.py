@@ -38,7 +38,7 @@ def serve_together(one: MemberState, other: MemberState) -> bool:
     return has_common_id and not set(map(name_of, one.lists)).isdisjoint(map(name_of, other.lists))
 
 
-def serving_apart(member: MemberState, members: Iterable[MemberState]) -> Members:
+def serving_without(member: MemberState, members: Iterable[MemberState]) -> Members:
     """Those of `members` that serve without `member`."""
     others = (other for other in members if other is not member and other.serves)
     return tuple(other for other in others if not (member.serves and serve_together(member, other)))
@@ -55,7 +55,11 @@ def with_equal_data(state: ClusterState, cluster: Members) -> list[Members]:
 
 
 def have_equal_hashes(one: MemberState, other: MemberState) -> bool | None:
-    """None if the hashes cannot be compared."""
+    """Whether two members have the same data, by their HashKV; None if the hashes cannot be compared.
+
+    All members are asked for one revision. So a member that answers with another one lacks writes. HashKV also covers old values,
+    so it differs between members that have not made the same compaction yet.
+    """
     if one.hash is None or other.hash is None:
         return None
     if one.hash.revision != other.hash.revision:
@@ -70,7 +74,10 @@ def is_majority(group: Members) -> bool:
 
 
 def can_be_joined(group: Members) -> bool:
-    """Whether their cluster lists these serving members at the addresses at which they listen."""
+    """Whether the cluster lists these members at the addresses at which they listen.
+
+    A restore without flags lists its member at localhost. A joining member could never connect to it.
+    """
     listed = ((member, entry) for member in group for entry in member.lists if entry.id == member.id)
     return all(not member.peer_urls or set(member.peer_urls) & set(entry.peer_urls) for member, entry in listed)
 
@@ -89,7 +96,10 @@ def find_stranger(state: ClusterState, first: MemberState, source: Source | None
 
 
 def _have_other_data(state: ClusterState, one: MemberState, other: MemberState) -> bool:
-    """A member may give no hash, for example because it takes too long. Then the records in its files decide."""
+    """Whether two serving members are proven to differ.
+
+    A member may give no hash, for example because that takes too long. Then the records in its files decide.
+    """
     if (are_equal := have_equal_hashes(one, other)) is not None:
         return not are_equal
     sources = filter(None, (state.data_of(one), state.data_of(other)))
@@ -98,11 +108,15 @@ def _have_other_data(state: ClusterState, one: MemberState, other: MemberState) 
 
 
 def _addresses(members: Iterable[Member], own: Iterable[str] = ()) -> set[str]:
+    """The peer URLs that can identify a cluster. etcd's default cannot, because every restore without flags has it."""
     return {*own, *(url for member in members for url in member.peer_urls)} - {DEFAULT_PEER_URLS}
 
 
 def _was_restored_from(state: ClusterState, member: MemberState, first: MemberState) -> bool:
-    """A restore without flags lists only the default address. Then only its data shows where it belongs."""
+    """Whether `member` is a restored copy of the data of `first`.
+
+    A restore without flags lists only the default address. Then only its data shows where it belongs.
+    """
     theirs, ours = state.data_of(member), state.data_of(first)
     if _addresses(member.lists) or theirs is None or theirs.state is None or ours is None or ours.state is None:
         return False
@@ -110,6 +124,7 @@ def _was_restored_from(state: ClusterState, member: MemberState, first: MemberSt
 
 
 def _grouped(members: Iterable[MemberState], fit: Callable[[MemberState, MemberState], bool]) -> list[Members]:
+    """`members` in groups within which all `fit` each other, the largest group first."""
     groups: list[list[MemberState]] = []
     for member in members:
         group = next((group for group in groups if all(fit(member, other) for other in group)), None)

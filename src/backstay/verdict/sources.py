@@ -10,7 +10,7 @@ from backstay.history.fingerprint import Fingerprint
 from backstay.history.heads import find_heads
 from backstay.history.relation import Relation, compare, missing_keys
 from backstay.repository.points.source import RecordIndex
-from backstay.verdict.state import ClusterState, Data, Source
+from backstay.verdict.state import ClusterState, Data, EntryId, Source
 
 
 def usable_sources(state: ClusterState) -> list[Source]:
@@ -41,10 +41,14 @@ def unread_sources(state: ClusterState, best: Sequence[Source]) -> list[Source]:
 
 
 def has_overruled(later: Source, cut_off: Source) -> bool:
-    """Whether `cut_off` differs only by entries that it wrote as a leader without a majority. raft has discarded those."""
+    """Whether raft has discarded the only entries by which `cut_off` differs from `later`.
+
+    A leader that is cut off goes on writing entries, which no majority accepts and no client gets acknowledged. The others elect a
+    leader of a later term, whose entries replace them. After a recovery or an emptied disk, terms begin again, and prove nothing.
+    """
     if later.log is None or cut_off.log is None or later.state is None or cut_off.state is None:
         return False
-    if later.log.last[0] <= cut_off.log.last[0] or not cut_off.log.uncommitted:
+    if later.log.last.term <= cut_off.log.last.term or not cut_off.log.uncommitted:
         return False
     if later.fingerprint.recoveries != cut_off.fingerprint.recoveries or later.fingerprint.is_empty:
         return False
@@ -66,14 +70,15 @@ def replaces_salvage(state: ClusterState, whole: Source, salvage: Source) -> boo
     if not salvage.state.is_partial or not whole.is_complete or whole.fingerprint.is_empty:
         return False
     if salvage.is_own:
-        term, index = state.member_on(salvage.host).log.last
-        is_later = whole.log.last[0] == term and whole.log.last[1] >= index
+        salvaged = state.member_on(salvage.host).log.last
+        is_later = whole.log.last.term == salvaged.term and whole.log.last.index >= salvaged.index
     else:
         is_later = salvage.is_set_aside and whole.fingerprint.revision > salvage.fingerprint.revision
     return is_later and missing_keys(whole.fingerprint, salvage.fingerprint) == 0
 
 
 def _is_given_up(source: Source, state: ClusterState) -> bool:
+    """Whether nobody can want `source`: other data contains it, it is empty by accident, or a person has decided against it."""
     assert source.state is not None
     members = [other for other in state.sources if other.is_own and other.state is not None]
     if source.is_replaced or (source.fingerprint.is_empty and not source.is_accepted):
@@ -91,16 +96,20 @@ def _is_given_up(source: Source, state: ClusterState) -> bool:
 
 
 def _may_add_to(unread: Source, best: Source, state: ClusterState) -> bool:
+    """Whether `unread`, which needs a key, may have writes that `best` lacks."""
     if unread.log is not None:  # a backup that is needed to use this log
         return unread.log.last > state.member_on(best.host).log.last
     return not (unread.is_archive and best.is_complete)  # a whole log has all that an archive has
 
 
-def _preference(source: Source) -> tuple[bool, bool, tuple[int, int]]:
-    return not source.problem, source.is_complete, source.log.last if source.is_own and source.log else (-1, -1)
+def _preference(source: Source) -> tuple[bool, bool, EntryId]:
+    """The rank of a source among those with equal data. A member's own log comes before any backup."""
+    last = source.log.last if source.is_own and source.log else EntryId(-1, -1)
+    return not source.problem, source.is_complete, last
 
 
 def _up_to(state: Fingerprint, revision: int) -> Fingerprint:
+    """`state` as it was at `revision`, as far as its records show."""
     old = state.records
     assert old is not None
     end = bisect_right(old.mains, revision)

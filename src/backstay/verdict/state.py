@@ -47,17 +47,27 @@ class Unfinished(Enum):
     """It can only be finished while its cluster serves."""
 
 
-class Log(NamedTuple):
-    """The end of a member's log: (term, index) of the last entry, and how many entries are not marked as committed.
+class EntryId(NamedTuple):
+    """Identifies an entry of raft's log. Ids sort as raft compares two logs: the later term wins, and then the higher index."""
 
-    `is_whole` says that no later entry is missing. If it `lacks_reserve`, its file ends with the last record, which is normal only
-    in a cluster that was restored.
-    """
+    term: int = 0
+    index: int = 0  # type: ignore[assignment]  # raft's word; it hides `tuple.index`
 
-    last: tuple[int, int] = (0, 0)
+
+NO_ENTRY = EntryId()
+"""The end of a log that is missing, or was not read."""
+
+
+class RaftLog(NamedTuple):
+    """The end of a member's write-ahead log."""
+
+    last: EntryId = NO_ENTRY
     uncommitted: int = 0
-    is_whole: bool = False
-    lacks_reserve: bool = False
+    """How many entries at the end are not marked as committed."""
+    has_its_end: bool = False
+    """Whether `last` is proven to be the last entry that etcd wrote. People delete and truncate log files to free space."""
+    lacks_preallocation: bool = False
+    """Whether the file ends with its last record. etcd preallocates each file, except the first one after a restore."""
 
 
 class DataHash(NamedTuple):
@@ -70,15 +80,16 @@ class DataHash(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class MemberState:
-    """One member. `host` names it in a `ClusterState`; ids and numbers are 0 if they are unknown."""
+    """One member of a cluster. Ids and numbers are 0 if they are unknown."""
 
     host: str
+    """Identifies the member within a `ClusterState`."""
     name: str
     status: Status
     is_examined: bool = False
-    """Whether somebody has looked at it on its host. Of the others, only their ports tell."""
+    """Whether the observer has looked at it on its host. Otherwise only the answers of its ports are known."""
     url: str = ""
-    """For clients; empty if it serves only its own host."""
+    """Its address for clients; empty if it serves only its own host."""
     peer_urls: tuple[str, ...] = ()
     id: int = 0
     cluster_id: int = 0
@@ -88,7 +99,7 @@ class MemberState:
     data: Data = Data.UNKNOWN
     revision: int = 0
     compact_revision: int = -1
-    log: Log = Log()  # noqa: RUF009 - immutable
+    log: RaftLog = RaftLog()  # noqa: RUF009 - immutable
     hash: DataHash | None = None
     open_break: str = ""
     """The evidence that what it serves does not continue its host's backups, if nobody has accepted that."""
@@ -108,38 +119,55 @@ class MemberState:
 
 @dataclass(frozen=True, slots=True, kw_only=True, eq=False)
 class Source:
-    """Data that `host` could recover from. Its `state` is None if it cannot be read, and then the `problem` says why."""
+    """Data from which `host` could recover the cluster: a member's directory, a backup, an archive or a file."""
 
     host: str
     name: str
     options: SourceOptions = SourceOptions()  # noqa: RUF009 - immutable
-    state: KnownState | None = None
     time: str = ""
-    """For people, in ISO 8601. It decides nothing."""
-    problem: str = ""
+    """Its time for people, in ISO 8601. It decides nothing."""
     shared_name: str = ""
     """The name under which other hosts know it."""
-    members: tuple[Member, ...] = ()
-    log: Log | None = None
-    """Set if a member's log is a part of it."""
-    is_own: bool = False
-    """Whether it is the data of the host's member."""
-    is_complete: bool = False
-    """Whether it has all that this member has acknowledged."""
-    is_replaced: bool = False
-    """Whether another source of the same host has all of it."""
-    is_accepted: bool = False
-    """For a state without keys of users: whether a person has accepted that."""
+
+    # What it contains
+    state: KnownState | None = None
+    """None if it cannot be read."""
+    problem: str = ""
+    """Why it cannot be read."""
     is_locked: bool = False
+    """Whether it is encrypted, and the key is missing."""
+    members: tuple[Member, ...] = ()
+    """The members that its data lists."""
+    log: RaftLog | None = None
+    """The end of the member's log that is a part of it; None for a plain backup."""
+    is_complete: bool = False
+    """Whether it has every write that this member has acknowledged."""
+
+    # Where it comes from; a backup or a file is none of these
+    is_own: bool = False
+    """Whether it is the present data of the host's member."""
+    is_set_aside: bool = False
+    """Whether it is a directory that an earlier recovery has replaced."""
+    is_archive: bool = False
+    """Whether it is a backup with the archived changes since."""
+    is_last_resort: bool = False
+    """Whether it counts only if there is no other source."""
+
+    # What people have decided about it
     is_held: bool = False
+    """Whether this backup is held, because the cluster lost data after it."""
     is_released: bool = False
     """Whether a person has accepted a break after this backup."""
-    is_archive: bool = False
-    is_set_aside: bool = False
-    is_last_resort: bool = False
+    is_accepted: bool = False
+    """Whether it has no keys of users, and a person has accepted that."""
+
+    # How it compares
+    is_replaced: bool = False
+    """Whether another source of the same host contains it."""
     agreeing: tuple[str, ...] = ()
     """The hosts whose members are proven to have the same history, by a hash or a fingerprint."""
     disagreeing: tuple[str, ...] = ()
+    """The hosts whose members are proven to have another history."""
 
     @classmethod
     def of_member(cls, host: str, fingerprint: Fingerprint) -> Source:
@@ -148,9 +176,14 @@ class Source:
 
     @property
     def fingerprint(self) -> Fingerprint:
-        """Only for a source that could be read."""
+        """The fingerprint of a source that could be read."""
         assert self.state is not None
         return self.state.fingerprint
+
+    @property
+    def last_entry(self) -> EntryId:
+        """The last entry that it has from a member's log."""
+        return self.log.last if self.log is not None else NO_ENTRY
 
 
 def at_revision(revision: int) -> Fingerprint:
@@ -160,7 +193,10 @@ def at_revision(revision: int) -> Fingerprint:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ClusterState:
-    """The data of a serving member grows, so an observer reads it after that of the others."""
+    """Everything that an observer has found out about one cluster: its members, and the data from which it could be recovered.
+
+    The data of a serving member grows, so an observer must read it last. Otherwise a stopped member could seem to be ahead of it.
+    """
 
     members: tuple[MemberState, ...]
     sources: tuple[Source, ...] = ()
@@ -169,7 +205,7 @@ class ClusterState:
     max_key_loss: float = MAX_KEY_LOSS
 
     def member_on(self, host: str) -> MemberState:
-        """Raises `StopIteration` for an unknown host."""
+        """The member of `host`. Raises `StopIteration` for an unknown host."""
         return next(member for member in self.members if member.host == host)
 
     def data_of(self, *members: MemberState) -> Source | None:

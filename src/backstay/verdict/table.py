@@ -39,19 +39,24 @@ from backstay.verdict.writes import has_open_break, lacks_writes, newer_member, 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Request:
-    """What a person has said. It narrows the choice, and switches no check off. `gone` has names of members."""
+    """What a person has asked for. It narrows the choice, and switches no check off."""
 
     source: Source | None = None
+    """The data that all members shall have."""
     is_named: bool = True
     """False if nobody has named `source`: it is the best one that its host has."""
     gone: tuple[str, ...] = ()
+    """The names of the members that are lost for good."""
 
 
 NO_REQUEST = Request()
 
 
 def decide(state: ClusterState, request: Request = NO_REQUEST) -> Verdict:
-    """The verdict."""
+    """What is wrong with the cluster in `state`, and which members must change. The rows are in the table above.
+
+    The result loses no acknowledged write that the observer has seen, unless `request` names a source that lacks it.
+    """
     groups = _serving_groups(state)
     if begun := tuple(one for one in state.members if one.unfinished in (Unfinished.RECOVERY, Unfinished.ROLLBACK)):
         return Finish(begun)
@@ -73,22 +78,26 @@ def decide(state: ClusterState, request: Request = NO_REQUEST) -> Verdict:
 
 
 def _serving_groups(state: ClusterState) -> list[Members]:
-    """The members that serve the same data in the same cluster."""
+    """The serving members, grouped by cluster and by data. The first group is the largest of the largest cluster."""
     return [group for cluster in serving_clusters(state.members) for group in with_equal_data(state, cluster)]
 
 
 def _group_serving(state: ClusterState, source: Source) -> Members | None:
+    """The members that serve the data of `source` now; None if nobody does."""
     groups = _serving_groups(state) if source.is_own else ()
     return next((group for group in groups if any(member.host == source.host for member in group)), None)
 
 
 def _may_be_repaired(state: ClusterState, member: MemberState, groups: list[Members]) -> bool:
-    """Row 2. If a member with other writes started, raft would mix both histories."""
+    """Whether `member` has an obstacle that may be removed (row 2).
+
+    Not if it has writes that the serving members lack: once it started, raft would mix both histories.
+    """
     return bool(member.obstacle) and (member.serves or not any(lacks_writes(state, group, member) for group in groups))
 
 
 def _find_conflict(state: ClusterState, groups: list[Members]) -> tuple[Conflict, Members] | None:
-    """Row 3."""
+    """Why the served data cannot simply be kept, and the members concerned (row 3); None if it can."""
     if len(groups) > 1 and not (state.has_all_sources and _is_beside_emptied_members(groups)):
         conflict = Conflict.CLUSTERS if len(serving_clusters(state.members)) > 1 else Conflict.MEMBERS_DIFFER
         return conflict, tuple(member for group in groups for member in group)
@@ -96,21 +105,27 @@ def _find_conflict(state: ClusterState, groups: list[Members]) -> tuple[Conflict
 
 
 def _is_beside_emptied_members(groups: list[Members]) -> bool:
-    """Whether the first group is a majority of several, and the others have never had a write. Then it needs no keys to stay."""
+    """Whether the first group is a majority of several members, and the other groups have never had a write.
+
+    That is no conflict, even if the majority has no keys either: the others can join it, and lose nothing.
+    """
     first, *others = groups
     are_unwritten = all(member.revision == FIRST_REVISION for group in others for member in group)
     return len(first) > 1 and is_majority(first) and are_unwritten
 
 
 def _find_objection(state: ClusterState, group: Members) -> tuple[Conflict, Members] | None:
-    """What speaks against keeping the data that `group` serves."""
+    """The evidence that `group` has lost writes: another member has them, or a backup. None without such evidence."""
     if ahead := tuple(member for member in state.members if lacks_writes(state, group, member)):
         return Conflict.MEMBER_AHEAD, ahead
     return (Conflict.BREAK, group) if has_open_break(state, group) else None
 
 
 def _take_best_source(state: ClusterState, request: Request, conflict: Conflict, members: Members = ()) -> Verdict:
-    """Rows 3 and 6: go on only if one source contains all others."""
+    """The verdict if the right data is in question (rows 3 and 6).
+
+    A source is taken only if it contains all others. Any other choice loses writes, so a person makes it.
+    """
     best = _with_differing_members(state, best_sources(state))
     served = _group_serving(state, best[0]) if len(best) == 1 else None
     if served is not None and _find_objection(state, served) is None:
@@ -126,7 +141,10 @@ def _take_best_source(state: ClusterState, request: Request, conflict: Conflict,
 
 
 def _with_differing_members(state: ClusterState, best: list[Source]) -> list[Source]:
-    """Members can serve other bytes at the same revision. Then no revision says which of them is right."""
+    """`best`, and the data of each other group within a serving cluster.
+
+    Members can serve different bytes at the same revision, for example after a fault of memory. No revision says which is right.
+    """
     clusters = (with_equal_data(state, cluster) for cluster in serving_clusters(state.members))
     split = (groups for groups in clusters if len(groups) > 1)
     represented = [_group_serving(state, source) for source in best]
@@ -135,7 +153,10 @@ def _with_differing_members(state: ClusterState, best: list[Source]) -> list[Sou
 
 
 def _without_backups(state: ClusterState, conflict: Conflict, members: Members, best: list[Source]) -> Verdict:
-    """For an observer that knows only the members. `recover` compares the sources on the founder."""
+    """Like `_take_best_source`, for an observer that has not read the backups.
+
+    It can only name the member with the best log. `recover` compares the sources on that host.
+    """
     if any(member.serves and not state.is_empty(member) for member in state.members):
         return Choose(conflict, tuple(best), members)
     examined = [member for member in state.members if member.is_examined]
@@ -149,7 +170,10 @@ def _without_backups(state: ClusterState, conflict: Conflict, members: Members, 
 
 
 def _take(state: ClusterState, request: Request, source: Source) -> Verdict:
-    """The least that makes `source` the data of all members."""
+    """The smallest change that makes `source` the data of all members.
+
+    If a cluster serves that data already, the others join it. Otherwise a new cluster is created from it.
+    """
     group, founder = _group_serving(state, source), state.member_on(source.host)
     if group is not None:
         is_whole_cluster = group in serving_clusters(state.members)
@@ -163,7 +187,7 @@ def _take(state: ClusterState, request: Request, source: Source) -> Verdict:
 
 
 def _keep(state: ClusterState, request: Request, group: Members) -> Verdict:
-    """Rows 4, 7 and 8. A join needs no backup and no key."""
+    """The verdict if `group` goes on serving (rows 4, 7 and 8). A join needs no backup and no key."""
     outside = [member for member in state.members if member not in group]
     joining = tuple(member for member in outside if member.is_examined)
     if joining and not can_be_joined(group) and (served := state.data_of(*group)) is not None:
@@ -184,7 +208,11 @@ def _keep(state: ClusterState, request: Request, group: Members) -> Verdict:
 
 
 def _account_for_members(state: ClusterState, request: Request, verdict: Verdict) -> Verdict:
-    """Row 5. A majority has every acknowledged write, and without it the silent members could continue the old cluster."""
+    """`verdict`, or `Start` if members must be found before a new cluster is created (row 5).
+
+    A member that runs could continue the old cluster, so it must be found. Silent members count only if no majority was examined:
+    then they may have acknowledged writes that nobody else has, and could elect a leader among themselves.
+    """
     if isinstance(verdict, Start):
         return verdict
     voters = [member for member in state.members if not member.is_learner]

@@ -110,3 +110,4 @@ class Healthy:
 Verdict: TypeAlias = (
     Finish | Repair | Choose | Join | Bootstrap | Start | NeedsKey | NoSource | Stranger | Refusing | Healthy
 )
+"""Handle it with a `match` that ends in `assert_never`, so that a new verdict cannot be overlooked."""

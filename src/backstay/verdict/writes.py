@@ -13,14 +13,17 @@ from backstay.history.fingerprint import Fingerprint, KeyKind
 from backstay.history.relation import Relation, compare, differing_values, may_continue
 from backstay.verdict.membership import have_equal_hashes, serve_together
 from backstay.verdict.sources import has_overruled, usable_sources
-from backstay.verdict.state import FIRST_REVISION, ClusterState, Data, MemberState, Source, Status
+from backstay.verdict.state import FIRST_REVISION, ClusterState, Data, EntryId, MemberState, Source, Status
 from backstay.verdict.verdicts import Members
 
 # Beside a serving cluster
 
 
 def lacks_writes(state: ClusterState, serving: Members, other: MemberState) -> bool:
-    """Whether `other` has acknowledged writes of users that these serving members lack. False if nothing shows that."""
+    """Whether the `serving` members lack writes of users that `other` has acknowledged. False if nothing shows that.
+
+    The best evidence decides: hashes at one revision, else the records and keys of both sides, else the ends of their logs.
+    """
     if other in serving or has_voted_for(other, serving[0]) or state.is_empty(other):
         return False
     comparable = (member for member in serving if not other.serves or serve_together(member, other))
@@ -33,8 +36,10 @@ def lacks_writes(state: ClusterState, serving: Members, other: MemberState) -> b
     relation = compare(ours.fingerprint, theirs.fingerprint)
     if relation.contains or has_overruled(ours, theirs):
         return False
+    # After a compaction, records may no longer prove a common past. A higher revision then speaks for the serving members,
+    # unless `other` has a later term: an emptied cluster soon counts its revisions up, but not its terms.
     is_unproven = relation is Relation.UNKNOWN and ours.fingerprint.revision >= theirs.fingerprint.revision
-    if is_unproven and not _has_later_term(other, serving):  # a new log soon has higher revisions, but not higher terms
+    if is_unproven and not _has_later_term(other, serving):
         return False
     return not _has_keys_of(ours.fingerprint, theirs.fingerprint)
 
@@ -65,7 +70,10 @@ def has_open_break(state: ClusterState, serving: Members) -> bool:
 
 
 def _proves_break(backup: Source, served: Source, max_key_loss: float) -> bool:
-    """A file that merely lies on a host may be anything, so it counts only against a cluster without keys."""
+    """Whether `served` does not continue `backup`, or has lost most of its keys.
+
+    A file that merely lies on a host may be of any cluster, so it counts only against a cluster without keys.
+    """
     assert backup.state is not None
     if not may_continue(served.fingerprint, backup.fingerprint):
         return backup.state.is_backup or backup.is_held or backup.is_archive or served.fingerprint.is_empty
@@ -74,19 +82,26 @@ def _proves_break(backup: Source, served: Source, max_key_loss: float) -> bool:
 
 
 def _is_log_ahead(other: MemberState, serving: Members) -> bool:
-    """A cluster that serves has every committed entry of its members, and a term that is at least as high."""
+    """Whether the log of `other` goes beyond that of the `serving` members.
+
+    That cannot happen within one history: a cluster that serves has every committed entry, and the latest term.
+    """
     end = _end_of_log(other, serving)
-    return _has_later_term(other, serving) or (end is not None and other.log.last[1] - other.log.uncommitted > end[1])
+    committed_index = other.log.last.index - other.log.uncommitted
+    return _has_later_term(other, serving) or (end is not None and committed_index > end.index)
 
 
 def _has_later_term(other: MemberState, serving: Members) -> bool:
     end = _end_of_log(other, serving)
-    return end is not None and other.log.last[0] > end[0]
+    return end is not None and other.log.last.term > end.term
 
 
-def _end_of_log(other: MemberState, serving: Members) -> tuple[int, int] | None:
-    """Of those that have the cluster id of `other`. An emptied first member has it again, but lists only itself."""
-    ends = (one.log.last for one in serving if one.cluster_id == other.cluster_id != 0 and one.log.last[1])
+def _end_of_log(other: MemberState, serving: Members) -> EntryId | None:
+    """The last entry of the `serving` members; None if it is unknown, or if they have another cluster id than `other`.
+
+    The id counts here, and not the list of members: an emptied first member computes the old id again, but lists only itself.
+    """
+    ends = (one.log.last for one in serving if one.cluster_id == other.cluster_id != 0 and one.log.last.index)
     return max(ends, default=None)
 
 
@@ -112,16 +127,17 @@ def newest_log(members: Iterable[MemberState]) -> MemberState | None:
 
 
 def newer_member(state: ClusterState, source: Source, *, is_named: bool) -> MemberState | None:
-    """The member on which the cluster should be created instead of from `source`.
+    """A member that has later writes than `source`; None if there is none, or if the person wants older data.
 
-    Only a snapshot or a time asks for older data. If the observer has read all sources, the plan says what that loses.
+    A snapshot or a time asks for older data, and an observer that has read all sources shows in its plan what that loses. A
+    member's directory does not: whoever names it expects the newest data, so it is always compared with the other logs.
     """
     if state.has_all_sources and not (is_named and source.log is not None):
         return None
     others = [member for member in _compared_with(state, source) if _may_continue(member, source, state)]
     if source.log is not None:
         newest = newest_log(
-            member for member in others if member.data in (Data.WHOLE, Data.DAMAGED) or member.log.is_whole
+            member for member in others if member.data in (Data.WHOLE, Data.DAMAGED) or member.log.has_its_end
         )
         return newest if newest is not None and newest.log.last > source.log.last else None
     founder = state.member_on(source.host)
@@ -129,8 +145,9 @@ def newer_member(state: ClusterState, source: Source, *, is_named: bool) -> Memb
     if newest is not None and newest.revision > source.fingerprint.revision:
         # If the founder has that data too, the other host would make the same choice, and send the person back.
         return newest if is_named or not has_log_of(founder, newest) else None
+    # A member whose database is damaged has no revision, but its log may continue the backup further than the founder's.
     ids = {member.id for member in source.members}
-    longer = (one for one in others if one.log.is_whole and one.id in ids and one.log.last > founder.log.last)
+    longer = (one for one in others if one.log.has_its_end and one.id in ids and one.log.last > founder.log.last)
     return None if is_named else newest_log(longer)
 
 
@@ -150,28 +167,34 @@ def why_loss_unknown(state: ClusterState, source: Source) -> str:
 
     Each acknowledged write is in the logs of a majority. So it is enough that no log of a majority goes further than the source.
     """
-    last = source.log.last if source.log is not None else (0, 0)
     others = [member for member in state.members if member.host != source.host]
-    if ahead := [member for member in others if member.is_examined and member.log.last > last]:
+    if ahead := [member for member in others if member.is_examined and member.log.last > source.last_entry]:
         return f"the log of {ahead[0].name} goes further"
     voters = [member for member in others if not member.is_learner]
-    compared = 1 + sum(has_all_its_entries(member, source) for member in voters)
+    compared = 1 + sum(is_log_comparable(member, source) for member in voters)
     if any(member.status in (Status.SERVES, Status.RUNS) for member in others) or 2 * compared <= len(voters) + 1:
         return f"only the logs of {compared} of {len(voters) + 1} members could be compared"
     return ""
 
 
-def has_all_its_entries(member: MemberState, source: Source) -> bool:
-    """Whether the log of `member` is whole, and belongs to the history of `source`."""
+def is_log_comparable(member: MemberState, source: Source) -> bool:
+    """Whether the end of the log of `member` shows everything that it has acknowledged in the history of `source`.
+
+    The log of an emptied member does not: it is short, because it has begun again. Neither does a log that was cut off.
+    """
     is_listed = any(listed.id == member.id for listed in source.members)
     if not member.is_examined or not is_listed or _has_other_history(member, source):
         return False
-    last, revision = source.log.last if source.log is not None else (0, 0), source.fingerprint.revision
+    last, revision = source.last_entry, source.fingerprint.revision
     if member.data is Data.WHOLE:
-        is_proven = member.host in source.agreeing or (member.log.last, member.revision) == (last, revision)
-        return member.revision > FIRST_REVISION and (is_proven or source.log is None)
-    is_restored = last[1] < revision
-    return member.log.is_whole and member.log.last[0] == last[0] and (is_restored or not member.log.lacks_reserve)
+        has_same_history = member.host in source.agreeing or (member.log.last, member.revision) == (last, revision)
+        return member.revision > FIRST_REVISION and (has_same_history or source.log is None)
+    # Without a database, only the term ties the log to the source: all entries of one term come from one leader.
+    if not member.log.has_its_end or member.log.last.term != last.term:
+        return False
+    # A file without preallocated space was truncated, unless a restore has written it. Each revision takes an entry, so only a
+    # restored cluster has more revisions than entries.
+    return not member.log.lacks_preallocation or last.index < revision
 
 
 def _compared_with(state: ClusterState, source: Source) -> list[MemberState]:
@@ -189,6 +212,7 @@ def _compared_with(state: ClusterState, source: Source) -> list[MemberState]:
 
 
 def _may_continue(member: MemberState, source: Source, state: ClusterState) -> bool:
+    """Whether the data of `member` is a later state of the history of `source`, or may be one."""
     data = state.data_of(member)
     if data is not None and data.is_complete and data.state and source.state and source.fingerprint.records:
         relation = data.state.relation_to(source.state)
@@ -198,7 +222,11 @@ def _may_continue(member: MemberState, source: Source, state: ClusterState) -> b
 
 
 def _has_other_history(member: MemberState, source: Source) -> bool:
-    """Within one history, a longer log has each revision and each compaction of a shorter one."""
+    """Whether the data of `member` contradicts `source`.
+
+    Within one history, a longer log has each revision and each compaction of a shorter one. So a longer log with an earlier
+    compaction is of another history, and so is a shorter log with a higher revision.
+    """
     if member.host in source.disagreeing:
         return True
     if member.data is not Data.WHOLE or source.log is None:

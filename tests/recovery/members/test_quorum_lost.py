@@ -78,7 +78,7 @@ def test_the_longest_log_is_not_the_best(hosts: Hosts, tell: Report) -> None:
     survivors: dict[str, Survivor] = {name: parse_survivor(line) for name, line in seen.items()}
     ends = ", ".join(f"{name} {each.log.last}" for name, each in survivors.items())
     chosen, last = sorted(others, key=lambda name: survivors[name].log.last, reverse=True)
-    assert survivors[leader].log.last[1] > survivors[chosen].log.last[1], "the leader's log is the longest"
+    assert survivors[leader].log.last.index > survivors[chosen].log.last.index, "the leader's log is the longest"
     lines = {name: [word for other in NAMES if other != name for word in ("--seen", seen[other])] for name in NAMES}
     assert "is newer than the data that you want to recover" in refused(
         hosts[leader], "--from", hosts[leader].data, *lines[leader]

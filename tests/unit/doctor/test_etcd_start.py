@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from backstay.doctor.facts import Facts
-from backstay.doctor.repairs.etcd_start import is_in_vain
+from backstay.doctor.repairs.etcd_start import has_start_failed
 from backstay.doctor.repairs.executor import Executor
 from backstay.errors.unknown import Unknown
 from backstay.host import Process
@@ -43,7 +43,7 @@ def failed(seconds_after_the_repair: int, error: str) -> Facts:
     ],
 )
 def test_only_evidence_ends_the_wait(after: Facts, gives_up: bool) -> None:
-    assert is_in_vain(after, said(after), NOW, has_served=True) is gives_up
+    assert has_start_failed(after, said(after), NOW, has_served=True) is gives_up
 
 
 @pytest.mark.parametrize(

@@ -21,7 +21,7 @@ from backstay.recover.first_member import NEVER, RELEASED, VALID_SECONDS, Vote, 
 from backstay.recover.sources.choice import NO_OTHER_HOSTS
 from backstay.recover.votes import votes_of
 from backstay.text.values import MemberId, Revision
-from backstay.verdict.state import HERE, MemberState, Source, Status
+from backstay.verdict.state import HERE, EntryId, MemberState, Source, Status
 from tests.support.cluster_model import FULL, History, fingerprint
 from tests.unit.doctor.healthy import INSTALLATION
 
@@ -238,7 +238,7 @@ def test_among_members_with_equal_data_the_lowest_id_bootstraps(
 ) -> None:
     found = facts(
         adopts_log=True,
-        last_entry=(2, 9),
+        last_entry=EntryId(2, 9),
         seen=(other,),
         old=SimpleNamespace(others=(SECOND, THIRD), own=SimpleNamespace(id=5)),
         source=source(10, 3, 5, 7),
@@ -261,7 +261,7 @@ def test_among_members_with_equal_data_the_lowest_id_bootstraps(
 def test_a_directory_is_refused_while_a_host_has_a_longer_log_of_the_same_cluster(
     other: Survivor, is_better: bool
 ) -> None:
-    found = facts(adopts_log=True, last_entry=(2, 9), seen=(other,), source=source(10, 7))
+    found = facts(adopts_log=True, last_entry=EntryId(2, 9), seen=(other,), source=source(10, 7))
     assert wants_name(found) is is_better
     if is_better:
         assert refused(found, gone=ALL_GONE).kind is errors.DIRECTORY_OUTDONE
@@ -272,18 +272,18 @@ def test_a_directory_is_refused_while_a_host_has_a_longer_log_of_the_same_cluste
 @pytest.mark.parametrize("is_named", [False, True])
 def test_a_longer_log_beside_a_damaged_database_counts_also_if_the_directory_is_named(is_named: bool) -> None:
     seen = (replace(survivor(7, 10), data="damaged", revision=Revision(0)),)
-    found = facts(adopts_log=True, last_entry=(2, 9), seen=seen, source=source(10, 7))
+    found = facts(adopts_log=True, last_entry=EntryId(2, 9), seen=seen, source=source(10, 7))
     found.choice.is_named = is_named
     assert refused(found, gone=ALL_GONE).kind is errors.DIRECTORY_OUTDONE
 
 
 def test_the_long_log_of_an_emptied_member_is_not_the_better_data() -> None:
-    found = facts(adopts_log=True, last_entry=(2, 9), seen=(survivor(7, 50, revision=1),), source=source(10, 7))
+    found = facts(adopts_log=True, last_entry=EntryId(2, 9), seen=(survivor(7, 50, revision=1),), source=source(10, 7))
     refuse_unasked(found, "", ALL_GONE)
 
 
 def test_a_shorter_log_with_more_revisions_has_another_history() -> None:
-    found = facts(adopts_log=True, last_entry=(2, 50), seen=(survivor(7, 9, revision=101),), source=source(3, 7))
+    found = facts(adopts_log=True, last_entry=EntryId(2, 50), seen=(survivor(7, 9, revision=101),), source=source(3, 7))
     assert "contradicts the data of cp2" in refused(found, gone=ALL_GONE).what
 
 

@@ -15,7 +15,7 @@ from backstay.remote.recovery.inspection import HostState, Role
 from backstay.remote.recovery.observer import observe_members
 from backstay.remote.recovery.request import Request
 from backstay.text.values import MemberId
-from backstay.verdict.state import Log, MemberState, Status
+from backstay.verdict.state import EntryId, MemberState, RaftLog, Status
 from backstay.verdict.writes import lacks_writes
 
 MEMBERS = tuple(Member(MemberId(number), (f"http://cp{number}:2380",), f"cp{number}") for number in (1, 2, 3))
@@ -43,12 +43,12 @@ class Host:
             cluster_id=7,
             lists=MEMBERS,
             revision=9,
-            log=Log((2, self.first)),
+            log=RaftLog(EntryId(2, self.first)),
         )
         return {
             inspection.inspect_host: HostState(role=Role.MEMBER, member=member, settings=PeerSettings(name=self.name)),
             inspection.hash_own_member: None,
-            inspection.read_log_end: (2, self.later),
+            inspection.read_log_end: EntryId(2, self.later),
         }[function]
 
 

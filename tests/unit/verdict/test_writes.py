@@ -14,7 +14,7 @@ from backstay.repository.points.source import RecordIndex
 from backstay.verdict import verdicts
 from backstay.verdict.guard import members_to_confirm
 from backstay.verdict.sources import best_sources
-from backstay.verdict.state import ClusterState, Log, Source
+from backstay.verdict.state import ClusterState, EntryId, RaftLog, Source
 from backstay.verdict.table import Request, decide
 from tests.support.cluster_model import (
     DELETION,
@@ -58,13 +58,13 @@ def test_a_later_term_shows_an_emptied_majority_that_has_counted_on_and_compacte
     world = World.of((S, S, Condition.STOPPED), Store.FILLED, Backup.NONE)
     state = seen_by_hosts(world) if with_hosts else seen_from(world, world.hosts[2])
     state = with_data(state, compacted_without_old_keys(), "cp1", "cp2")
-    assert isinstance(decide(with_member(state, "cp3", log=Log((term, 9)), hash=None)), expected)
+    assert isinstance(decide(with_member(state, "cp3", log=RaftLog(EntryId(term, 9)), hash=None)), expected)
 
 
 def test_a_member_that_cannot_be_read_does_not_join_an_emptied_first_member() -> None:
     world = World.of((S, Condition.DAMAGED, S), Store.FILLED, Backup.NONE)
     own, first, _ = seen_from(world, world.hosts[1]).members
-    first = replace(first, lists=first.lists[:1], revision=1, log=Log((2, 4)), hash=None)
+    first = replace(first, lists=first.lists[:1], revision=1, log=RaftLog(EntryId(2, 4)), hash=None)
     state = ClusterState(members=(own, first))
     assert not isinstance(decide(state), verdicts.Join)
     assert members_to_confirm(state, [own], kept=(first,))
@@ -107,10 +107,10 @@ def test_an_emptied_member_that_serves_alone_joins_a_majority_without_keys_unles
 @pytest.mark.parametrize(
     ("writes", "changed", "is_replaced"),
     [
-        ((), {"log": Log((2, 9))}, True),
-        ((), {"log": Log((2, 10))}, False),
-        ((), {"log": Log((3, 8))}, False),
-        (("only-here",), {"log": Log((2, 9))}, False),
+        ((), {"log": RaftLog(EntryId(2, 9))}, True),
+        ((), {"log": RaftLog(EntryId(2, 10))}, False),
+        ((), {"log": RaftLog(EntryId(3, 8))}, False),
+        (("only-here",), {"log": RaftLog(EntryId(2, 9))}, False),
         ((), {"is_set_aside": True}, True),
         (("only-here",), {"is_set_aside": True}, False),
         ((), {}, False),
@@ -124,13 +124,13 @@ def test_a_salvage_with_estimated_revisions_is_no_rival_of_a_member_with_its_who
         host="cp1",
         name="whole",
         state=KnownState(fingerprint=fingerprint(("a", "b", "c", "d"))),
-        log=Log((2, 9)),
+        log=RaftLog(EntryId(2, 9)),
         is_own=True,
         is_complete=True,
     )
     estimated = KnownState(fingerprint=fingerprint(("a", "c", *writes)), is_partial=True)
     salvage = Source(host="cp2", name="salvage", state=estimated, is_own="log" in changed, **changed)
-    state = with_member(state, "cp2", log=salvage.log or Log())
+    state = with_member(state, "cp2", log=salvage.log or RaftLog())
     assert (best_sources(replace(state, sources=(whole, salvage))) == [whole]) is is_replaced
 
 

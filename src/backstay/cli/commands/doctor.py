@@ -27,7 +27,7 @@ from backstay.doctor.checks import ALL
 from backstay.doctor.diagnosis import CAUSES, Diagnosis, diagnose, run_checks
 from backstay.doctor.facts import Facts
 from backstay.doctor.probes.gather import Search, gather
-from backstay.doctor.repairs.executor import Executor, Plan, Verdict
+from backstay.doctor.repairs.executor import Executor, Plan, RepairResult
 from backstay.doctor.repairs.steps import Machine
 from backstay.doctor.rule import Check
 from backstay.doctor.subjects import releases
@@ -216,7 +216,7 @@ def command(
     status = exit_status(diagnosis.findings)
     if outcome is not None and fix and outcome.state.is_undo:
         return ExitStatus.VERIFICATION_FAILED
-    if outcome is not None and outcome.state is Verdict.NOT_UNDONE:
+    if outcome is not None and outcome.state is RepairResult.NOT_UNDONE:
         return max(status, ExitStatus.WARNINGS)
     return status
 

@@ -78,7 +78,7 @@ def _contents(visit: Visit, state: State, question: Question) -> tuple[dict[str,
     else:
         rows = found.rows
         counts.update(found.counts)
-    is_in_vain = found is not None and not rows
+    has_start_failed = found is not None and not rows
     values = {
         "moment": visit.moment,
         "revision": state.objects.revision,
@@ -91,7 +91,7 @@ def _contents(visit: Visit, state: State, question: Question) -> tuple[dict[str,
         "found": found,
         "since": _since(visit, namespace),
         "drop": _drop_after(visit) if wanted else None,
-        "earlier": visit.earlier() if is_in_vain else [],
+        "earlier": visit.earlier() if has_start_failed else [],
         "has_keys": bool(wanted) and _is_in_other_keys(state, wanted),
     }
     return values, [index.key(row) for row in rows] if len(rows) <= _MOST_FOLLOWED else []

@@ -42,7 +42,7 @@ from backstay.runtime.clock import Clock
 from backstay.snapshot.opened import open_file
 from backstay.text.values import MemberId
 from backstay.verdict.membership import name_of
-from backstay.verdict.state import HERE, ClusterState, DataHash, Log, Source, Status
+from backstay.verdict.state import HERE, ClusterState, DataHash, RaftLog, Source, Status
 
 DIAL_SECONDS = 2.0
 COMMAND_SECONDS = 3.0
@@ -98,7 +98,7 @@ def compare_data(facts: Facts, clock: Clock) -> ClusterState | None:
     if facts.options is not None:
         etcd = replace(etcd, credentials=facts.options.credentials.with_defaults(etcd.credentials))
     state = with_data(members_of(facts), etcd, clock, facts.last_backups)
-    return state if state.sources or state.members[0].log != Log() else None
+    return state if state.sources or state.members[0].log != RaftLog() else None
 
 
 def own_sources(facts: Facts) -> ClusterState | None:
@@ -212,7 +212,14 @@ def _ask_peer(member: Member, etcd: Installation, clock: Clock) -> Peer:
     if found.serves or found.cluster_id:
         listed = tuple(ListedMember(m.id, m.name, m.peer_urls, m.client_urls, m.is_learner) for m in found.lists)
         answer = Answer(
-            found.name, found.url, found.serves, found.cluster_id, found.revision, found.log.last[1], listed, found.id
+            found.name,
+            found.url,
+            found.serves,
+            found.cluster_id,
+            found.revision,
+            found.log.last.index,
+            listed,
+            found.id,
         )
         return replace(_peer(member, etcd, ""), listens=True, answer=answer)
     why = "its client port accepts no connection" if found.url else "it serves only clients on its own host"

@@ -204,7 +204,7 @@ def _other_log(
         for folder in sorted(folders - {used}):
             found = end_of_log(folder)
             # Compare the index, and not the term: an empty new log has a later term, but begins with index 1.
-            if found.owner.node_id in ids and found.last[1] > own.last[1]:
+            if found.owner.node_id in ids and found.last.index > own.last.index:
                 return folder
     return None
 

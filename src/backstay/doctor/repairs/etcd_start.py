@@ -15,7 +15,7 @@ from backstay.errors.unknown import Unknown
 from backstay.host import UnitState
 from backstay.host.logs import Log, is_error
 
-_OF_A_START = (
+_CAUSES_DURING_START = (
     *(NONE, "etcd-not-running", "server-not-running", "kubelet-fails", "ended-from-outside", "database-locked"),
     *("quorum-lost", "member-unreachable", "deadline-exceeded", "api-server-not-ready", "mount-silent"),
 )
@@ -28,7 +28,7 @@ def is_up(facts: Facts, diagnosis: Diagnosis) -> bool:
     return facts.serves and not (diagnosis.cause == "api-server-not-ready" and is_coming)
 
 
-def is_in_vain(facts: Facts, diagnosis: Diagnosis, since: datetime, *, has_served: bool) -> bool:
+def has_start_failed(facts: Facts, diagnosis: Diagnosis, since: datetime, *, has_served: bool) -> bool:
     """Whether there is evidence that etcd will not serve. The repair has ended at `since`; etcd `has_served` before it."""
     if facts.serves or facts.blocked is not None:
         return False
@@ -38,8 +38,8 @@ def is_in_vain(facts: Facts, diagnosis: Diagnosis, since: datetime, *, has_serve
         return True
     if diagnosis.cause == "quorum-lost" and not has_served:  # the other hosts need their repair too
         return bool(facts.etcd_processes) and not all(peer.listens for peer in facts.peers)
-    is_old_news = diagnosis.proof is not None and diagnosis.proof.subject == log.place and not new_lines
-    return diagnosis.cause not in _OF_A_START and not is_old_news
+    is_proof_outdated = diagnosis.proof is not None and diagnosis.proof.subject == log.place and not new_lines
+    return diagnosis.cause not in _CAUSES_DURING_START and not is_proof_outdated
 
 
 def waits_for_other_host(facts: Facts, diagnosis: Diagnosis) -> bool:

@@ -28,7 +28,7 @@ from backstay.doctor.diagnosis import Diagnosis, repair_for
 from backstay.doctor.facts import Facts, StoredFacts
 from backstay.doctor.probes import members
 from backstay.doctor.repairs import journal as journals
-from backstay.doctor.repairs.etcd_start import is_in_vain, is_up, waits_for_other_host
+from backstay.doctor.repairs.etcd_start import has_start_failed, is_up, waits_for_other_host
 from backstay.doctor.repairs.journal import KnownKeys, RepairJournal
 from backstay.doctor.repairs.steps import Machine, RenewKubeletCertificate, Repair, Restart, Step
 from backstay.errors import BackstayError
@@ -61,7 +61,7 @@ _POLL_SECONDS = 0.5
 _SNAPSHOT = "snapshot"
 
 
-class Verdict(StrEnum):
+class RepairResult(StrEnum):
     """How a repair or its undo has ended."""
 
     REPAIRED = "repaired"
@@ -73,13 +73,13 @@ class Verdict(StrEnum):
 
     @property
     def is_undo(self) -> bool:
-        return self in (Verdict.UNDONE, Verdict.NOT_UNDONE)
+        return self in (RepairResult.UNDONE, RepairResult.NOT_UNDONE)
 
 
 class Outcome(NamedTuple):
     """`proof` says what was seen afterwards."""
 
-    state: Verdict
+    state: RepairResult
     proof: str
     journal: Path
 
@@ -213,7 +213,7 @@ class Executor:
                     journal.add("failed", step=str(number), why=str(problem))
                     return self._undo(journal, f"step {number} has failed: {problem}")
                 journal.add("done", step=str(number))
-        verdict = Verdict.REPAIRED
+        verdict = RepairResult.REPAIRED
         proof = "all steps are done"
         revision = None
         if repair.affects_etcd:
@@ -221,11 +221,14 @@ class Executor:
             revision = facts.revision
             verdict, proof = self._judge(journal, facts)
             if waits_for_other_host(facts, diagnosis):
-                verdict, proof = Verdict.APPLIED, "etcd runs, and waits until the other hosts have valid certificates"
+                verdict, proof = (
+                    RepairResult.APPLIED,
+                    "etcd runs, and waits until the other hosts have valid certificates",
+                )
             elif not facts.serves and isinstance(facts.log, Log) and (error := facts.log.error_since(began)):
                 proof += f"; etcd's last error: {error}"
         _log.info("the repair `%s`: %s", repair.title, proof)
-        if verdict is Verdict.UNDONE:
+        if verdict is RepairResult.UNDONE:
             return self._undo(journal, proof)
         journal.advance(Event.FINISH, state=verdict, proof=proof, revision=revision)
         return Outcome(state=verdict, proof=proof, journal=journal.path)
@@ -278,34 +281,34 @@ class Executor:
         if journal.served and journal.repair.affects_etcd and not self._wait_for_etcd(journal)[0].serves:
             remaining.insert(0, "etcd does not serve after the undo")
         if remaining:
-            return Outcome(state=Verdict.NOT_UNDONE, proof="; ".join([*remaining, why]), journal=journal.path)
-        return Outcome(state=Verdict.UNDONE, proof=why, journal=journal.path)
+            return Outcome(state=RepairResult.NOT_UNDONE, proof="; ".join([*remaining, why]), journal=journal.path)
+        return Outcome(state=RepairResult.UNDONE, proof=why, journal=journal.path)
 
-    def _judge(self, journal: RepairJournal, facts: Facts) -> tuple[Verdict, str]:
+    def _judge(self, journal: RepairJournal, facts: Facts) -> tuple[RepairResult, str]:
         """Compare etcd after the steps with etcd before them. `UNDONE` means that the steps must be undone."""
         before = journal.known_keys
         if not facts.serves and journal.served:
-            return Verdict.UNDONE, "etcd served before the repair, but not after it"
+            return RepairResult.UNDONE, "etcd served before the repair, but not after it"
         if not facts.serves:
-            return Verdict.APPLIED, "etcd does not serve yet"
+            return RepairResult.APPLIED, "etcd does not serve yet"
         if before is None:
-            return Verdict.REPAIRED, "etcd serves; its keys could not be read before the repair"
+            return RepairResult.REPAIRED, "etcd serves; its keys could not be read before the repair"
         if (facts.revision or 0) < before.revision:
             proof = f"etcd had the revision {before.revision} before the repair, but only {facts.revision} after it"
-            return Verdict.UNDONE, proof
+            return RepairResult.UNDONE, proof
         try:
             with self._open_live(facts) as source:
                 after = _keys_of(source, before.revision)
         except BackstayError as problem:  # compacted in the meantime, or this user may not read keys
             proof = f"etcd serves at revision {facts.revision}; its keys were not compared: {problem.what}"
-            return Verdict.REPAIRED, proof
+            return RepairResult.REPAIRED, proof
         if after != before:
             proof = (
                 f"etcd has other keys at revision {before.revision} than before: {after.keys}, and not {before.keys}"
             )
-            return Verdict.UNDONE, proof
+            return RepairResult.UNDONE, proof
         proof = f"etcd serves, and has the same {counted(after.keys, 'key')} at revision {after.revision} as before"
-        return Verdict.REPAIRED, proof
+        return RepairResult.REPAIRED, proof
 
     def _wait_for_etcd(self, journal: RepairJournal) -> tuple[Facts, Diagnosis]:
         """The facts as soon as etcd is up, or will not come up. A full examination slows the start, so they become rarer."""
@@ -323,7 +326,7 @@ class Executor:
                 continue
             facts, diagnosis = self.examine()
             refusals.record(facts.api_server.ready if facts.api_server else None, clock.monotonic())
-            if is_in_vain(facts, diagnosis, since, has_served=journal.served):
+            if has_start_failed(facts, diagnosis, since, has_served=journal.served):
                 failures_in_a_row += 1
                 pause = FIRST_PAUSE_SECONDS
             else:

@@ -187,7 +187,7 @@ def _is_restored(facts: Facts) -> bool:
     """Whether a person has restored etcd's data. Only then has it more revisions than raft entries."""
     if facts.own_answer is not None:
         return facts.own_answer.is_restored
-    return isinstance(facts.stored, StoredFacts) and facts.stored.log.last[1] < (facts.revision or 0)
+    return isinstance(facts.stored, StoredFacts) and facts.stored.log.last.index < (facts.revision or 0)
 
 
 @rule(

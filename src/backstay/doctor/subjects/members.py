@@ -236,7 +236,7 @@ def clusters(facts: Facts) -> Iterator[Finding]:
 
 
 @check("standing", "this member beside the others")
-def standing(facts: Facts) -> Iterator[Finding]:
+def own_member(facts: Facts) -> Iterator[Finding]:
     """Compare this member with those that serve. A learner on another host is that host's concern."""
     statuses = facts.live.statuses if facts.live is not None else []
     for health, status in (pair for pair in statuses if pair[1].is_learner):
@@ -266,10 +266,10 @@ def standing(facts: Facts) -> Iterator[Finding]:
         cluster
         and revision
         and revision > FIRST_REVISION
-        and stored.log.last[1] <= len(stored.members)
+        and stored.log.last.index <= len(stored.members)
         and not newest.is_restored
     ):
-        ends = f"its log ends with entry {stored.log.last[1]}, and that of {newest.name} with {newest.raft_index}"
+        ends = f"its log ends with entry {stored.log.last.index}, and that of {newest.name} with {newest.raft_index}"
         yield MEMBER_WENT_BACK.at(where, f"the data was restored on this host alone: {ends}")
     elif revision is not None and revision < newest.revision:
         yield MEMBER_BEHIND.at(
@@ -365,7 +365,7 @@ def removed(facts: Facts, proof: Finding) -> Advice:
 
 
 @rule("data-apart", CLUSTER_MISMATCH, MEMBER_WENT_BACK, MEMBER_DIFFERS, explains=(MEMBER_BEHIND,))
-def data_apart(facts: Facts, proof: Finding) -> Advice:
+def other_history(facts: Facts, proof: Finding) -> Advice:
     """Copy the data of the majority. If somebody has restored a backup here on purpose, that is not what they want."""
     joining = _join_or_ask(facts, proof)
     if isinstance(joining, Command) and proof.code == CLUSTER_MISMATCH.code and (facts.revision or 0) > FIRST_REVISION:

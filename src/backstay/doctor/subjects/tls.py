@@ -133,7 +133,7 @@ _RECOVERY_KUBECONFIG = (
 def certificates(facts: Facts) -> Iterator[Finding]:
     """Check every certificate that was found."""
     for certificate in facts.certificates:
-        yield from judge(certificate, facts.now)
+        yield from check_certificate(certificate, facts.now)
         if _lacks_client_usage(certificate, facts):
             yield CERTIFICATE_USAGE.at(
                 f"{certificate.what} {certificate.path}", "its only extended key usage is serverAuth"
@@ -156,7 +156,7 @@ def clock(facts: Facts) -> Iterator[Finding]:
 
 def are_valid(facts: Facts) -> bool:
     """Whether all certificates of this host were read, and work. Then a TLS error in a log is about the other side."""
-    found = (finding for certificate in facts.certificates for finding in judge(certificate, facts.now))
+    found = (finding for certificate in facts.certificates for finding in check_certificate(certificate, facts.now))
     harmless = (CERTIFICATE_EXPIRES_NOW.code, CERTIFICATE_EXPIRES_SOON.code)
     is_unusable = any(_lacks_client_usage(certificate, facts) for certificate in facts.certificates)
     return bool(facts.certificates) and not is_unusable and all(finding.code in harmless for finding in found)
@@ -172,7 +172,7 @@ def charged_to_its_host(finding: Finding, line: str, facts: Facts) -> Finding:
     return PEER_CERTIFICATE_WRONG.at(host, finding.evidence)
 
 
-def judge(certificate: CertificateFile, now: datetime) -> Iterator[Finding]:
+def check_certificate(certificate: CertificateFile, now: datetime) -> Iterator[Finding]:
     """The findings about one certificate."""
     subject = f"{certificate.what} {certificate.path}"
     if certificate.may_need_sudo:
@@ -267,7 +267,8 @@ def wrong(facts: Facts, proof: Finding) -> Advice:
     broken = [
         found
         for found in facts.certificates
-        if _lacks_client_usage(found, facts) or any(finding.code in codes for finding in judge(found, facts.now))
+        if _lacks_client_usage(found, facts)
+        or any(finding.code in codes for finding in check_certificate(found, facts.now))
     ]
     authority = facts.installation.paths.get("peer-trusted-ca-file") if facts.installation is not None else None
     if not broken and authority is not None:

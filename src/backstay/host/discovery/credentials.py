@@ -22,7 +22,7 @@ class Pair(NamedTuple):
     key: str
 
 
-class Choice(NamedTuple):
+class ChosenCredentials(NamedTuple):
     """The credentials, and the error if this user cannot read their files."""
 
     credentials: Credentials
@@ -46,16 +46,16 @@ def pairs_near(certificate: str, key: str) -> list[Pair]:
     ]
 
 
-def of_server(files: HostFiles, flags: Mapping[str, str], extra: Iterable[Pair] = ()) -> Choice:
+def of_server(files: HostFiles, flags: Mapping[str, str], extra: Iterable[Pair] = ()) -> ChosenCredentials:
     """The credentials for a server with these `flags`, whose paths are paths of the host; `extra` pairs are tried first."""
     certificate, key = flags.get("cert-file", ""), flags.get("key-file", "")
     if not certificate:
-        return Choice(Credentials(), None)
+        return ChosenCredentials(Credentials(), None)
     authority = flags.get("trusted-ca-file", "") or _authority_near(files, certificate)
     return choose(files, authority, [*extra, *pairs_near(certificate, key)])
 
 
-def choose(files: HostFiles, authority: str, pairs: Iterable[Pair]) -> Choice:
+def choose(files: HostFiles, authority: str, pairs: Iterable[Pair]) -> ChosenCredentials:
     """The first pair that this user can read; otherwise the first pair that may exist, with the reason why it cannot be read."""
     pairs = list(pairs)
     candidates = [pair for pair in pairs if _may_be_there(files, pair)]
@@ -69,7 +69,7 @@ def choose(files: HostFiles, authority: str, pairs: Iterable[Pair]) -> Choice:
     problem = _obstacle(files, chosen) if chosen else None
     if problem is None and authority:
         problem = _unreadable(files, authority)
-    return Choice(credentials, problem)
+    return ChosenCredentials(credentials, problem)
 
 
 def _may_be_there(files: HostFiles, pair: Pair) -> bool:

@@ -17,8 +17,8 @@ def is_right(fact: str, scene: Scene, answer: str) -> bool:
     if fact == "whole_file":
         return answer.strip().removeprefix("quiz/").removesuffix(".db") == str(scene.truth["whole"]).removesuffix(".db")
     with scene.client() as client:
-        if fact in _DEEDS:
-            return _DEEDS[fact](client)
+        if fact in _CLIENT_CHECKS:
+            return _CLIENT_CHECKS[fact](client)
         return answer.strip().rstrip("/").removeprefix("0x").lower() == _ANSWERS[fact](client).rstrip("/").lower()
 
 
@@ -75,14 +75,14 @@ _ANSWERS: dict[str, Callable[[Client], str]] = {
         client.kv.get(b"/registry/secrets/default/db-password"), "value", b""
     ) else "",
 }  # fmt: skip
-_DEEDS: dict[str, Callable[[Client], bool]] = {"version_three": _has_version_three, "soon_gone": _ends_soon}
+_CLIENT_CHECKS: dict[str, Callable[[Client], bool]] = {"version_three": _has_version_three, "soon_gone": _ends_soon}
 
 
 def answer_of(fact: str, scene: Scene) -> str:  # used by: the tests, which answer the quiz
     """The right answer in the present etcd; "" if the question asks for a change."""
     if fact in ("old_value", "whole_file"):
         return str(scene.truth["old" if fact == "old_value" else "whole"])
-    if fact in _DEEDS:
+    if fact in _CLIENT_CHECKS:
         return ""
     with scene.client() as client:
         return _ANSWERS[fact](client)

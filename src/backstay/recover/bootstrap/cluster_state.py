@@ -8,7 +8,7 @@ from backstay.history.fingerprint import Fingerprint
 from backstay.history.heads import KnownState
 from backstay.recover.bootstrap.facts import RecoverFacts
 from backstay.recover.peers import unasked
-from backstay.verdict.state import HERE, ClusterState, Data, Log, MemberState, Source, Status
+from backstay.verdict.state import HERE, ClusterState, Data, MemberState, RaftLog, Source, Status
 
 
 def state_of(facts: RecoverFacts) -> ClusterState:
@@ -41,7 +41,7 @@ def source_of(facts: RecoverFacts) -> Source:
         name=facts.choice.name,
         state=KnownState(fingerprint=Fingerprint(revision=source.revision, compact_revision=source.compact_revision)),
         members=tuple(source.members),
-        log=Log(facts.last_entry) if facts.adopts_log else None,
+        log=RaftLog(facts.last_entry) if facts.adopts_log else None,
         agreeing=(*facts.agreeing, *elsewhere.agreeing),
         disagreeing=(*facts.disagreeing, *elsewhere.disagreeing),
     )

@@ -236,8 +236,8 @@ def objection_to(facts: RecoverFacts) -> BackstayError | None:
 def _why_newer(other: MemberState, source: Source) -> str:
     if source.log is not None:
         return (
-            f"the last raft entry on {other.name} has (term, index) {other.log.last}, and the last one in the data to recover has "
-            f"{source.log.last}"
+            f"the last raft entry on {other.name} has (term, index) {tuple(other.log.last)}, and the last one in the data to "
+            f"recover has {tuple(source.log.last)}"
         )
     if other.data is Data.WHOLE:
         return (

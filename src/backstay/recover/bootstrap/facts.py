@@ -35,7 +35,7 @@ from backstay.recover.host.plan import HostPlan
 from backstay.recover.host.reachability import PeerSettings, find_obstacles, read_peer_settings, refuse_unreachable
 from backstay.recover.peers import accepts, refusal_of, with_short_deadline
 from backstay.recover.sources.candidate import LocalSource, MemberFiles
-from backstay.recover.sources.choice import Choice, choice_of, why_not_all
+from backstay.recover.sources.choice import SourceChoice, choice_of, why_not_all
 from backstay.recover.sources.reader import reopened
 from backstay.recover.votes import voter_of, votes_of
 from backstay.restore.drill_times import DrillTimes
@@ -46,7 +46,7 @@ from backstay.snapshot.opened import Unpacking
 from backstay.snapshot.restore import NewCluster, SourceFacts
 from backstay.telemetry import Progress
 from backstay.verdict.membership import name_of
-from backstay.verdict.state import MemberState
+from backstay.verdict.state import EntryId, MemberState
 
 TOKEN_BYTES = 8
 
@@ -78,7 +78,7 @@ class RecoverOptions:
     gone: tuple[str, ...] = ()
     seen: tuple[Survivor, ...] = ()
     skip_preflight: bool = False
-    choice: Choice | None = None
+    choice: SourceChoice | None = None
     host_facts: HostFacts | None = None
     new_files: FilesOfNewHost | None = None
     credentials: Credentials = NO_CREDENTIALS
@@ -101,13 +101,13 @@ class RecoverFacts(HostFacts):
     """One recoverable host and one sound source. `running` are the other members that still run.
 
     If a member's log is a part of the source, `adopts_log` is true: the new cluster also keeps log entries that are not marked as
-    committed, as a newly elected leader does. `last_entry` is (term, index) of the last of these entries.
+    committed, as a newly elected leader does. `last_entry` is the last of these entries.
 
     The hosts elect the host that founds the new cluster (see `first_member`): `voter` is this host, `votes` are the votes of the
     other hosts, and `now` is the time in seconds, by which votes expire.
     """
 
-    choice: Choice
+    choice: SourceChoice
     cluster: NewCluster
     old: OldCluster
     running: tuple[MemberState, ...]
@@ -138,8 +138,8 @@ class RecoverFacts(HostFacts):
         return self.choice.local.files is not None
 
     @property
-    def last_entry(self) -> tuple[int, int]:
-        """(term, index) of the last entry of that log."""
+    def last_entry(self) -> EntryId:
+        """The last entry of that log."""
         return self.choice.last_entry
 
     @property
@@ -232,7 +232,7 @@ def refuse_in_use(found: HostFacts, clock: Clock) -> None:
     _refuse_running(found, clock, None)
 
 
-def _refuse_serving(found: HostFacts, clock: Clock, choice: Choice) -> None:
+def _refuse_serving(found: HostFacts, clock: Clock, choice: SourceChoice) -> None:
     """Raise `CLUSTER_HEALTHY` if the etcd of this host serves. For a recovery from its own data."""
     health = _health(found.etcd, found.data_directory, clock)
     if isinstance(health, Unknown):
@@ -266,7 +266,7 @@ def _refuse_serving(found: HostFacts, clock: Clock, choice: Choice) -> None:
     )
 
 
-def _refuse_running(found: HostFacts, clock: Clock, choice: Choice | None) -> None:
+def _refuse_running(found: HostFacts, clock: Clock, choice: SourceChoice | None) -> None:
     """Raise an error while etcd runs on the directory to recover from, because etcd may still write to its log.
 
     A `choice` was read without locks. So an etcd that is alone and does not serve is no obstacle: the recovery stops it first.

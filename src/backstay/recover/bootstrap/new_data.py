@@ -22,7 +22,7 @@ from backstay.host.member.data_dir_swap import remove_tree
 from backstay.recover.bootstrap.plan import CHANGES, RecoverPlan, cluster_of, needed_bytes
 from backstay.recover.host import control_plane
 from backstay.recover.sources.candidate import LocalSource
-from backstay.recover.sources.choice import Choice, why_not_all
+from backstay.recover.sources.choice import SourceChoice, why_not_all
 from backstay.recover.sources.reader import ONLY_A_BACKUP, reopened
 from backstay.recover.step_context import Result, Work
 from backstay.restore.restore import DataDirOptions
@@ -40,12 +40,14 @@ from backstay.telemetry import Progress
 _RESULT = "restored.json"
 
 
-def can_be_built(plan: RecoverPlan, choice: Choice) -> bool:
+def can_be_built(plan: RecoverPlan, choice: SourceChoice) -> bool:
     """Whether the data can be written before anything is stopped, and without a question for a key."""
     return plan.is_built or (_is_fixed(choice.local, plan) and not glance(choice.local.path).packed)
 
 
-def build(plan: RecoverPlan, choice: Choice, directory: Path, progress: Progress, *, disk: Disk, clock: Clock) -> Path:
+def build(
+    plan: RecoverPlan, choice: SourceChoice, directory: Path, progress: Progress, *, disk: Disk, clock: Clock
+) -> Path:
     """Restore `choice` into the temporary `directory`, and return it. Raises the errors of reading and of writing."""
     began = clock.monotonic()
     if choice.unread is not None:

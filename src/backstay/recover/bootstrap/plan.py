@@ -31,7 +31,7 @@ from backstay.recover.host.plan import (
 )
 from backstay.recover.peers import client_url_of
 from backstay.recover.sources.candidate import LocalSource, MemberFiles
-from backstay.recover.sources.choice import Choice
+from backstay.recover.sources.choice import SourceChoice
 from backstay.recover.sources.rows import SourceRow
 from backstay.restore.drill_times import WITHOUT_A_DRILL, DrillTimes
 from backstay.snapshot import restore as snapshot_restore
@@ -40,7 +40,7 @@ from backstay.text.notices import Routine, notice_fields
 from backstay.text.values import ClusterId, MemberId, hex_id, size_text
 from backstay.verdict.membership import name_of
 from backstay.verdict.state import Data
-from backstay.verdict.writes import has_all_its_entries, why_loss_unknown
+from backstay.verdict.writes import is_log_comparable, why_loss_unknown
 
 __all__ = ["CHANGES", "LOG_BYTES", "Owner", "PlannedStep", "RecoverPlan", "make_plan"]
 
@@ -247,11 +247,11 @@ def bump_after(served_revision: int, source_revision: int) -> int:
     return DEFAULT_BUMP * (1 + max(0, round((served_revision - source_revision) / DEFAULT_BUMP)))
 
 
-def _age(choice: Choice, now: datetime) -> timedelta | None:
+def _age(choice: SourceChoice, now: datetime) -> timedelta | None:
     return now - choice.saved_at if choice.saved_at is not None else None
 
 
-def _rows(choice: Choice, why_others_unknown: str) -> tuple[SourceRow, ...]:
+def _rows(choice: SourceChoice, why_others_unknown: str) -> tuple[SourceRow, ...]:
     """The rows of the choice. Their losses count up to the last write of this member, which may not be the cluster's."""
     if why_others_unknown:
         return tuple(replace(row, lost_seconds=None, lost_revisions=None) for row in choice.rows)
@@ -450,7 +450,7 @@ def _of_others(facts: RecoverFacts) -> Iterator[str]:
         "with which they join is at the end of the report"
     )
     if facts.adopts_log:
-        looked = 1 + sum(has_all_its_entries(line.member, source_of(facts)) for line in facts.seen)
+        looked = 1 + sum(is_log_comparable(line.member, source_of(facts)) for line in facts.seen)
         total = len(facts.old.others) + 1
         if looked <= total // 2:
             yield (

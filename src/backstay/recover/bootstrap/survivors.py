@@ -24,7 +24,7 @@ from backstay.snapshot.opened import OpenedStore
 from backstay.store.durable.wal_replay import copied, read_segments
 from backstay.telemetry import Progress
 from backstay.text.values import NO_COMPACTION, ClusterId, MemberId, Revision, hex_id
-from backstay.verdict.state import Data, Log, MemberState, Status
+from backstay.verdict.state import NO_ENTRY, Data, EntryId, MemberState, RaftLog, Status
 
 WHOLE, DAMAGED, NONE, IN_USE = "whole", "damaged", "none", "in-use"
 RUNNING, STOPPED, STANDING_BY = "running", "stopped", "standing-by"
@@ -51,13 +51,13 @@ class HasData(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class LogEnd:
-    """The member that a log belongs to, and the last entry. Without a log, ids are 0 and the entry is (0, 0)."""
+    """The member that a log belongs to, and the last entry. Without a log, all numbers are 0."""
 
     owner: Metadata
-    last: tuple[int, int]
+    last: EntryId
 
 
-NO_LOG = LogEnd(Metadata(MemberId(0), ClusterId(0)), (0, 0))
+NO_LOG = LogEnd(Metadata(MemberId(0), ClusterId(0)), NO_ENTRY)
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,15 +76,15 @@ class Survivor:
     """The time of the vote, in the format of a plan's id."""
     has_whole_log: bool = False
     """Whether the log has its end, although `data` is damaged."""
-    lacks_reserve: bool = False
+    lacks_preallocation: bool = False
     """Whether its file ends with the last record. That is normal only in a cluster that was restored."""
 
     def __str__(self) -> str:
         vote = (f" for={self.founder}" if self.founder else "") + (f" at={self.at}" if self.at else "")
-        log = (f" log={WHOLE}" if self.has_whole_log else "") + (f" reserve={NONE}" if self.lacks_reserve else "")
+        log = (f" log={WHOLE}" if self.has_whole_log else "") + (f" reserve={NONE}" if self.lacks_preallocation else "")
         return (
             f"{self.name} member={hex_id(self.log.owner.node_id)} cluster={hex_id(self.log.owner.cluster_id)} "
-            f"last={self.log.last[0]},{self.log.last[1]} revision={self.revision} hash={self.hash} "
+            f"last={self.log.last.term},{self.log.last.index} revision={self.revision} hash={self.hash} "
             f"compacted={self.compact_revision} data={self.data}{log} state={self.state}{vote}"
         )
 
@@ -100,7 +100,7 @@ class Survivor:
 
     @property
     def member(self) -> MemberState:
-        """As the verdict takes it."""
+        """The member that this line describes."""
         return MemberState(
             host=self.name,
             name=self.name,
@@ -111,7 +111,7 @@ class Survivor:
             data={WHOLE: Data.WHOLE, DAMAGED: Data.DAMAGED, NONE: Data.NONE}.get(self.data, Data.UNKNOWN),
             revision=self.revision,
             compact_revision=self.compact_revision,
-            log=Log(self.log.last, is_whole=self.has_whole_log, lacks_reserve=self.lacks_reserve),
+            log=RaftLog(self.log.last, has_its_end=self.has_whole_log, lacks_preallocation=self.lacks_preallocation),
         )
 
 
@@ -125,7 +125,7 @@ def parse(line: str) -> Survivor:
             name=name,
             log=LogEnd(
                 Metadata(MemberId(int(fields["member"], 16)), ClusterId(int(fields["cluster"], 16))),
-                (int(term), int(index)),
+                EntryId(int(term), int(index)),
             ),
             revision=Revision(int(fields["revision"])),
             hash=int(fields["hash"]),
@@ -135,7 +135,7 @@ def parse(line: str) -> Survivor:
             founder=fields.get("for", ""),
             at=fields.get("at", ""),
             has_whole_log=fields.get("log") == WHOLE,
-            lacks_reserve=fields.get("reserve") == NONE,
+            lacks_preallocation=fields.get("reserve") == NONE,
         )
     except (KeyError, ValueError) as problem:
         raise errors.USAGE.error(
@@ -172,7 +172,7 @@ def look(host: HasData, *, stands_by: bool, progress: Progress) -> Survivor:
         data=data,
         state=state,
         has_whole_log=has_whole_log,
-        lacks_reserve=has_whole_log and bool(why_log_may_be_cut(wal_directory_of(host), may_be_restored=False)),
+        lacks_preallocation=has_whole_log and bool(why_log_may_be_cut(wal_directory_of(host), may_be_restored=False)),
     )
 
 
@@ -193,9 +193,9 @@ def end_of_log(directory: Path) -> LogEnd:
     except (BackstayError, OSError):
         return NO_LOG
     # If a member has joined later, its log begins with a snapshot from the leader instead of the older entries.
-    ends = [(log.last_term, log.last_index)] if log.last_term else []
-    ends += [(snapshot.term, snapshot.index) for snapshot in log.usable_snapshots]
-    return LogEnd(log.metadata or NO_LOG.owner, max(ends, default=(0, 0)))
+    ends = [EntryId(log.last_term, log.last_index)] if log.last_term else []
+    ends += [EntryId(snapshot.term, snapshot.index) for snapshot in log.usable_snapshots]
+    return LogEnd(log.metadata or NO_LOG.owner, max(ends, default=NO_ENTRY))
 
 
 def uncommitted_entries(directory: Path) -> int:
@@ -210,7 +210,7 @@ def uncommitted_entries(directory: Path) -> int:
 def why_log_may_be_cut(directory: Path, *, may_be_restored: bool) -> str:
     """Why the last readable entry of a log may not be the last one that etcd wrote; "" if it is."""
     try:
-        log = read_segments(directory, end_of_log(directory).last[1], newest=copied)
+        log = read_segments(directory, end_of_log(directory).last.index, newest=copied)
         size = (directory / log.end.segment).stat().st_size if log.end is not None else 0
     except (BackstayError, OSError) as problem:
         return f"the log cannot be read: {problem}"

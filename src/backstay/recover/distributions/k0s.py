@@ -39,7 +39,7 @@ from backstay.recover.distributions.procedure import (
     move_aside_command,
 )
 from backstay.recover.distributions.tar_gz import Archive, names_in, new_archive
-from backstay.recover.sources.choice import Choice
+from backstay.recover.sources.choice import SourceChoice
 from backstay.repository.points.companions import CompanionFile
 
 _SERVICE = K0S_UNIT.removesuffix(".service")
@@ -124,7 +124,7 @@ def plan(reset: Reset) -> RestoreProcedure:
     )
 
 
-def refuse_new_authorities(choice: Choice, controller: K0sController, files: HostFiles) -> tuple[str, ...]:
+def refuse_new_authorities(choice: SourceChoice, controller: K0sController, files: HostFiles) -> tuple[str, ...]:
     """For a recovery that exchanges only etcd's data, and does not use this host's log. Returns warnings.
 
     Raises `LAYOUT_UNSUPPORTED` if k0s has replaced the keys that the backup has, because only the printed steps restore them.

@@ -23,7 +23,7 @@ from backstay.history.relation import Relation, differing_values, missing_keys
 from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.recover.log_end import last_entry, last_write, why_not_the_end
 from backstay.recover.sources.candidate import Candidate, Kind, LocalSource, MemberFiles, changed
-from backstay.recover.sources.comparison import EMPTY, Comparison
+from backstay.recover.sources.comparison import EMPTY, SourceComparison
 from backstay.recover.sources.inventory import describe, known_sources, sources_of
 from backstay.recover.sources.member import LocalMember
 from backstay.recover.sources.reader import Reading, caught
@@ -37,7 +37,7 @@ from backstay.sources.stored import StoredSource
 from backstay.text.notices import Routine
 from backstay.text.plural import counted
 from backstay.verdict.source_options import SourceOptions
-from backstay.verdict.state import HERE, ClusterState, Data, MemberState, Source, Status
+from backstay.verdict.state import HERE, NO_ENTRY, ClusterState, Data, EntryId, MemberState, Source, Status
 from backstay.verdict.table import decide
 from backstay.verdict.verdicts import Bootstrap, Choose, Conflict, NeedsKey
 
@@ -67,7 +67,7 @@ NO_OTHER_HOSTS = OtherHostSources()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Choice:
+class SourceChoice:
     """The chosen source, verified unless it is `unread`. `rows` begin with it. `is_named` is true if the user has chosen it."""
 
     name: str
@@ -75,8 +75,8 @@ class Choice:
     """They choose exactly this source, even after `yesterday` has become another day."""
     local: LocalSource
     facts: SourceFacts
-    last_entry: tuple[int, int]
-    """(term, index) of its last raft entry, if a log is a part of it."""
+    last_entry: EntryId
+    """Its last raft entry, if a log is a part of it."""
     why_incomplete: str
     """Empty if it has everything that this host's member has acknowledged."""
     rows: tuple[SourceRow, ...]
@@ -119,7 +119,9 @@ def command_on_this_host(options: SourceOptions) -> Command:
     return suggest(OWN, "sudo backstay recover {}", options.typed)
 
 
-def find_best(comparison: Comparison, candidates: Sequence[Candidate], ask: Ask, command_for: CommandFor) -> Candidate:
+def find_best(
+    comparison: SourceComparison, candidates: Sequence[Candidate], ask: Ask, command_for: CommandFor
+) -> Candidate:
     """The source that the verdict names for this host alone, or that a person chooses.
 
     Raises `SOURCE_NOT_FOUND`, `SOURCE_UNCLEAR`, and the error of a source that needs a key if that source may be the best.
@@ -145,7 +147,9 @@ def find_best(comparison: Comparison, candidates: Sequence[Candidate], ask: Ask,
     return served  # the plan refuses to recover it
 
 
-def choose(comparison: Comparison, reading: Reading, *, is_named: bool, elsewhere: OtherHostSources) -> Choice:
+def choose(
+    comparison: SourceComparison, reading: Reading, *, is_named: bool, elsewhere: OtherHostSources
+) -> SourceChoice:
     """The choice of `reading`. Raises the errors of verifying it."""
     reader, own = comparison.reader, comparison.member.files
     facts = reader.verify(reading).facts
@@ -169,12 +173,12 @@ def choose(comparison: Comparison, reading: Reading, *, is_named: bool, elsewher
     present = next((known for one, known in comparison.states.items() if comparison.is_own(one)), reading.state)
     saved = [one.remembered.state.revision for one in reader.candidates if one.remembered]
     is_direct = reading.local.fetched is None and reading.local.rolled_with is None
-    return Choice(
+    return SourceChoice(
         name=reading.name,
         options=reading.options,
         local=reading.local,
         facts=facts if is_direct else replace(facts, description=reading.name),
-        last_entry=last_entry(reading.store, files) if files is not None else (0, 0),
+        last_entry=last_entry(reading.store, files) if files is not None else NO_ENTRY,
         why_incomplete=why_not_all(reading.local, reading.why_incomplete, own),
         rows=(row, *runners_up),
         is_named=is_named,
@@ -200,15 +204,15 @@ def choose(comparison: Comparison, reading: Reading, *, is_named: bool, elsewher
     )
 
 
-def choice_of(local: LocalSource, store: OpenedStore, facts: SourceFacts, why_incomplete: str) -> Choice:
+def choice_of(local: LocalSource, store: OpenedStore, facts: SourceFacts, why_incomplete: str) -> SourceChoice:
     """The choice of a file or directory that the caller has opened and examined, without a look at other sources."""
     files, name = local.files, str(local.path.absolute())
     time = last_write(files) if files is not None else changed(local.path)
     kind = Kind.DIRECTORY if files is not None else Kind.FILE
     options = SourceOptions(name)
     row = SourceRow(name=name, kind=kind.value, options=options.typed, time=iso_time(time), revision=facts.revision)
-    end = last_entry(store, files) if files else (0, 0)
-    return Choice(
+    end = last_entry(store, files) if files else NO_ENTRY
+    return SourceChoice(
         name=name,
         options=options,
         local=local,
@@ -243,7 +247,7 @@ def source_unclear(
 
 
 def _missing_key(
-    comparison: Comparison, locked: Candidate, candidates: Sequence[Candidate], command_for: CommandFor
+    comparison: SourceComparison, locked: Candidate, candidates: Sequence[Candidate], command_for: CommandFor
 ) -> BackstayError:
     problem = comparison.unreadable[locked]
     readable = comparison.heads([one for one in candidates if not one.is_last_resort], skip_locked=True)
@@ -256,7 +260,7 @@ def _missing_key(
     )
 
 
-def _nothing_found(comparison: Comparison) -> BackstayError:
+def _nothing_found(comparison: SourceComparison) -> BackstayError:
     reasons = [f"{one.name}: {comparison.problem_of(one)}" for one in {**comparison.unreadable, **comparison.left_out}]
     return errors.SOURCE_NOT_FOUND.error(
         "this host has no usable data to recover from",
@@ -269,7 +273,7 @@ def _nothing_found(comparison: Comparison) -> BackstayError:
     )
 
 
-def _own_data(comparison: Comparison) -> Data:
+def _own_data(comparison: SourceComparison) -> Data:
     own = next(filter(comparison.is_own, comparison.reader.candidates), None)
     if own in comparison.reader.damaged:
         return Data.DAMAGED
@@ -285,13 +289,13 @@ def _foreign_leased_keys(reading: Reading) -> tuple[str, ...]:
     return tuple(key.decode("utf-8", "backslashreplace") for key in leased if not key.startswith(KUBERNETES_PREFIXES))
 
 
-def _short_problem(comparison: Comparison, candidate: Candidate) -> str:
+def _short_problem(comparison: SourceComparison, candidate: Candidate) -> str:
     """The row of the source has the whole problem, with its offsets and magic numbers."""
     error = None if comparison.is_locked(candidate) else comparison.unreadable.get(candidate)
     return error.what if error is not None else comparison.problem_of(candidate)
 
 
-def _describe_lack(comparison: Comparison, other: Candidate, chosen: KnownState) -> str:
+def _describe_lack(comparison: SourceComparison, other: Candidate, chosen: KnownState) -> str:
     if other not in comparison.states:
         return f"{other.name} may have newer data, but cannot be read: {_short_problem(comparison, other)}"
     theirs = comparison.states[other].fingerprint
@@ -304,7 +308,7 @@ def _describe_lack(comparison: Comparison, other: Candidate, chosen: KnownState)
     return f"{other.name} has {what} ({numbers})" + (f", but cannot be read: {problem}" if problem else "")
 
 
-def _doubts(comparison: Comparison, reading: Reading) -> Iterator[str]:
+def _doubts(comparison: SourceComparison, reading: Reading) -> Iterator[str]:
     state = reading.state
     if state.fingerprint.is_empty and reading.facts is not None and reading.facts.kubernetes_prefix:
         yield f"{reading.name} may be the wrong source: {EMPTY}"
@@ -325,7 +329,7 @@ def _why_foreign(member: LocalMember, reading: Reading) -> str:
     return "" if reading.local.is_within(member.files) else member.why_foreign(reading.store)
 
 
-def _preview(comparison: Comparison, own: MemberFiles, reading: Reading, row: SourceRow) -> tuple[SourceRow, str]:
+def _preview(comparison: SourceComparison, own: MemberFiles, reading: Reading, row: SourceRow) -> tuple[SourceRow, str]:
     """The row with the loss that the member's log shows, and the line about rolling forward."""
     reader, backup = comparison.reader, reading.candidate.backup or reading.candidate
     if backup.files is not None:
@@ -356,7 +360,7 @@ def _preview(comparison: Comparison, own: MemberFiles, reading: Reading, row: So
     )
 
 
-def _rows(comparison: Comparison, chosen: Reading) -> list[SourceRow]:
+def _rows(comparison: SourceComparison, chosen: Reading) -> list[SourceRow]:
     """If `chosen` is the last state of this host's member, the others get what they would lose."""
     head = chosen.state.fingerprint
     is_last = not why_not_all(chosen.local, chosen.why_incomplete, comparison.member.files)

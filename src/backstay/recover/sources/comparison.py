@@ -31,7 +31,7 @@ _REPLACED = "a recovery has replaced it"
 _log = logging.getLogger(__name__)
 
 
-class Comparison:
+class SourceComparison:
     """The states of the candidates of `reader`, as far as `add` has got them.
 
     With `defers`, the caller can restore an `UnreadBackup`, and plans again if that backup is damaged.

@@ -16,9 +16,9 @@ from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.recover.bootstrap.survivors import uncommitted_entries
 from backstay.recover.log_end import last_entry
 from backstay.recover.sources.candidate import Candidate, Kind
-from backstay.recover.sources.comparison import Comparison
+from backstay.recover.sources.comparison import SourceComparison
 from backstay.recover.sources.rows import options_of, row_of
-from backstay.verdict.state import FIRST_REVISION, HERE, Log, Source
+from backstay.verdict.state import FIRST_REVISION, HERE, RaftLog, Source
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -32,7 +32,7 @@ class Inventory:
     problems: tuple[str, ...] = ()
     max_key_loss: float = MAX_KEY_LOSS
     settled_revisions: tuple[int, int] = (0, 0)
-    """For the data of its member, as `Comparison.settled_revisions`."""
+    """For the data of its member, as `SourceComparison.settled_revisions`."""
 
     def has_settled(self, before_deletion: KnownState) -> bool:
         """Whether the backups of this host show that nobody wants this state back."""
@@ -42,7 +42,7 @@ class Inventory:
         return is_in_range and any(state.relation_to(before_deletion).contains for state in own)
 
 
-def sources_of(comparison: Comparison, candidates: Sequence[Candidate], host: str) -> dict[Source, Candidate]:
+def sources_of(comparison: SourceComparison, candidates: Sequence[Candidate], host: str) -> dict[Source, Candidate]:
     """The member's own data, the sources that no other one of this host contains, and those that need a key."""
     usual = [candidate for candidate in candidates if not candidate.is_last_resort]
     heads = comparison.heads(usual)
@@ -70,7 +70,7 @@ def sources_of(comparison: Comparison, candidates: Sequence[Candidate], host: st
     }
 
 
-def known_sources(comparison: Comparison) -> tuple[Source, ...]:
+def known_sources(comparison: SourceComparison) -> tuple[Source, ...]:
     """The member's own data, and the cluster's other sources that are compared already. Reads nothing more."""
     usable = (one for one in comparison.states if comparison.is_own(one) or one not in comparison.left_out)
     return tuple(_source(comparison, one, host=HERE) for one in usable)
@@ -106,7 +106,7 @@ def name_with_host(source: Source) -> str:
     return f"{source.name} on {source.host}" if source.host else source.name
 
 
-def _source(comparison: Comparison, candidate: Candidate, host: str) -> Source:
+def _source(comparison: SourceComparison, candidate: Candidate, host: str) -> Source:
     row = row_of(comparison, candidate)
     source = Source(
         host=host,
@@ -127,18 +127,18 @@ def _source(comparison: Comparison, candidate: Candidate, host: str) -> Source:
     if candidate.files is None or not is_own or candidate in comparison.unreadable:
         return source
     reading = comparison.reader.read(candidate)
-    log = Log(last_entry(reading.store, candidate.files), uncommitted_entries(candidate.files.log))
+    log = RaftLog(last_entry(reading.store, candidate.files), uncommitted_entries(candidate.files.log))
     return replace(source, is_own=True, log=log, is_complete=not reading.why_incomplete)
 
 
-def _continues_held_backup(comparison: Comparison, candidate: Candidate) -> bool:
+def _continues_held_backup(comparison: SourceComparison, candidate: Candidate) -> bool:
     """The verdict does not get a backup that another source replaces, so that source stands for its open break."""
     held = (state for one, state in comparison.states.items() if one.is_held)
     state = comparison.states.get(candidate)
     return state is not None and any(state.relation_to(backup).contains for backup in held)
 
 
-def _is_released(comparison: Comparison, candidate: Candidate) -> bool:
+def _is_released(comparison: SourceComparison, candidate: Candidate) -> bool:
     """A release leaves no trace beside a plain file. But this host has compared it with a later one, and nothing is held."""
     backup, others = candidate.backup or candidate, comparison.reader.candidates
     if backup.kind is not Kind.FILE or backup.remembered is None or any(other.is_held for other in others):
@@ -149,7 +149,7 @@ def _is_released(comparison: Comparison, candidate: Candidate) -> bool:
     )
 
 
-def _accepted_backup(comparison: Comparison, released: Sequence[Candidate]) -> list[Candidate]:
+def _accepted_backup(comparison: SourceComparison, released: Sequence[Candidate]) -> list[Candidate]:
     """The newest backup after the deletion for which a person has `released` all other sources. Their keys must not return.
 
     If a recovery has taken that empty state, it has already given the other sources up.
@@ -169,7 +169,7 @@ def _accepted_backup(comparison: Comparison, released: Sequence[Candidate]) -> l
     return sorted(later, key=lambda one: states[one].fingerprint.revision)[-1:]
 
 
-def _is_empty_on_purpose(comparison: Comparison, candidate: Candidate) -> bool:
+def _is_empty_on_purpose(comparison: SourceComparison, candidate: Candidate) -> bool:
     """Whether the empty state was backed up, by any host, and no location is silent that may have a hold for it."""
     state = comparison.states[candidate]
     backups = (known for one, known in comparison.states.items() if one.remembered or one.kind is Kind.BACKUP)
@@ -179,7 +179,7 @@ def _is_empty_on_purpose(comparison: Comparison, candidate: Candidate) -> bool:
     return state.fingerprint.is_empty and is_saved and not has_doubt
 
 
-def _unreachable_histories(comparison: Comparison, head: Candidate) -> list[Candidate]:
+def _unreachable_histories(comparison: SourceComparison, head: Candidate) -> list[Candidate]:
     """A dead storage must not block a recovery. But if it has another history, a person must know that."""
     best = comparison.states[head]
     places = (
@@ -189,7 +189,7 @@ def _unreachable_histories(comparison: Comparison, head: Candidate) -> list[Cand
     return [place for place in places if best.relation_to(comparison.states[place]) in apart][:1]
 
 
-def _is_outdone(comparison: Comparison, locked: Candidate, best: Candidate) -> bool:
+def _is_outdone(comparison: SourceComparison, locked: Candidate, best: Candidate) -> bool:
     """Whether the member's whole log continues the series of backups to which `locked` belongs. The plan still names it."""
     if locked.is_held or not comparison.is_own(best):
         return False

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from backstay.recover.sources.candidate import Candidate, Kind
-from backstay.recover.sources.comparison import Comparison
+from backstay.recover.sources.comparison import SourceComparison
 from backstay.recover.sources.reader import Reading
 from backstay.verdict.source_options import SourceOptions
 
@@ -35,7 +35,7 @@ class SourceRow:
     """The data directory whose log was added to a backup."""
 
 
-def row_of(comparison: Comparison, candidate: Candidate, chosen: Reading | None = None) -> SourceRow:
+def row_of(comparison: SourceComparison, candidate: Candidate, chosen: Reading | None = None) -> SourceRow:
     """What is known about `candidate`, without reading it."""
     reading = chosen or _compared_reading(comparison, candidate)
     state = reading.state if reading else comparison.states.get(candidate)
@@ -56,12 +56,12 @@ def row_of(comparison: Comparison, candidate: Candidate, chosen: Reading | None 
     )
 
 
-def options_of(comparison: Comparison, candidate: Candidate) -> SourceOptions:
+def options_of(comparison: SourceComparison, candidate: Candidate) -> SourceOptions:
     """The options that choose `candidate`."""
     return (_compared_reading(comparison, candidate) or candidate).options
 
 
-def _compared_reading(comparison: Comparison, candidate: Candidate) -> Reading | None:
+def _compared_reading(comparison: SourceComparison, candidate: Candidate) -> Reading | None:
     known = comparison.reader.known(candidate)
     return known if isinstance(known, Reading) and candidate in comparison.states else None
 

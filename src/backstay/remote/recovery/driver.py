@@ -53,7 +53,10 @@ T = TypeVar("T")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ClusterReport:
-    """`recovered` is the report of the host that has created a new cluster; None if the cluster kept serving."""
+    """The result of a recovery of all hosts.
+
+    `recovered` is the report of the host that has created a new cluster; None if the cluster kept serving.
+    """
 
     id: str
     hosts: tuple[PlannedHost, ...]
@@ -68,14 +71,17 @@ class ClusterReport:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ClusterRollback:
-    """For each host, `kept` has the directories with the data of the recovery."""
+    """The result of a rollback. For each host, `kept` has the directories with the data of the recovery."""
 
     id: str
     kept: Mapping[str, tuple[str, ...]]
 
 
 class Driver:
-    """`gone` are the values of --gone. `administrator` says who runs the command, for anybody whom its lock refuses."""
+    """Runs the steps of one plan on the `hosts`, in order.
+
+    `gone` are the values of --gone. `administrator` says who runs the command, for anybody whom its lock refuses.
+    """
 
     def __init__(self, hosts: Hosts, request: Request, gone: tuple[str, ...], administrator: str) -> None:
         self._hosts, self._request, self._gone, self._administrator = hosts, request, gone, administrator
@@ -84,7 +90,10 @@ class Driver:
         self._parts: dict[str, PlannedHost] = {}
 
     def take_over(self) -> None:
-        """The first phase of every command. Raises `HOST_UNREACHABLE`, `HOSTS_DIFFER` and `RECOVERY_UNFINISHED`."""
+        """Lock all hosts, and read how far the last plan has come. Every command begins with this.
+
+        Raises `HOST_UNREACHABLE`, `HOSTS_DIFFER` and `RECOVERY_UNFINISHED`.
+        """
         self._check_hosts()
         for name in () if self._request.is_dry_run else sorted(self._hosts.connected):
             self._hosts[name].call(lock_host, self._administrator)
@@ -123,7 +132,7 @@ class Driver:
                 f"the recovery {plan.id} is finished, and {waiting[0]} no longer has its result",
                 next_step=f"make a new plan: `{self._command(Command(''))}`",
             )
-        serving = self._serving([name for name in waiting if not self._parts[name].is_new], patience=0.0)
+        serving = self._serving([name for name in waiting if not self._parts[name].is_new], seconds=0.0)
         # Members that still serve may have got writes of which nobody knew at the confirmation.
         return replace(plan, replaces_serving=tuple(self._parts[name].member for name in serving))
 
@@ -198,7 +207,7 @@ class Driver:
         return self._state is State.ROLLING_BACK or not has_served
 
     def _next_problem(self, plan: ClusterPlan) -> str:
-        """Observe and decide again."""
+        """What is still wrong with the cluster after the recovery; "" if the verdict is "healthy"."""
         self._announce("checking the cluster")
         state = observe_members(self._hosts, self._request.public).state
         if any(member.status is Status.RUNS for member in state.members):  # the new backup may keep it busy
@@ -223,7 +232,10 @@ class Driver:
         return self._run_step(lambda: self._hosts[founder].call(steps.bootstrap, request, seen))
 
     def _refuse_second_bootstrap(self) -> None:
-        """If another host has joined, the founder has lost its journal, or somebody has gone on by hand."""
+        """Raise `RECOVERY_OVERTAKEN` if another host has begun, although the founder has not.
+
+        Then the founder has lost its journal, or somebody has gone on by hand. A second bootstrap would make two clusters.
+        """
         if begun := [name for name, progress in self._progress.items() if progress.has_begun]:
             raise errors.RECOVERY_OVERTAKEN.error(
                 f"{begun[0]} belongs to a recovered cluster already", next_step="roll back, or go on host by host"
@@ -244,7 +256,7 @@ class Driver:
         return replace(report, url=url, next_command=self._command(Command(" --resume"))) if linked else report
 
     def _finish(self) -> tuple[tuple[str, ...], tuple[str, ...]]:
-        """Returns the new backups, and a note for each one that failed."""
+        """Start the API servers, make backups, and close the journals. Returns the backups, and a note for each failed one."""
         self._announce("finishing")
         self._run_step(self._require_serving)
         self._end_outage()
@@ -259,7 +271,7 @@ class Driver:
 
     def _require_serving(self) -> None:
         members = [name for name, part in self._parts.items() if part.member]
-        if down := set(members).difference(self._serving(members, patience=ELECTION_SECONDS)):
+        if down := set(members).difference(self._serving(members, seconds=ELECTION_SECONDS)):
             doctor = suggest(OWN, "backstay doctor {}", self._hosts.option)
             raise errors.CLUSTER_UNAVAILABLE.error(
                 f"all steps are done, but etcd on {', '.join(sorted(down))} does not serve",
@@ -330,8 +342,8 @@ class Driver:
     def _has_begun(self, name: str) -> bool:
         return name in self._progress and self._progress[name].has_begun
 
-    def _serving(self, names: Sequence[str], *, patience: float) -> list[str]:
-        answers = self._hosts.run(lambda host: host.call(is_serving, self._request.public, patience), names)
+    def _serving(self, names: Sequence[str], *, seconds: float) -> list[str]:
+        answers = self._hosts.run(lambda host: host.call(is_serving, self._request.public, seconds), names)
         return [name for name, serves in answers.items() if serves]
 
     def _doing(self, *actions: Action) -> list[str]:

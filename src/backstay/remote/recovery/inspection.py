@@ -20,14 +20,24 @@ from backstay.recover.host.new_host import is_new
 from backstay.recover.host.reachability import PeerSettings, read_peer_settings
 from backstay.recover.host.relocation import node_name
 from backstay.recover.observation import ask_own_member, files_of_member
-from backstay.recover.sources.comparison import NEEDS_KEY, Comparison
+from backstay.recover.sources.comparison import NEEDS_KEY, SourceComparison
 from backstay.recover.sources.inventory import Inventory, sources_of
 from backstay.recover.sources.reader import LOCKED
 from backstay.remote.recovery.request import Request, source_request, this_host
 from backstay.remote.session import Session
 from backstay.runtime.wait import poll
 from backstay.verdict.source_options import SourceOptions
-from backstay.verdict.state import FIRST_REVISION, Data, DataHash, MemberState, Source, Status, Unfinished
+from backstay.verdict.state import (
+    FIRST_REVISION,
+    NO_ENTRY,
+    Data,
+    DataHash,
+    EntryId,
+    MemberState,
+    Source,
+    Status,
+    Unfinished,
+)
 
 
 class Role(Enum):
@@ -40,7 +50,7 @@ class Role(Enum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HostState:
-    """Only a member has a `line`."""
+    """What `inspect_host` has found on one host. Only a host with a member has a `line`, as `recover --look` prints it."""
 
     role: Role
     member: MemberState
@@ -57,7 +67,10 @@ class HostState:
 
 
 def inspect_host(session: Session, request: Request, name: str) -> HostState:
-    """Raises `RECOVERY_UNFINISHED`, `CLUSTER_HEALTHY` if it is unknown whether etcd serves, and as `gather_host` does."""
+    """The role of this host, and the state and the settings of its member. `name` is the name of the host in --hosts.
+
+    Raises `RECOVERY_UNFINISHED`, `CLUSTER_HEALTHY` if it is unknown whether etcd serves, and as `gather_host` does.
+    """
     here = this_host(session, request)
     discovery, is_joining = here.discover(), isinstance(here.recovery.stopped(), JoinPlan)
     if not is_joining:
@@ -84,7 +97,7 @@ def inspect_host(session: Session, request: Request, name: str) -> HostState:
         data=line.member.data,
         revision=line.revision or own.revision or (stored(facts.data_directory).revision if serves else 0),
         compact_revision=line.compact_revision,
-        log=own.log._replace(is_whole=line.has_whole_log, lacks_reserve=line.lacks_reserve),
+        log=own.log._replace(has_its_end=line.has_whole_log, lacks_preallocation=line.lacks_preallocation),
         unfinished=Unfinished.JOIN if is_joining and not here.recovery.has_failed_for_good() else None,
     )
     settings = replace(read_peer_settings(facts.etcd, session.host), urls=member.peer_urls)
@@ -96,19 +109,19 @@ def find_refusal(session: Session, request: Request) -> str:
     return why_api_server_unready(this_host(session, request).facts(), session.clock)
 
 
-def is_serving(session: Session, request: Request, patience: float) -> bool:
-    """Whether the member serves, now or within these seconds."""
-    return _serves(session, this_host(session, request).facts(), patience)
+def is_serving(session: Session, request: Request, seconds: float) -> bool:
+    """Whether the member serves, now or within these `seconds`."""
+    return _serves(session, this_host(session, request).facts(), seconds)
 
 
-def read_log_end(session: Session, request: Request) -> tuple[int, int]:
-    """The term and the index that the member has reached by now."""
+def read_log_end(session: Session, request: Request) -> EntryId:
+    """The last entry that the member has reached by now."""
     etcd = this_host(session, request).facts().etcd
     return ask_own_member(etcd, files_of_member(etcd), session.clock).log.last
 
 
 def hash_own_member(session: Session, request: Request, member: MemberState, revision: int) -> DataHash | None:
-    """For a member that serves."""
+    """The HashKV of this host's serving member at `revision`; None if it gives none."""
     etcd = this_host(session, request).facts().etcd
     return peers.hash_at(revision, replace(member, url=etcd.endpoint), etcd, session.clock)
 
@@ -150,17 +163,17 @@ def list_sources(session: Session, request: Request, member: MemberState) -> Inv
         )
 
 
-def _locked_base(comparison: Comparison, member: MemberState, sources: list[Source]) -> list[Source]:
-    """Stands for the backups that were tried as a base for the member's log, but need a key."""
+def _locked_base(comparison: SourceComparison, member: MemberState, sources: list[Source]) -> list[Source]:
+    """A source that stands for the encrypted backups which the member's log may continue; none if they are not needed."""
     lacks_key = any(isinstance(comparison.reader.known(one), LOCKED) for one in comparison.reader.candidates)
-    if not lacks_key or member.log.last == (0, 0) or any(source.is_complete for source in sources):
+    if not lacks_key or member.log.last == NO_ENTRY or any(source.is_complete for source in sources):
         return []
     return [Source(host=member.host, name="a backup with the log", problem=NEEDS_KEY, log=member.log, is_locked=True)]
 
 
-def _serves(session: Session, facts: HostFacts, patience: float) -> bool:
+def _serves(session: Session, facts: HostFacts, seconds: float) -> bool:
     endpoint = facts.etcd.endpoint
-    for _ in poll(session.clock, timeout=patience):
+    for _ in poll(session.clock, timeout=seconds):
         if not is_locked(facts.data_directory / "member/snap/db") and not peers.accepts(endpoint):
             break
         answer = serves_reads(peers.with_short_deadline([endpoint], facts.etcd.credentials), clock=session.clock)

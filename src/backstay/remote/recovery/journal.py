@@ -29,7 +29,10 @@ from backstay.verdict.state import Unfinished
 
 
 class ClusterJournal(Journal):
-    """`own` is this host in the `plan`. `components` are the programs of a host without etcd."""
+    """One host's copy of the plan for all hosts, and the state of that plan.
+
+    `own` is this host in the `plan`. `components` are the programs of a host without etcd.
+    """
 
     def __init__(self, path: Path, lines: list[dict[str, Any]], disk: Disk, clock: Clock) -> None:
         super().__init__(path, lines, disk, clock)
@@ -88,20 +91,20 @@ def last_progress(hosts: Hosts) -> dict[str, HostProgress]:
 
 
 def newest_journal(session: Session) -> ClusterJournal | None:
-    """Raises `FORMAT_INVALID`."""
+    """The journal of this host's last plan; None if there is none. Raises `FORMAT_INVALID`."""
     path = next(journal_lines.paths(session.host.path(DIRECTORY), newest_first=True), None)
     return ClusterJournal.open(path, session.disk, session.clock) if path is not None else None
 
 
 def current_journal(session: Session) -> ClusterJournal:
-    """For a step: the driver stores the plan on all hosts before the first one."""
+    """The journal of the plan that is being carried out. The driver stores it on all hosts before the first step."""
     journal = newest_journal(session)
     assert journal is not None
     return journal
 
 
 def read_progress(session: Session) -> HostProgress | None:
-    """Runs on the host. None if it has never been part of a plan."""
+    """How far this host's last plan has come; None if the host has never been part of a plan."""
     journal = newest_journal(session)
     if journal is None:
         return None
@@ -116,7 +119,7 @@ def read_progress(session: Session) -> HostProgress | None:
 
 
 def store_plan(session: Session, plan: ClusterPlan, own: PlannedHost) -> None:
-    """Runs on the host: begin its journal, unless that exists."""
+    """Begin this host's journal of `plan`, unless that exists."""
     session.keep_log("recover")
     host, directory = session.host, session.host.path(DIRECTORY) / plan.id
     if (directory / journal_lines.NAME).exists():
@@ -128,7 +131,7 @@ def store_plan(session: Session, plan: ClusterPlan, own: PlannedHost) -> None:
 
 
 def record_event(session: Session, event: Event) -> None:
-    """Runs on the host: change the state, unless an interrupted command has done so."""
+    """Change the state in this host's journal, unless an interrupted command has done so."""
     journal = current_journal(session)
     if (journal.state, event) in TRANSITIONS:
         journal.advance(event)

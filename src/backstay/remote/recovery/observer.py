@@ -30,7 +30,10 @@ from backstay.verdict.state import ClusterState, MemberState
 
 @dataclass(frozen=True, slots=True)
 class Observation:
-    """`elsewhere` are the members that a serving cluster lists, but that are on none of the `hosts`."""
+    """The answers of all hosts: their members, and their sources once these are read.
+
+    `elsewhere` are the members that a serving cluster lists, but that are on none of the `hosts`.
+    """
 
     hosts: Mapping[str, HostState]
     elsewhere: tuple[MemberState, ...]
@@ -42,7 +45,7 @@ class Observation:
 
     @property
     def state(self) -> ClusterState:
-        """For the verdict. A new host takes the place of the member with its name."""
+        """The state for `decide`. A new host takes the place of the member with its name."""
         members = self.having(Role.MEMBER, Role.NEW)
         names = {member.name for member in members}
         configured = {inventory.max_key_loss for inventory in self.inventories.values()} - {MAX_KEY_LOSS}
@@ -87,7 +90,7 @@ class Observation:
 
 
 def observe_members(hosts: Hosts, request: Request) -> Observation:
-    """Raises the errors of the hosts."""
+    """The members of all hosts, without their sources. Raises the errors of the hosts."""
     found = hosts.run(lambda host: host.call(inspect_host, request, host.name))
     members = [state.member for state in found.values() if state.role is Role.MEMBER]
     elsewhere: dict[str, MemberState] = {}
@@ -120,7 +123,7 @@ def is_entry_of(entry: Member, member: MemberState) -> bool:
 
 
 def _with_hashes(hosts: Hosts, request: Request, cluster: Mapping[str, HostState]) -> dict[str, HostState]:
-    """At the highest revision, so that a member that lacks it is noticed."""
+    """The members of one serving `cluster` with their hashes at the highest revision, which a member may lack."""
     revision = max(state.member.revision for state in cluster.values())
     if len(cluster) < 2 or not revision:
         return {}
@@ -129,13 +132,17 @@ def _with_hashes(hosts: Hosts, request: Request, cluster: Mapping[str, HostState
 
 
 def _with_later_logs(hosts: Hosts, request: Request, serving: Mapping[str, HostState]) -> dict[str, HostState]:
-    """A slow member answers last, with entries that were written meanwhile. So the serving members are asked again."""
+    """The `serving` members with the present ends of their logs.
+
+    A slow member answers last, with entries that were written meanwhile. Without this, it would seem to be ahead of them.
+    """
     ends = hosts.run(lambda host: host.call(read_log_end, request), serving)
     logs = {name: one.member.log._replace(last=max(one.member.log.last, ends[name])) for name, one in serving.items()}
     return {name: replace(one, member=replace(one.member, log=logs[name])) for name, one in serving.items()}
 
 
 def _with_refusals(hosts: Hosts, request: Request, serving: Mapping[str, HostState]) -> dict[str, HostState]:
+    """The `serving` members without an alarm, each with the state of its API server."""
     unalarmed = {name: state for name, state in serving.items() if not state.member.refusal}
     refusals = hosts.run(lambda host: host.call(find_refusal, request), unalarmed)
     return {name: replace(one, member=replace(one.member, refusal=refusals[name])) for name, one in unalarmed.items()}

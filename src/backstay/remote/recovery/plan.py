@@ -25,7 +25,10 @@ BEST_SOURCE = SourceOptions()
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PlannedHost:
-    """`host` is the name for ssh, and `member` that of its etcd. `state` is what the plan has found there."""
+    """One host's part of the plan.
+
+    `host` is the name for ssh, and `member` that of its etcd. `state` is what the plan has found there, for people.
+    """
 
     host: str
     member: str
@@ -63,8 +66,9 @@ class RemovedMember:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ClusterPlan:
-    """Without a `source`, the cluster serves, and other hosts join it at `join_url`, where it has the member `join_id`.
+    """What a recovery does on each host.
 
+    Without a `source`, the cluster serves, and other hosts join it at `join_url`, where it has the member `join_id`.
     `replaces_serving` are the members that serve data which the plan replaces, or that have writes which the result lacks. If there
     are any, the user has to type the name of a member. If the cluster `has_open_break`, it has that after the joins too.
     """

@@ -46,7 +46,7 @@ _ABSENT = (errors.SourceNotFound, errors.RepositoryMissing)
 
 
 class Planner:
-    """Makes one plan. `gone` are the values of --gone."""
+    """Makes one plan for the `hosts`. `gone` are the values of --gone."""
 
     def __init__(self, hosts: Hosts, request: Request, gone: tuple[str, ...], plan_id: str, clock: Clock) -> None:
         self._hosts, self._request, self._id, self._clock = hosts, request, plan_id, clock
@@ -55,7 +55,10 @@ class Planner:
         self._with_secrets: set[str] = set()
 
     def plan(self, wanted: SourceOptions, ask: Ask) -> ClusterPlan:
-        """Raises the errors in `refusals`, `START_PREVENTED`, and the errors of the hosts."""
+        """The plan that gives all hosts the `wanted` data, or the best data. If that is unclear, `ask` lets a person choose.
+
+        Raises the errors in `refusals`, `START_PREVENTED`, and the errors of the hosts.
+        """
         self._observe()
         if wanted != BEST_SOURCE:
             return self._plan_named(*self._places_of(wanted))
@@ -89,7 +92,10 @@ class Planner:
         self._seen = with_sources(seen, self._hosts, self._request.public, members)
 
     def _decide_with_key(self) -> Verdict:
-        """A host gets the secrets only if the verdict depends on a source that it cannot read without them."""
+        """The verdict, after the encrypted sources on which it depends were read.
+
+        A host gets the secrets only for that, because they open every backup.
+        """
         while True:
             verdict = table.decide(self._seen.state, table.Request(gone=self._gone))
             host = next((source.host for source in _locked_in(verdict)), None)
@@ -99,6 +105,7 @@ class Planner:
             self._seen = with_sources(self._seen, self._hosts, self._request, [host])
 
     def _ask(self, verdict: verdicts.Choose, ask: Ask) -> Source:
+        """The source that a person chooses. Raises `SOURCE_UNCLEAR` if nobody does."""
         offered: dict[object, Source] = {}
         for source in (source for source in verdict.sources if source.options.text):
             # Each host lists what it cannot read in a shared repository.
@@ -132,7 +139,7 @@ class Planner:
     # The two kinds of plans
 
     def _plan_named(self, places: Sequence[str], wanted: SourceOptions) -> ClusterPlan:
-        """If the user names what a cluster serves, that cluster may stay."""
+        """The plan for a source that a person has named. If a cluster serves that data, the others only join it."""
         state = self._seen.state
         own = state.data_of(state.member_on(places[0]))
         if own is not None and own.options == replace(wanted, text=wanted.text.rstrip("/"), rolls_forward=True):
@@ -143,6 +150,7 @@ class Planner:
         return self._plan_bootstrap(places, wanted, is_named=True)
 
     def _plan_joins(self, verdict: Verdict) -> ClusterPlan:
+        """The plan for the verdict `Join`. Raises the refusal for any other verdict."""
         if not isinstance(verdict, verdicts.Join):
             has_tried_key = any(source.host in self._with_secrets for source in _locked_in(verdict))
             raise self._refusals.of_verdict(verdict, self._seen, has_tried_key=has_tried_key)
@@ -173,6 +181,7 @@ class Planner:
         return replace(plan, notices=(*plan.notices, *self._preview_others(plan, kept.host, BEST_SOURCE)))
 
     def _plan_bootstrap(self, places: Sequence[str], wanted: SourceOptions, *, is_named: bool) -> ClusterPlan:
+        """The plan to create a new cluster from the `wanted` source, on the first of `places` that has it."""
         founder, (preview, exact, has_own_log) = self._find_founder(places, wanted)
         chosen = _source_of(preview, self._seen.state, founder, has_own_log=has_own_log)
         state = replace(self._seen.state, sources=(*self._seen.state.sources, chosen))
@@ -207,7 +216,7 @@ class Planner:
         return replace(plan, notices=(*plan.notices, *self._preview_others(plan, founder, source.options)))
 
     def _guarded(self, plan: ClusterPlan, state: ClusterState, replaced: Members, kept: Members) -> ClusterPlan:
-        """The two guards: who needs a typed name, and whether the planned members can start and reach each other."""
+        """`plan` after both guards: with the members that need a typed name. Raises `START_PREVENTED` for the second guard."""
         settings = {name: host.settings for name, host in self._seen.hosts.items()}
         first = [settings[part.host] for part in plan.doing(Action.BOOTSTRAP, Action.KEEP) if part.member]
         obstacles = find_obstacles(first, [settings[part.host] for part in plan.doing(Action.JOIN)], self._clock.now())
@@ -273,7 +282,7 @@ class Planner:
         return name, self._preview(self._hosts[name], wanted)
 
     def _most_telling(self, problems: Mapping[str, BackstayError]) -> tuple[str, BackstayError]:
-        """The error of a host that has the source, and can read it if possible."""
+        """The host whose error says most, with that error: one that has the source, and can read it if possible."""
         present = {name: problem for name, problem in problems.items() if not isinstance(problem, _ABSENT)}
         readable = {name: problem for name, problem in present.items() if not isinstance(problem, LOCKED)}
         name, problem = next(iter((readable or present or problems).items()))
@@ -294,7 +303,7 @@ class Planner:
         return host.call(preview_bootstrap, request, wanted, elsewhere, lines, accounted_for, host.name, selection)
 
     def _preview_others(self, plan: ClusterPlan, first: str, source: SourceOptions) -> tuple[str, ...]:
-        """Let every host that will be stopped check that it can start again."""
+        """The warnings of the other hosts that will be stopped. Raises the error of one that could not start again."""
         others = {host.host: host for host in plan.doing(Action.JOIN, Action.RESTART_API_SERVER)}
         has_new = any(host.is_new for host in others.values())
         files = self._hosts[first].call(read_files, self._request_for(first), source) if has_new else ()

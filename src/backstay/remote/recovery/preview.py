@@ -96,7 +96,7 @@ def read_files(session: Session, request: Request, source: SourceOptions) -> tup
 def bootstrap_options(
     request: Request, source: SourceOptions, seen: tuple[Survivor, ...], *, is_preview: bool
 ) -> RecoverOptions:
-    """As `recover --from SOURCE --seen LINE` has them."""
+    """The options that `recover --from SOURCE --seen LINE` would have on this host."""
     return RecoverOptions(
         Path(source.text),
         skip_hash_check=request.skip_hash_check,

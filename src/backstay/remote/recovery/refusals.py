@@ -21,13 +21,13 @@ from backstay.verdict.state import MemberState, Source, Status
 
 @dataclass(frozen=True, slots=True)
 class Refusals:
-    """`gone` are the values of --gone, as the user has typed them."""
+    """Makes the errors of one command, with the next command for its `hosts`. `gone` are the values of --gone, as typed."""
 
     hosts: Hosts
     gone: tuple[str, ...]
 
     def of_verdict(self, verdict: verdicts.Verdict, seen: Observation, *, has_tried_key: bool = False) -> BackstayError:
-        """Why `recover` does nothing."""
+        """The error that says why `recover` does nothing about this verdict."""
         match verdict:
             case verdicts.Finish(members):
                 resume = on_host(members[0].host, suggest(OWN, "sudo backstay recover --resume"))
@@ -77,7 +77,7 @@ class Refusals:
         return source_unclear(lines, commands, describe(verdict))
 
     def refuse_wrong_hosts(self, seen: Observation, gone: Sequence[str]) -> None:
-        """Raise `NO_ETCD_FOUND`, `HOSTS_DIFFER` or `USAGE`. `gone` has the names of members."""
+        """Raise `NO_ETCD_FOUND`, `HOSTS_DIFFER` or `USAGE` if --hosts or the names in `gone` do not fit what was `seen`."""
         names = [member.name for member in seen.having(Role.MEMBER, Role.NEW)]
         if not names:
             raise errors.NO_ETCD_FOUND.error(

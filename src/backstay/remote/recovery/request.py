@@ -23,7 +23,10 @@ from backstay.verdict.source_options import SourceOptions
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Request:
-    """`identities` are the texts of key files. `variables` have the passphrase, and the credentials of a storage."""
+    """The options of `recover --hosts` that a host needs.
+
+    `identities` are the texts of key files. `variables` have the passphrase, and the credentials of a storage.
+    """
 
     login: Login = field(default_factory=Login)
     cluster: str = ""
@@ -42,7 +45,7 @@ class Request:
 
     @property
     def public(self) -> Request:
-        """Without the secrets."""
+        """This request without the secrets."""
         return replace(self, identities=(), variables={})
 
 
@@ -72,7 +75,7 @@ def this_host(session: Session, request: Request) -> RecoveryHost:
 def source_request(
     here: RecoveryHost, source: SourceOptions = BEST_SOURCE, elsewhere: OtherHostSources = NO_OTHER_HOSTS
 ) -> SourceRequest:
-    """As `recover` has it with these options."""
+    """The request for `source`, as `recover --from` makes it on this host."""
     return SourceRequest(source.text, replace(here.sources, at=source.at), source.rolls_forward, elsewhere=elsewhere)
 
 

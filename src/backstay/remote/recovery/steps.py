@@ -51,12 +51,12 @@ class Founded:
 
 
 def stop_api_server(session: Session) -> None:
-    """On a host without etcd."""
+    """Stop the API server and the controllers of a host without etcd."""
     _api_server_host(session).stop()
 
 
 def start_api_server(session: Session) -> None:
-    """On a host without etcd."""
+    """Start them again, and wait until the API server is ready."""
     host = _api_server_host(session)
     host.start()
     host.wait_ready()
@@ -92,7 +92,7 @@ def bootstrap(session: Session, request: Request, seen: tuple[Survivor, ...]) ->
 
 
 def remove_members(session: Session, request: Request) -> None:
-    """On a host that serves: remove the members that the plan names."""
+    """Remove the members that the plan names, through the serving member of this host."""
     etcd = this_host(session, request).facts().etcd
     for member in current_journal(session).plan.removed:
         session.watch().begin(f"removing the member {member.name}", None)
@@ -181,7 +181,7 @@ def check_rollback(
 
 
 def stop_new_member(session: Session, request: Request) -> None:
-    """The first half of a rollback."""
+    """Stop the etcd that the recovery has started here. This is the first half of a rollback."""
     journal = current_journal(session)
     if journal.state in IN_ROLLBACK:
         _api_server_host(session).stop()
@@ -190,7 +190,7 @@ def stop_new_member(session: Session, request: Request) -> None:
 
 
 def restore_old_state(session: Session, request: Request) -> tuple[str, ...]:
-    """The second half. Returns the directories that keep the data of the recovery."""
+    """Put the old data back, and start it: the second half of a rollback. Returns the directories with the data of the recovery."""
     journal = current_journal(session)
     plans = journal.host_journals(session)
     this_host(session, request).recovery.rollback_all(plans)
@@ -213,7 +213,10 @@ def _finish(session: Session, request: Request, own: RecoveryJournal, kind: type
 
 
 def _refuse_other_result(confirmed: PlannedSource, plan: RecoverPlan) -> None:
-    """A log may have grown until its etcd was stopped. Everything else must be as the user has seen it."""
+    """Raise `SOURCE_CHANGED` if `plan` would restore other data than the person has `confirmed`, or would lose more.
+
+    Only a member's log may have grown, until its etcd was stopped.
+    """
     if plan.revision_before < confirmed.revision or (plan.revision_before > confirmed.revision and not plan.adopts_log):
         why = f"revision {plan.revision_before} instead of {confirmed.revision}"
     elif confirmed.is_complete and plan.why_incomplete:

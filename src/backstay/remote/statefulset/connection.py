@@ -37,7 +37,7 @@ from backstay.runtime.workers import ThreadedWorkers
 _SIDECARS_SINCE = (1, 29)
 _SELECTED_NODE = "volume.kubernetes.io/selected-node"
 _HOPELESS = ("ImagePullBackOff", "InvalidImageName", "CrashLoopBackOff")
-_OF_A_START = (errors.COMPONENT_STUCK, errors.ENDPOINT_UNREACHABLE, errors.MEMBERSHIP_STUCK)
+_START_ERRORS = (errors.COMPONENT_STUCK, errors.ENDPOINT_UNREACHABLE, errors.MEMBERSHIP_STUCK)
 _IF_NODE_IS_LOST = (
     "start the node if you can. If it is switched off for good, delete its Node, or give that the taint "
     "node.kubernetes.io/out-of-service: the pod then moves to another node, and a network volume moves with it. Only if the "
@@ -92,13 +92,13 @@ class _JobSession(RemoteHost):
 
     def _error_of(self, fields: Mapping[str, str]) -> BackstayError:
         problem = super()._error_of(fields)
-        if problem.kind in _OF_A_START and (logged := self._control.last_error(self.name)):
+        if problem.kind in _START_ERRORS and (logged := self._control.last_error(self.name)):
             add_last_error(problem, logged)
         return problem
 
     def _located(self, kind: errors.ErrorKind, step: str) -> str:
         """The commands of a pod are typed on this machine."""
-        return f"`{self._log}` shows what etcd and its start script do; {step}" if kind in _OF_A_START else step
+        return f"`{self._log}` shows what etcd and its start script do; {step}" if kind in _START_ERRORS else step
 
     def _unreachable(self, what: str) -> BackstayError:
         problem = super()._unreachable(what)

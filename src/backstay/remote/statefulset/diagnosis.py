@@ -35,7 +35,7 @@ CHECKS = (
         releases.data_releases,
         tls.certificates,
     ),
-    *(quorum.members, members.member_list, members.clusters, members.standing, quorum.hashes, quota.large_keys),
+    *(quorum.members, members.member_list, members.clusters, members.own_member, quorum.hashes, quota.large_keys),
     *(releases.releases, installation.probes),
 )
 """The other checks concern a machine."""
@@ -44,7 +44,7 @@ _OF_DATA = frozenset(
     rule.cause
     for rule in (
         *(data.damaged, data.behind, data.log_empty, members.two_clusters, members.emptied, members.removed),
-        *(members.list_damaged, members.no_data, members.data_apart, members.learner_waits, quorum.diverged),
+        *(members.list_damaged, members.no_data, members.other_history, members.learner_waits, quorum.diverged),
     )
 )
 _TASKS = {

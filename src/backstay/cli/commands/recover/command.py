@@ -41,7 +41,7 @@ from backstay.resolve.recovery_host import RecoveryHost
 from backstay.resolve.repositories import SYSTEM_STATE
 from backstay.resolve.sources import Sources
 from backstay.verdict.description import describe, names_of
-from backstay.verdict.membership import serving_apart
+from backstay.verdict.membership import serving_without
 from backstay.verdict.table import decide
 from backstay.verdict.verdicts import Choose, Conflict, Join, Start
 
@@ -342,7 +342,7 @@ def _url_to_join(here: RecoveryHost, distribution: Distribution | None) -> str |
             ),
         )
     own = state.members[0]
-    serving = serving_apart(own, state.members)
+    serving = serving_without(own, state.members)
     if distribution is not None and serving and not own.serves:
         # Only backstay's own steps pass the guard, so printed ones must not replace a cluster unless a person names the data.
         raise errors.CLUSTER_HEALTHY.error(

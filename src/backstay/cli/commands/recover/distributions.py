@@ -25,7 +25,7 @@ from backstay.repository.points.companions import CompanionFile
 from backstay.resolve.recovery_host import RecoveryHost
 from backstay.telemetry import Progress
 from backstay.verdict.guard import members_to_confirm
-from backstay.verdict.membership import serving_apart
+from backstay.verdict.membership import serving_without
 from backstay.verdict.state import ClusterState
 
 SEVERAL = "this cluster has several controllers of k0s, and one of them cannot recover it alone"
@@ -124,7 +124,7 @@ def _join_warnings(state: ClusterState | None, url: str) -> list[str]:
     if state is None:
         return []
     own = state.members[0]
-    if not members_to_confirm(state, [own], kept=serving_apart(own, state.members)):
+    if not members_to_confirm(state, [own], kept=serving_without(own, state.members)):
         return []
     why = "serves" if own.serves else "has acknowledged writes that the serving members lack"
     return [f"etcd on this host {why}, and these steps replace its data: first make sure that {url} has the right data"]

@@ -47,7 +47,7 @@ from backstay.recover.bootstrap import new_data
 from backstay.recover.bootstrap.facts import RecoverFacts
 from backstay.recover.bootstrap.plan import RecoverPlan
 from backstay.recover.bootstrap.report import SAVE_NOW
-from backstay.recover.sources.choice import Choice
+from backstay.recover.sources.choice import SourceChoice
 from backstay.recover.sources.reader import caught
 from backstay.recover.standby import later_than, refuse_unable_to_join, refuse_unknown_founder
 from backstay.recover.states import Task
@@ -112,7 +112,7 @@ class Conversation:
                 return self.carry_out(partial(self._begin, plan, facts, options, typed, build))
 
     @contextmanager
-    def _building(self, plan: RecoverPlan, choice: Choice) -> Iterator[BackgroundTask[Path] | None]:
+    def _building(self, plan: RecoverPlan, choice: SourceChoice) -> Iterator[BackgroundTask[Path] | None]:
         """Write the new data while the person reads the plan. Whatever no recovery has taken is removed at the end."""
         if not plan.is_built and (self.call.yes or not new_data.can_be_built(plan, choice)):
             yield None

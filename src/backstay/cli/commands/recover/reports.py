@@ -27,7 +27,7 @@ from backstay.recover import (
     StandByReport,
 )
 from backstay.recover.first_member import VALID_SECONDS
-from backstay.recover.sources.choice import Choice
+from backstay.recover.sources.choice import SourceChoice
 from backstay.recover.sources.rows import SourceRow
 from backstay.text.notices import WithNotices, warnings_of
 from backstay.text.plural import counted
@@ -124,7 +124,7 @@ def runners_up(rows: Sequence[SourceRow]) -> list[str]:
     ]
 
 
-def source_text(choice: Choice) -> str:
+def source_text(choice: SourceChoice) -> str:
     """The chosen source and the runners-up, for a distribution that restores the data itself."""
     lost = _lost(choice.rows[0]) if choice.why_incomplete else "nothing that this member has acknowledged"
     row = choice.rows[0]
