@@ -1,10 +1,10 @@
-"""What three hosts of version 0.4.0 have stored still opens: fingerprints, turns, journals, and the record of a recovery."""
+"""What three hosts of the versions 0.4.0 and 0.5.0 have stored still opens: fingerprints, turns, journals and records."""
 
 from __future__ import annotations
 
 import json
 import tarfile
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
 
@@ -20,19 +20,28 @@ from backstay.recover import journal
 from backstay.recover.states import State, Task
 from backstay.remote.recovery.journal import ClusterJournal
 from backstay.repository.notes.turns import Claim, TurnNotes
+from backstay.repository.record.entries import Kind
+from backstay.repository.record.segments import read_records
 from backstay.repository.repository import open_repository
 from backstay.runtime.clock import SystemClock
 from backstay.snapshot.opened import open_file
 from tests.support.repository_cli import RepositoryCli
 from tools.tar_files import extract_all
 
-GOLDEN = Path(__file__).resolve().parents[1] / "data" / "hosts" / "three-hosts-5e986bcf.tar.xz"
+GOLDEN = Path(__file__).resolve().parents[1] / "data" / "hosts"
+FIRST_NIGHT = {"5e986bcf": 26, "8964bb91": 28}
+"""For each release, the day in December on which its hosts began."""
 NEWEST_BACKUP = {"cp1": 4, "cp2": 5, "cp3": 6}
 
 
+@pytest.fixture(params=FIRST_NIGHT)
+def release(request: pytest.FixtureRequest) -> str:
+    return str(request.param)
+
+
 @pytest.fixture
-def golden(tmp_path: Path) -> Path:
-    with tarfile.open(GOLDEN) as archive:
+def golden(release: str, tmp_path: Path) -> Path:
+    with tarfile.open(GOLDEN / f"three-hosts-{release}.tar.xz") as archive:
         extract_all(archive, tmp_path / "golden")
     return tmp_path / "golden"
 
@@ -47,8 +56,8 @@ def fingerprint(snapshot: Path) -> Fingerprint:
         return fingerprint_of(store)
 
 
-def night(day: int) -> datetime:
-    return datetime(2026, 12, day, 2, tzinfo=UTC)
+def nights(release: str) -> list[datetime]:
+    return [datetime(2026, 12, FIRST_NIGHT[release], 2, tzinfo=UTC) + timedelta(days=days) for days in range(5)]
 
 
 @pytest.mark.parametrize("host", NEWEST_BACKUP)
@@ -71,12 +80,13 @@ def test_the_recovered_cluster_has_its_record_and_continues_the_last_backup(gold
     assert compare(recovered, remembered.fingerprint()).contains
 
 
-def test_the_heartbeats_and_claims_say_whose_turn_it_was(golden: Path, expected: Any) -> None:
+def test_the_heartbeats_and_claims_say_whose_turn_it_was(release: str, golden: Path, expected: Any) -> None:
+    night = nights(release)
     notes = TurnNotes(open_repository(LocalStore(golden / "near"), ()), "etcd")
     saved = {host: heartbeat.saved for host, heartbeat in notes.read_heartbeats().items()}
-    assert saved == {"cp1": night(27), "cp2": night(28), "cp3": night(29)}
+    assert saved == {"cp1": night[1], "cp2": night[2], "cp3": night[3]}
     latecomer = SigningKey(bytes(32))
-    assert notes.claim(expected["points"][0]["lineage"], night(28), 0, night(30), latecomer) == Claim(night(29), "cp3")
+    assert notes.claim(expected["points"][0]["lineage"], night[2], 0, night[4], latecomer) == Claim(night[3], "cp3")
 
 
 @pytest.mark.parametrize(("host", "task"), [("cp1", Task.BOOTSTRAP), ("cp2", Task.JOIN), ("cp3", Task.JOIN)])
@@ -86,3 +96,11 @@ def test_the_journals_say_what_each_host_has_done(host: str, task: Task, golden:
     assert (plan.own.member, plan.own.action.name, plan.state) == (host, task.name, State.FINISHED)
     own = journal.since(golden / host / "recover", "", disk, clock)
     assert {(each.task, each.state) for each in own} == {(Task.STAND_BY, State.STANDING_BY), (task, State.FINISHED)}
+
+
+@pytest.mark.parametrize("release", ["8964bb91"])
+def test_the_record_has_every_backup_and_every_drill(golden: Path, expected: Any) -> None:
+    (record,) = read_records(open_repository(LocalStore(golden / "near"), ())).values()
+    points = [point["id"] for point in expected["points"]]
+    assert [entry.subject for entry in record.entries if entry.kind is Kind.BACKUP] == points
+    assert [entry.subject for entry in record.entries if entry.kind is Kind.DRILL] == [points[0], *points[3:]]

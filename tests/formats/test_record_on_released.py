@@ -56,4 +56,8 @@ def test_a_release_lists_checks_restores_prunes_and_copies_beside_a_record(
         old("retention", "apply", new.place, *policy, "--plan", plan["hash"])
         assert json.loads(old("retention", "sweep", new.place, "--grace", "0", "--allow-many", "-o", "json"))["points"]
     new.json("check", new.place)
-    assert records_in(new.place) == before
+    after = records_in(new.place)
+    if RELEASES.index(release) > RELEASES.index("8964bb91"):
+        assert after == before
+    else:
+        assert set(before["etcd"].entries) < set(after["etcd"].entries), "it keeps the record, and adds its deletions"

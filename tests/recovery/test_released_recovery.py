@@ -20,6 +20,8 @@ from tests.support.released_program import RELEASES, ReleasedProgram, source_of
 from tests.support.sampling import also_in_integration
 from tests.support.three_hosts import Hosts, killed, recover
 
+WITH_HOSTS = RELEASES[: RELEASES.index("5e986bcf") + 1]
+"""The releases that have `--hosts`, and the diagnostic log."""
 JOURNAL = Path(__file__).parents[1] / "data/recover/6084967.jsonl"
 KEYS = 40
 
@@ -70,7 +72,7 @@ def test_a_release_is_killed_while_it_exchanges_the_data(release: str, newest_pe
         snapshot = save(plane, tmp_path / "etcd.db")
         break_database(plane)
         kill_release(source, plane, "--from", snapshot, in_step="exchange")
-        assert plane.path("/var/lib/backstay/log").exists() == (release == "5e986bcf"), "earlier ones keep no log"
+        assert plane.path("/var/lib/backstay/log").exists() == (release in WITH_HOSTS), "earlier ones keep no log"
         plane.kubelet.go_on()
         assert recover(plane, "--resume")["keys"] == KEYS
         assert recover(plane, "--rollback")["restored"] == [str(plane.data)]
@@ -93,9 +95,11 @@ def test_a_release_is_killed_while_it_stands_by_and_while_it_joins(
         hosts.same_everywhere()
 
 
-@pytest.mark.integration
+@pytest.mark.parametrize("release", also_in_integration(WITH_HOSTS, 1))
 @pytest.mark.parametrize("way_out", ["--resume", "--rollback"])
-def test_a_release_is_killed_while_it_recovers_all_hosts(way_out: str, newest_peer: Peer, tmp_path: Path) -> None:
+def test_a_release_is_killed_while_it_recovers_all_hosts(
+    release: str, way_out: str, newest_peer: Peer, tmp_path: Path
+) -> None:
     laptop = Laptop(tmp_path)
     with Hosts(tmp_path, newest_peer) as hosts:
         hosts.wait_ready()
@@ -103,7 +107,7 @@ def test_a_release_is_killed_while_it_recovers_all_hosts(way_out: str, newest_pe
         snapshot = save(hosts["cp1"], tmp_path / "etcd.db")
         with hosts["cp1"].client() as client:
             client.kv.put(b"later", b"1")
-        laptop.install_backstay(source_of("5e986bcf", tmp_path / "released"))
+        laptop.install_backstay(source_of(release, tmp_path / "released"))
         words = ("recover", "--yes", "--cluster-name", "cp1")
         assert laptop.run(*words, "--from", f"cp1:{snapshot}", KILL="cp2:join").returncode == -9
         laptop.install_backstay()
@@ -116,7 +120,7 @@ def test_a_release_is_killed_while_it_recovers_all_hosts(way_out: str, newest_pe
 
 
 @pytest.mark.integration
-def test_a_host_goes_back_to_the_last_release_after_a_recovery(newest_peer: Peer, tmp_path: Path) -> None:
+def test_a_host_goes_back_to_version_0_4_after_a_recovery(newest_peer: Peer, tmp_path: Path) -> None:
     """As docs/guide/upgrade.md says: the release refuses the newer journal, and works once that is moved aside."""
     with ControlPlane(tmp_path / "host", newest_peer) as plane:
         plane.wait_ready()
@@ -128,7 +132,7 @@ def test_a_host_goes_back_to_the_last_release_after_a_recovery(newest_peer: Peer
         snapshot = save(plane, tmp_path / "second.db")
         break_database(plane)
         plane.kubelet.go_on()
-        with ReleasedProgram(RELEASES[0], tmp_path / "released", {"BACKSTAY_HOST_ROOT": str(plane.root)}) as old:
+        with ReleasedProgram("5e986bcf", tmp_path / "released", {"BACKSTAY_HOST_ROOT": str(plane.root)}) as old:
             words = ("recover", "--from", snapshot, "--yes", "-o", "json")
             old(*words, status=4)
             assert "unknown field" in old.err
