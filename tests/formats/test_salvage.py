@@ -82,10 +82,21 @@ def stores(tmp_path_factory: pytest.TempPathFactory) -> tuple[Store, Store]:
 
 
 def salvaged(damaged: Path, target: Path) -> tuple[Salvage, dict[bytes, bytes]]:
+    """The salvage, and the records that it has found. The file must have all of them that are not compacted."""
     with open_damaged(damaged, Unpacking()) as store:
         found = examine(store, SilentProgress())
         write(found, target, disk=LocalDisk(), progress=SilentProgress())
-    return found, records_of(target)
+        records = {item.key: item.value for item in found.items()}
+    compacted = found.compact_revision if found.keeps_history else found.revision
+    decoded = {key: mvcc.decode_record(key, value) for key, value in records.items()}
+    newest = {record.item.key: key for key, record in decoded.items() if record.revision.main <= compacted}
+    assert records_of(target) == {
+        key: records[key]
+        for key, (revision, item) in decoded.items()
+        if revision.main > compacted
+        or (newest[item.key] == key and (revision.main == compacted or not revision.tombstone))
+    }
+    return found, records
 
 
 def check(store: Store, found: Salvage, records: dict[bytes, bytes], hit: set[int], *, with_log: bool) -> None:

@@ -21,7 +21,7 @@ const LIVE: u8 = NEWEST | PUT;
 /// The newest record of a key.
 #[derive(Clone, Copy)]
 struct NewestRecord {
-    /// The position of its value, times 16, plus flags.
+    /// The position of its value, times 8, plus flags.
     place: u64,
     /// Some bits of the hash of its key.
     tag: u32,
@@ -33,9 +33,7 @@ const IS_PUT: u64 = 1;
 const IS_LEASED: u64 = 2;
 /// The record of a revision bump: a put with an empty key and an empty value.
 const IS_EMPTY: u64 = 4;
-/// The record is not newer than the compact revision.
-const IS_COMPACTED: u64 = 8;
-const BITS: u32 = 4;
+const BITS: u32 = 3;
 
 impl NewestRecord {
     fn is(self, what: u64) -> bool {
@@ -161,7 +159,7 @@ impl Survey {
         let is_compacted = revision.main <= self.compact;
         let tag = (self.hasher.hash_one(key) >> 32) as u32;
         let life = NewestRecord {
-            place: place | if is_compacted { IS_COMPACTED } else { 0 },
+            place,
             tag,
             position: u32::try_from(self.flags.len()).or(Err(Unusual))?,
         };
@@ -179,9 +177,7 @@ impl Survey {
         };
         if let Some(numbers) = numbers {
             continues(source, self.compact, revision.main, numbers, before)?;
-        } else if revision.is_tombstone
-            && !is_compacted
-            && !before.is_some_and(|before| before.is(IS_PUT))
+        } else if revision.is_tombstone && !before.map_or(is_compacted, |before| before.is(IS_PUT))
         {
             return Err(Unusual); // it deletes a key that did not exist
         }
@@ -251,7 +247,7 @@ impl Survey {
 }
 
 /// Checks that a put continues the put before it, begins again after a deletion, or is the first one that a compaction has
-/// left.
+/// left. The Python twin tells a version gap from damage.
 fn continues(
     source: Source<'_>,
     compact: i64,
@@ -267,8 +263,6 @@ fn continues(
     let is_right = match before {
         None if compact > 1 => is_plausible,
         None => begins,
-        // The compaction may have removed records between `before` and this record, even deletions.
-        Some(before) if before.is(IS_COMPACTED) => is_plausible,
         Some(before) if before.is(IS_EMPTY) => false,
         Some(before) if before.is(IS_PUT) => {
             let (_, rest) = record::split_key(before.value(source))?;

@@ -4,12 +4,18 @@ The strongest offline proof that nothing is missing is density (etcd-files secti
 revision has at least one record, because each writing transaction takes the next number, and nothing above the compact revision
 is ever deleted. A torn copy with 3 of 4,500 records can pass the structure checks, but not this check.
 
+The survey also finds version gaps. When etcd starts, it takes a key's version and create revision from the key's first record, and
+only counts the later ones. So each record must follow from the one before it in the file, also below the compact revision:
+
+    records of a key in the file     version 1, version 6     etcd's next put stores version 3, not 7
+
 The caller reads the file and passes the leaves in key order. The survey keeps one dictionary entry for each user key, and one byte
 for each compacted record.
 """
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import re
 from collections.abc import Iterable
@@ -17,8 +23,8 @@ from dataclasses import dataclass
 
 from backstay.errors import FormatError, findings
 from backstay.errors.findings import Finding, FindingKind, Severity
-from backstay.formats import mvcc, protowire
-from backstay.formats.bbolt import Buffer
+from backstay.formats import mvcc, protowire, schema
+from backstay.formats.bbolt import Buffer, Database
 from backstay.formats.hashkv import RecordPage, Span
 from backstay.text.values import NO_COMPACTION, Revision
 
@@ -43,6 +49,8 @@ class KeyspaceTotals:
     last_revision: int = 0
     has_empty_key: bool = False
     """Whether the record with which a restore raises the revision is among the live keys. etcd's `snapshot status` counts it."""
+    last_version_gap: int = 0
+    """The revision of the newest record that a version gap separates from the record before it; 0 if there is no gap."""
 
     @property
     def key_count(self) -> int:
@@ -75,6 +83,7 @@ class KeyspaceSurvey:
         self._newest: dict[bytes, int] = {}
         self._kept = bytearray()
         self._leases: dict[bytes, int] = {}
+        self._keys_with_gaps: dict[bytes, None] = {}
         self._numbers = _short_numbers()
 
     def feed(self, data: Buffer, spans: list[Span]) -> None:
@@ -141,10 +150,10 @@ class KeyspaceSurvey:
                 before = newest.get(key)
                 if before is None:
                     if create != main or version != 1:
-                        self._check_continuity(main, None, create, version)
+                        self._check_continuity(main, key, None, create, version)
                 else:
                     if before & _LIFE_MASK != life - _NEXT_VERSION:
-                        self._check_continuity(main, before, create, version)
+                        self._check_continuity(main, key, before, create, version)
                     if before > _LIFE_MASK:
                         self._kept[(before >> _POSITION_SHIFT) - 1] = _LEFT if main > compact and before & 1 else 0
                 if main <= compact:
@@ -191,6 +200,8 @@ class KeyspaceSurvey:
                 self._report(
                     TOMBSTONE_STRAY, f"revision {main}", f"the record deletes {_shown(item.key)}, which did not exist"
                 )
+            elif before is not None and not before & 1:
+                self._note_gap(main, item.key)  # etcd leaves the second deletion out of its index, so watches miss it
             self._leases.pop(item.key, None)
             self._remember(main, item.key, False, 0, 0)
             return
@@ -198,7 +209,7 @@ class KeyspaceSurvey:
             self._report(
                 RECORD_INCONSISTENT, f"revision {main}", f"the record has the mod revision {item.mod_revision}"
             )
-        self._check_continuity(main, before, item.create_revision, item.version)
+        self._check_continuity(main, item.key, before, item.create_revision, item.version)
         self._leases.pop(item.key, None)
         if item.lease:
             self._leases[item.key] = item.lease
@@ -217,25 +228,30 @@ class KeyspaceSurvey:
             life |= len(self._kept) << _POSITION_SHIFT
         self._newest[key] = life
 
-    def _check_continuity(self, main: int, before: int | None, create: int, version: int) -> None:
+    def _check_continuity(self, main: int, key: bytes, before: int | None, create: int, version: int) -> None:
         """Check that a put continues the put before it, starts again after a deletion, or is the first one after a compaction."""
         begins = create == main and version == 1
         plausible = 1 <= create <= main and version >= 1 and (version == 1) == (create == main)
         if before is None:
             right = plausible if self._compact > 1 else begins
-        elif before > _LIFE_MASK:
-            # A compaction may have deleted records of this key, even tombstones, between the earlier record and this one.
-            right = plausible
         elif before & 1:
             right = (before & _LIFE_MASK) + _NEXT_VERSION == create << _CREATE_SHIFT | version << _VERSION_SHIFT | 1
         else:
             right = begins
-        if not right:
+        if right:
+            return
+        if before is not None and before > _LIFE_MASK and plausible:
+            self._note_gap(main, key)  # not damage: only compacted records can be missing between the two
+        else:
             self._report(
                 RECORD_INCONSISTENT,
                 f"revision {main}",
                 f"create revision {create} and version {version} do not match the earlier records of the key",
             )
+
+    def _note_gap(self, main: int, key: bytes) -> None:
+        self.totals.last_version_gap = main
+        self._keys_with_gaps[key] = None
 
     def _check_density(self, main: int, sub: int, previous_main: int, previous_sub: int) -> None:
         """Report missing revisions above the compact revision: main revisions, and sub revisions inside a main revision."""
@@ -261,6 +277,9 @@ class KeyspaceSurvey:
                 last = max(i for i, finding in enumerate(self.findings) if finding.code == code)
                 kind = findings.catalogue()[code]
                 self.findings[last] = kind.at("bucket key", f"more problems of this kind: {count - MAX_FINDINGS + 1}")
+        if keys := self._keys_with_gaps:
+            evidence = f"keys whose records skip versions: {len(keys)}; the first is {_shown(next(iter(keys)))}"
+            self.findings.append(VERSION_GAP.at("bucket key", evidence))
         return totals
 
     @property
@@ -323,6 +342,17 @@ def compact_revision_from(markers: Iterable[bytes]) -> Revision:
     return revision
 
 
+def stored_compact_revision(database: Database) -> Revision:
+    """The compact revision of a database; damaged markers count as absent."""
+    markers = []
+    for name in (schema.SCHEDULED_COMPACT, schema.FINISHED_COMPACT):
+        with contextlib.suppress(FormatError):
+            bucket = database.bucket(schema.META)
+            if bucket is not None and (marker := bucket.get(name)) is not None:
+                markers.append(marker)
+    return compact_revision_from(markers)
+
+
 # --- findings ---
 
 
@@ -352,6 +382,14 @@ REVISION_GAP = findings.declare(
     Severity.ERROR,
     "Revisions are missing, so writes were lost. This can happen if the database file is copied while etcd is running.",
     _OTHER_SNAPSHOT,
+)
+VERSION_GAP = findings.declare(
+    "version-gap",
+    Severity.WARNING,
+    "The records of a key skip versions. No key or value is lost, but an etcd that starts on this file gives the next put a wrong "
+    "version or create revision, and its members can diverge. `backstay serve` up to 0.5.0 wrote such files after a compaction.",
+    "do not give this file to etcd or etcdutl; restore it with `backstay snapshot restore FILE --data-dir NEW`, which closes the "
+    "gaps",
 )
 RECORD_UNUSUAL = findings.declare(
     "record-unusual",

@@ -16,6 +16,7 @@ from typing import NamedTuple
 from backstay import errors
 from backstay.crypto.object_encryption import ObjectClass
 from backstay.durable import Disk, DurableFile, durable_file, require_room, temporary_file, translated
+from backstay.formats.hashkv import CURRENT_RULE
 from backstay.repository.lineage.manifest import Manifest, PointFacts
 from backstay.repository.points.native_records import spilled_bytes
 from backstay.repository.points.reader import PointReader
@@ -26,11 +27,13 @@ from backstay.runtime.clock import Clock
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.snapshot import restore as snapshot_restore
 from backstay.snapshot.canonical import ReadBack
-from backstay.snapshot.inspect import Trailer
-from backstay.snapshot.opened import OpenedStore
+from backstay.snapshot.inspect import Trailer, inspect
+from backstay.snapshot.opened import OpenedStore, open_file
 from backstay.snapshot.opened.open import open_nameless
 from backstay.snapshot.restore import Changes, NewCluster, RestorePlan, Target
+from backstay.snapshot.version_gaps import compact_revision_without_gaps, describe_closed_gaps, write_without_gaps
 from backstay.telemetry import Progress
+from backstay.text.values import Revision
 
 FILE_MODE = 0o600
 
@@ -84,6 +87,8 @@ class RestoredPoint:
     """That of the restored records; above that of the backup for a moment of the archive."""
     directory_plan: RestorePlan | None = None
     directory: snapshot_restore.RestoreResult | None = None
+    closed_gaps: str = ""
+    """For a file: the sentence of `describe_closed_gaps`, if the backup has version gaps."""
 
 
 def is_directory_target(text: str) -> bool:
@@ -118,8 +123,13 @@ def restore(
     compact = point.facts.compact_revision
     _require_room(plan, 0 if native.absent else spilled_bytes(point))
     if plan.directory is None:
-        rebuilt, sha256 = _write(point, plan, disk=disk, entropy=entropy, progress=progress)
-        return RestoredPoint(plan, rebuilt, sha256.hex(), clock.monotonic() - began, compact)
+        rebuilt, sha256, gap = _write(point, plan, disk=disk, entropy=entropy, progress=progress)
+        if gap:
+            rebuilt, sha256 = _close_gaps(plan.target, rebuilt, gap, disk)
+        return RestoredPoint(
+            plan, rebuilt, sha256.hex(), clock.monotonic() - began, compact_revision_without_gaps(Revision(compact), gap),
+            closed_gaps=describe_closed_gaps(Revision(compact), gap) if gap else "",
+        )  # fmt: skip
     options = plan.directory
     with _opened_unproven(point, plan, disk=disk, entropy=entropy, progress=progress) as unproven:
         store, read_back = unproven.store, unproven.read_back
@@ -192,8 +202,8 @@ def _require_room(plan: PointPlan, spilled: int) -> None:
 
 def _write(
     point: PointReader, plan: PointPlan, *, disk: Disk, entropy: Entropy, progress: Progress
-) -> tuple[Rebuilt, bytes]:
-    """Write the file, read every byte back, and then give it its name."""
+) -> tuple[Rebuilt, bytes, int]:
+    """Write the file, read every byte back, and then give it its name. Also returns its SHA-256 and its last version gap."""
     target = plan.target
     with (
         durable_file(disk, target, mode=FILE_MODE) as durable,
@@ -201,4 +211,29 @@ def _write(
             durable, point, spill=target.parent, entropy=entropy, progress=progress, revision=plan.revision
         ) as (rebuilt, file),
     ):
-        return rebuilt, file.finish(rebuilt.file, target)
+        with file.complete(rebuilt.file, target, is_scratch=False) as read_back:
+            try:
+                gap = _last_version_gap(durable) if point.facts.compact_revision > 1 else 0
+            finally:
+                sha256 = read_back.sha256()  # a file that differs from the backup explains all other damage
+        durable.write([sha256])
+        return rebuilt, sha256, gap
+
+
+def _last_version_gap(file: DurableFile) -> int:
+    with open_nameless(file.descriptor) as store:
+        return inspect(store, with_trailer=False, with_hash=False).records.last_version_gap
+
+
+def _close_gaps(target: Path, rebuilt: Rebuilt, gap: int, disk: Disk) -> tuple[Rebuilt, bytes]:
+    """Replace the restored file by one without version gaps. The backup has them if its etcd had already miscounted."""
+    try:
+        with open_file(target) as store, durable_file(disk, target, mode=FILE_MODE, replaces=True) as file:
+            built, sha256 = write_without_gaps(store, gap, file, target)
+        with open_file(target) as store:
+            found = inspect(store, with_trailer=False, with_hash_kv=CURRENT_RULE)
+    except BaseException:
+        target.unlink(missing_ok=True)
+        raise
+    assert found.hash_kv is not None  # it is None only for a damaged file
+    return replace(rebuilt, file=built, hash_kv=found.hash_kv.hash, records=found.records.record_count), sha256

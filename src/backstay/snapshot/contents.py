@@ -6,9 +6,8 @@ Elements that cannot be decoded become findings, even if etcd would ignore them.
 
 from __future__ import annotations
 
-import contextlib
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
@@ -17,12 +16,11 @@ from backstay.errors.findings import Finding, FindingKind, Severity
 from backstay.formats import membership, mvcc, schema
 from backstay.formats.encryption_metadata import decode_sealing_note
 from backstay.formats.membership import ConfState, Member
-from backstay.formats.record_scan import compact_revision_from
+from backstay.formats.record_scan import stored_compact_revision
 from backstay.formats.schema import Alarm, Lease
 from backstay.text.values import MemberId, Revision
 
 if TYPE_CHECKING:
-    from backstay.formats.bbolt import Database
     from backstay.snapshot.opened import OpenedStore
 
 MAX_FINDINGS = 100
@@ -105,16 +103,7 @@ def readable_compact_revision(store: OpenedStore) -> Revision:
     """The compact revision. Damaged compaction markers are ignored, because `Contents` reports them when it reads bucket `meta`."""
     if store.tail is not None:
         return store.compact_revision
-    return compact_revision_from(_markers(store.database))
-
-
-def _markers(database: Database) -> Iterator[bytes]:
-    for name in (schema.SCHEDULED_COMPACT, schema.FINISHED_COMPACT):
-        with contextlib.suppress(FormatError):
-            bucket = database.bucket(schema.META)
-            marker = bucket.get(name) if bucket is not None else None
-            if marker is not None:
-                yield marker
+    return stored_compact_revision(store.database)
 
 
 def _take_meta(contents: Contents, key: bytes, value: bytes) -> None:

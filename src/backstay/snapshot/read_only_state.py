@@ -8,18 +8,20 @@ not be older than the newest compaction.
 
 from __future__ import annotations
 
-import heapq
 import tempfile
 from collections.abc import Iterable, Iterator
+from itertools import takewhile
 from typing import BinaryIO, cast
 
 from backstay import errors
 from backstay.durable import scratch_place
 from backstay.errors import FormatError
-from backstay.formats import bbolt, mvcc, schema
+from backstay.formats import bbolt, schema
 from backstay.formats.bbolt import layout
+from backstay.snapshot.inspect import inspect
 from backstay.snapshot.opened import OpenedStore
 from backstay.snapshot.opened.downloads import shown
+from backstay.snapshot.version_gaps import entry_without_gaps, records_without_gaps
 from backstay.store.base import Base
 from backstay.store.key_index import KeyIndex
 from backstay.store.leases import LeaseTable
@@ -91,16 +93,17 @@ def _go_back(state: StoreState, store: OpenedStore, at: Revision) -> None:
 def view_file(store: OpenedStore, state: StoreState) -> tuple[int, Iterator[bytes]]:
     """Make a database file of the view, for Maintenance.Snapshot. Returns its size in bytes, and its content in pieces.
 
-    If the view shows the whole content of the backup file, the pieces are read from that file. Otherwise, a new file is built in
-    the directory for temporary files.
+    If the view shows the whole content of a backup file without version gaps, the pieces are read from that file. Otherwise, a new
+    file is built in the directory for temporary files.
     """
-    if store.tail is None and state.revision == store.revision:
+    gap = min(inspect(store, with_trailer=False, with_hash=False).records.last_version_gap, state.revision)
+    if store.tail is None and state.revision == store.revision and not gap:
         return store.content_size, _content(store)
     # Closing a temporary file deletes it.
     file = tempfile.TemporaryFile(prefix="backstay-view-", dir=scratch_place())  # noqa: SIM115 # `_pieces` closes it
     try:
         file.write(bytes(2 * layout.DEFAULT_PAGE_SIZE))
-        built = bbolt.build(_buckets(store, state), lambda pages: file.writelines(pages))
+        built = bbolt.build(_buckets(store, state, gap), lambda pages: file.writelines(pages))
         size = file.tell()
         file.seek(0)
         file.write(built.meta_pages)
@@ -126,15 +129,10 @@ def _pieces(file: BinaryIO) -> Iterator[bytes]:
             yield piece
 
 
-def _buckets(store: OpenedStore, state: StoreState) -> Iterator[tuple[bytes, Iterable[Item]]]:
+def _buckets(store: OpenedStore, state: StoreState, gap: int) -> Iterator[tuple[bytes, Iterable[Item]]]:
+    end = (state.revision + 1).to_bytes(8, "big")
     for name in sorted({*schema.BUCKETS, *store.bucket_names()}):
-        yield name, _records(store, state.revision) if name == schema.KEY else state.bucket_items(name)
-
-
-def _records(store: OpenedStore, up_to: Revision) -> Iterator[Item]:
-    bucket = store.database.bucket(schema.KEY)
-    base = bucket.items() if bucket is not None else iter(())
-    for key, value in heapq.merge(base, map(mvcc.encode_record, store.tail_records())):
-        if mvcc.decode_revision(key).main > up_to:
-            return
-        yield key, value
+        if name == schema.KEY:
+            yield name, takewhile(lambda element: element[0] < end, records_without_gaps(store, gap))
+        else:
+            yield name, (entry_without_gaps(store, gap, name, *item) for item in state.bucket_items(name))

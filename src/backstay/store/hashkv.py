@@ -40,13 +40,19 @@ def plan_hash_kv(state: StoreState, at: Revision, compacted: Revision) -> Callab
     return compute
 
 
-def _native_hash(database: Database, rows: Iterable[Row], at: Revision, compacted: Revision) -> HashKV | None:
-    """The hash, computed by the extension; None if the Python version must do it."""
+def survey_natively(database: Database, compacted: Revision, at: Revision) -> native.extension.StorePass | None:
+    """The extension's survey of the records up to revision `at`; None if anything is unusual, so that Python must read them."""
     buffer, meta = database.buffer, database.meta
     kernel = native.extension.StorePass.begin(
         buffer, database.page_size, meta.high_water, meta.root, compacted, at, True
     )
-    if kernel is None or not _read_all(kernel.read, buffer):
+    return kernel if kernel is not None and _read_all(kernel.read, buffer) else None
+
+
+def _native_hash(database: Database, rows: Iterable[Row], at: Revision, compacted: Revision) -> HashKV | None:
+    """The hash, computed by the extension; None if the Python version must do it."""
+    buffer, kernel = database.buffer, survey_natively(database, compacted, at)
+    if kernel is None:
         return None
     rest = iter(rows)
     while some := list(islice(rest, ROWS_AT_HAND)):

@@ -36,7 +36,7 @@ EMPTY_STORE = Revision(1)
 MANY_RECORDS = 1_000
 """In a larger revision, the deletions are added together."""
 _RECORDS_PER_STEP = 1_000
-"""Records to remove from memory in one step, which takes a few milliseconds."""
+"""Compacted records to measure in one step, which takes a few milliseconds."""
 
 _new_item = tuple.__new__
 """Creates a named tuple in half the time that a call of its class takes. Used only in methods that run for most requests."""
@@ -111,7 +111,7 @@ class StoreState:
         self._recent: dict[int, KeyValue] = {}
         """The newer records by packed revision, in order."""
         self._recent_revisions: list[int] = []
-        """The keys of `_recent`, and the revisions that a compaction has removed from it."""
+        """The keys of `_recent`."""
         self._base_revision = Revision(0)
         """Records up to this revision were moved from `_recent` into the base."""
         self.superseded = Superseded()
@@ -147,8 +147,7 @@ class StoreState:
                     yield packed, key
         for position in range(bisect_left(self._recent_revisions, first), len(self._recent_revisions)):
             packed = self._recent_revisions[position]
-            if packed in self._recent:
-                yield packed, self._recent[packed].key
+            yield packed, self._recent[packed].key
 
     def opened(self, item: KeyValue) -> KeyValue:
         """A record with its value as clients see it. Raises `FormatError`, and `Refused` if the key of the value is lost."""
@@ -175,8 +174,8 @@ class StoreState:
         changes: dict[bytes, KeyValue | None] = {}
         recent = self._recent
         for packed in revisions[first:]:
-            item = recent.get(packed)
-            if item is not None and start <= item[0] and (end is None or item[0] < end):
+            item = recent[packed]
+            if start <= item[0] and (end is None or item[0] < end):
                 changes[item[0]] = None if packed & 1 else self.opened(item)
         return changes
 
@@ -288,25 +287,22 @@ class StoreState:
         return item
 
     def compact_in_steps(self, keys_per_step: int) -> Iterator[None]:
-        """Remove the compacted records from memory, some keys at a time.
+        """Remove the compacted records from the index, some keys at a time.
 
-        The base keeps its records until a checkpoint rewrites it. Tombstones stay in memory until then: without them, HashKV would
-        count a deleted key whose put is still in the base.
+        The records themselves stay, in the base and in memory, until a checkpoint rewrites the base. The base may have older
+        records of the same key, so a file without the newer ones would have a version gap (`formats.record_scan`).
         """
         at = self.compact_revision
         for removed in self.index.compact_in_steps(at, keys_per_step):
             for start in range(0, max(len(removed), 1), _RECORDS_PER_STEP):
-                self._drop(removed[start : start + _RECORDS_PER_STEP], at)
+                self.superseded.add(at, self._size_of(removed[start : start + _RECORDS_PER_STEP]))
                 yield
 
-    def _drop(self, removed: list[int], at: Revision) -> None:
-        """Remove records from memory, except tombstones, and count the bytes that they take in the base and in the log."""
-        puts = {packed: self._recent.pop(packed, None) for packed in removed if not packed & 1}
-        self.superseded.add(
-            at,
-            base=self.base.size_of([packed for packed, item in puts.items() if item is None]),
-            log=sum(len(item.key) + len(item.value) for item in puts.values() if item is not None),
-        )
+    def _size_of(self, revisions: list[int]) -> int:
+        """About how many bytes the puts at these packed revisions take."""
+        puts = {packed: self._recent.get(packed) for packed in revisions if not packed & 1}
+        in_base = self.base.size_of([packed for packed, item in puts.items() if item is None])
+        return in_base + sum(len(item.key) + len(item.value) for item in puts.values() if item is not None)
 
     def pages(self) -> Iterator[RecordPage]:
         """All stored records for `hashkv`, including compacted ones; those of the base come first."""
@@ -395,42 +391,23 @@ def _marker(revision: Revision | None) -> bytes:
 # --- compacted bytes ---
 #
 # Counts the bytes that compacted history still takes on disk, to decide when to rewrite the base.
-#
-# Every checkpoint removes the history in the log. Only a checkpoint that rewrites the base removes the history in the base.
 
 
 class Superseded:
     """The bytes of compacted records, by compaction. They are estimates, because a checkpoint may run during a compaction."""
 
     def __init__(self) -> None:
-        self._base: Counter[Revision] = Counter()
-        self._log: Counter[Revision] = Counter()
-
-    @property
-    def in_base(self) -> int:
-        """Bytes in the base."""
-        return self._base.total()
+        self._sizes: Counter[Revision] = Counter()
 
     @property
     def total(self) -> int:
         """Bytes in the base and in the log."""
-        return self._base.total() + self._log.total()
+        return self._sizes.total()
 
-    def add(self, at: Revision, *, base: int, log: int) -> None:
-        """Add the size of records that the compaction at `at` has removed from memory."""
-        self._base[at] += base
-        self._log[at] += log
-
-    def log_bytes(self) -> Counter[Revision]:
-        """The compacted bytes in the log now. A checkpoint that is planned now does not copy these bytes into the base."""
-        return self._log.copy()
-
-    def added_log_to_base(self, skipped: Counter[Revision]) -> None:
-        """Call this after a checkpoint has added the log to the base. `skipped` is `log_bytes` from when it was planned."""
-        self._base += self._log - skipped
-        self._log.clear()
+    def add(self, at: Revision, size: int) -> None:
+        """Add the size of records that the compaction at `at` has removed from the index."""
+        self._sizes[at] += size
 
     def rewrote_base(self, compacted: Revision) -> None:
         """Call this after a checkpoint has rewritten the base without the history below `compacted`."""
-        self._base = Counter({at: size for at, size in (self._base + self._log).items() if at > compacted})
-        self._log.clear()
+        self._sizes = Counter({at: size for at, size in self._sizes.items() if at > compacted})

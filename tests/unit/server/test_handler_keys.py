@@ -153,7 +153,7 @@ def test_a_nested_transaction_has_etcds_headers() -> None:
     assert deleted.response_delete_range.header == rpc.ResponseHeader(revision=2)
 
 
-def test_a_physical_compaction_is_answered_when_memory_is_clean() -> None:
+def test_a_physical_compaction_is_answered_when_the_index_is_clean() -> None:
     served = HandlerWithStore()
     for number in range(5_000):
         served.put(b"%d" % (number % 2_500), b"v")
@@ -163,7 +163,7 @@ def test_a_physical_compaction_is_answered_when_memory_is_clean() -> None:
     assert not served.transport.answered
     served.work()
     assert isinstance(served.transport.answered[9], bytes)  # type: ignore[index]
-    assert served.engine.state.record_count == 2_500
+    assert len(served.engine.state.index.between((b"", None), 0, 5_001, 10_000) or ()) == 2_500
 
 
 def test_a_stream_of_chunks_is_the_range_cut_into_growing_pieces() -> None:

@@ -38,4 +38,4 @@ def test_a_key_of_the_base_that_was_deleted_and_compacted_is_not_hashed() -> Non
     for at in (7, 8):
         expected = hashkv.hash_kv(whole.pages, Revision(at), whole.compact_revision)
         assert hashkv.hash_kv(dropped.pages, expected.revision, dropped.compact_revision) == expected
-    assert dropped.record_count < whole.record_count
+    assert dropped.superseded.total > whole.superseded.total

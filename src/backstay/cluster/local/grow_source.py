@@ -1,7 +1,7 @@
 """Reads the data directory of a single member before other members join: its name, and the HashKV that all of them must have.
 
-It changes nothing. It refuses the directory of a cluster with several members, because one member may lack data that the others
-have. It also refuses a directory that a server uses, that is damaged, or that needs a newer release of etcd than `program`.
+It refuses the directory of a cluster with several members, because one member may lack data that the others have. It also refuses
+a directory that a server uses, that is damaged, or that needs a newer release of etcd than `program`. Only `close_gaps` writes.
 """
 
 from __future__ import annotations
@@ -16,11 +16,16 @@ from backstay.errors import FormatError
 from backstay.errors.findings import Severity
 from backstay.errors.suggest import OWN, suggest
 from backstay.formats import membership, schema
+from backstay.formats.bbolt import Database
 from backstay.formats.data_directory import MEMBER, WAL
 from backstay.formats.hashkv import rule_of
+from backstay.formats.record_scan import stored_compact_revision
 from backstay.formats.requests import V2Request
 from backstay.snapshot.hash import hash_kv_of
 from backstay.snapshot.opened import open_directory
+from backstay.store.durable.disk import LocalStoreDisk
+from backstay.store.durable.open import mend_directory
+from backstay.store.durable.version_gaps import last_version_gap
 from backstay.store.durable.wal_replay import bodies, read_segments
 from backstay.text.values import Revision
 
@@ -37,6 +42,7 @@ class GrownDirectory:
     peer_urls: tuple[str, ...]
     has_users: bool
     promise: HashPromise
+    has_version_gaps: bool = False
 
 
 def read_directory(directory: Path, program: EtcdProgram) -> GrownDirectory:
@@ -69,6 +75,7 @@ def read_directory(directory: Path, program: EtcdProgram) -> GrownDirectory:
                 members[0].peer_urls,
                 store.item(schema.AUTH, schema.AUTH_ENABLED) == b"\1",
                 HashPromise(hashed.revision, hashed.hash),
+                _has_version_gaps(directory, store.database),
             )
     except FormatError as problem:
         raise _damaged(directory, str(problem)) from problem
@@ -79,6 +86,28 @@ def promise_of(directory: Path, program: EtcdProgram) -> HashPromise:
     with open_directory(directory) as store:
         hashed = hash_kv_of(store, Revision(0), rule_of(program.version))
     return HashPromise(hashed.revision, hashed.hash)
+
+
+def close_gaps(directory: Path) -> None:
+    """Close the version gaps of `directory`, if it has any. Raises the errors of `read_directory` and `mend_directory`."""
+    with open_directory(directory) as store:
+        has_gaps = _has_version_gaps(directory, store.database)
+    if has_gaps:
+        mend_directory(directory, LocalStoreDisk())
+
+
+def _has_version_gaps(directory: Path, database: Database) -> bool:
+    """Whether the database has version gaps. Raises `SNAPSHOT_INVALID` if closing them would delete readable history."""
+    gap = last_version_gap(database)
+    if gap > max(stored_compact_revision(database), 0):
+        raise errors.SNAPSHOT_INVALID.error(
+            f"cannot start a local cluster from `{directory}`, because its members could diverge",
+            where=str(directory),
+            why=f"etcd has stored a wrong version at revision {gap}, and would miscount again (version-gap)",
+            next_step=f"run `{suggest(OWN, _RESTORE, directory)}`, where NEW is the name of a directory to create. Then start the "
+            "cluster with --from NEW",
+        )
+    return bool(gap)
 
 
 def _refuse_newer(directory: Path, version: str, program: EtcdProgram) -> None:

@@ -149,7 +149,7 @@ def _restoring(cluster: LocalCluster, unpacking: Unpacking | None, progress: Pro
     new, targets = targets_of(cluster)
     with snapshot_restore.open_source(cluster.source, skip_hash_check=False, unpacking=unpacking) as store:
         facts = snapshot_restore.examine(store, skip_hash_check=False, progress=progress)
-        restore = snapshot_restore.make_plan(facts, Changes(), new, targets)
+        restore = snapshot_restore.make_plan(facts, Changes(), new, targets, offers_options=False)
     steps = [
         *_first_steps(cluster),
         f"restore {shown(cluster.source)} into {len(targets)} data directories at revision {restore.revision_after}",
@@ -166,7 +166,12 @@ def _growing(cluster: LocalCluster, grown: GrownDirectory, options: UpOptions) -
             next_step="add --user root:PASSWORD",
         )
     first, *others = cluster.members
-    steps = [*_first_steps(cluster), f"start etcd {cluster.program.version} on {cluster.source} as {first.name}"]
+    steps = list(_first_steps(cluster))
+    if grown.has_version_gaps:
+        steps.append(
+            "write its database again without the compacted records, whose version gaps would make etcd miscount"
+        )
+    steps.append(f"start etcd {cluster.program.version} on {cluster.source} as {first.name}")
     if grown.peer_urls != (first.peer_url,):
         steps.append(f"change its peer address from {', '.join(grown.peer_urls) or 'none'} to {first.peer_url}")
     steps += [f"add {member.name} as a learner, start it, make it a voter when it has caught up" for member in others]

@@ -18,7 +18,7 @@ from backstay.cluster.certificates import PkiOptions, make_plan, write_certifica
 from backstay.cluster.hash_check import HashPromise, agreed
 from backstay.cluster.local import grow
 from backstay.cluster.local.cluster_json import FILE_NAME, LocalCluster, Origin, encode_cluster
-from backstay.cluster.local.grow_source import promise_of
+from backstay.cluster.local.grow_source import close_gaps, promise_of
 from backstay.cluster.local.members import Starter
 from backstay.cluster.local.next_command import whole_members
 from backstay.cluster.local.plan import UpPlan, targets_of
@@ -72,6 +72,8 @@ def bring_up(plan: UpPlan, tools: UpTools, *, user: str = "", password: str = ""
                 tools.disk.make_directory(cluster.directory, DIRECTORY_MODE)
                 tools.disk.sync_directory(cluster.directory.parent)
     with exclusive(cluster):
+        if plan.is_new and cluster.origin is Origin.DIRECTORY:
+            close_gaps(cluster.members[0].data_directory)  # first, because a continued run starts etcd at once
         if plan.is_new:
             write_durable(tools.disk, cluster.directory / FILE_NAME, encode_cluster(cluster))
         if cluster.is_tls:

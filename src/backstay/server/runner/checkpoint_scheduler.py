@@ -87,7 +87,7 @@ class Checkpointing:
     def _grows(self) -> bool:
         """Whether the next checkpoint adds records to the base instead of rewriting the base."""
         size = len(self._store.database.buffer)
-        unused = self._store.state.superseded.in_base + self._free_bytes
+        unused = self._store.state.superseded.total + self._free_bytes
         allowed = max(size // _UNUSED_SHARE, _UNUSED_BYTES)
         if self._quota:
             allowed = min(allowed, (self._quota - size - self._bytes) // 2)

@@ -11,6 +11,7 @@ from enum import Enum
 from pathlib import Path
 
 from backstay import errors
+from backstay.errors.suggest import fragment
 from backstay.formats import mvcc
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.snapshot.consistency import SALVAGED
@@ -19,6 +20,7 @@ from backstay.snapshot.opened.store import LOG_BEYOND_COMMIT
 from backstay.snapshot.restore.leases import MISSING_LEASE_SECONDS, describe_dropped, describe_leases
 from backstay.snapshot.restore.members import NewCluster
 from backstay.snapshot.restore.source_check import SourceFacts
+from backstay.snapshot.version_gaps import compact_revision_without_gaps, describe_closed_gaps
 from backstay.text.notices import Routine
 from backstay.text.plural import counted
 from backstay.text.values import Revision, hex_id, size_text
@@ -105,6 +107,8 @@ class RestorePlan:
     """The names of the keys with which `backstay serve` has encrypted the values."""
     dropped_ttl: int = 0
     """See `Changes`."""
+    last_version_gap: int = 0
+    """See `KeyspaceTotals`. The restore closes the gaps."""
 
 
 def make_plan(
@@ -129,6 +133,7 @@ def make_plan(
             why=f"the highest possible revision is {mvcc.MAX_REVISION}, and every write needs a new one",
             next_step="specify a lower --bump-revision, or --keep-revision",
         )
+    compacted = compact_revision_without_gaps(facts.compact_revision, facts.last_version_gap)
     by_name = {target.name: target for target in targets}
     members = tuple(
         PlannedMember(
@@ -150,7 +155,8 @@ def make_plan(
         revision_before=facts.revision,
         revision_after=after,
         compact_revision_before=facts.compact_revision,
-        compact_revision_after=after if bump else facts.compact_revision,
+        compact_revision_after=after if bump else compacted,
+        last_version_gap=facts.last_version_gap,
         bump=bump,
         leases=changes.leases,
         dropped_ttl=changes.dropped_ttl,
@@ -240,6 +246,8 @@ def _notices(
     offers_options: bool,
 ) -> list[str]:
     notices = [f"{finding}; {finding.remedy}" for finding in facts.findings if finding.code in _REPORTED]
+    if facts.last_version_gap:
+        notices.append(describe_closed_gaps(facts.compact_revision, facts.last_version_gap))
     if facts.encrypted_with:
         notices.append(encryption_notice(facts.encrypted_with))
     if facts.auth_enabled:
@@ -268,16 +276,26 @@ def _notices(
         notices.append(
             "the file has no SHA-256, so it may be a copy of `member/snap/db`: writes that were only in etcd's log are not restored"
         )
-    if facts.kubernetes_prefix and not bump:
-        notices.append(
-            "the revision is kept: stop all API servers before you start etcd, and then restart everything that watches objects"
-        )
+    if not bump:
+        notices.append(_revision_notice(facts, offers_options=offers_options))
     absent = [member.name for member in cluster.members if member.name not in {target.name for target in targets}]
     if absent:
         notices.append(
             f"also restore {', '.join(absent)} from the same source with the same options, or use --all-members"
         )
     return notices
+
+
+def _revision_notice(facts: SourceFacts, *, offers_options: bool) -> str:
+    """The warning for a restore without a bump. A watch that waits for a revision that is lost gets no error, and no events."""
+    if facts.kubernetes_prefix:
+        advice = "stop all API servers before you start etcd, and then restart everything that watches objects"
+    else:
+        advice = "clients that have seen a later one miss changes until you restart them"
+    if offers_options:
+        advice += f". {fragment('--bump-revision {}', DEFAULT_BUMP)} makes clients read everything again"
+        advice += " (`snapshot restore` also needs --mark-compacted)"
+    return f"the revision is kept: {advice}"
 
 
 def encryption_notice(keys: Sequence[str]) -> str:

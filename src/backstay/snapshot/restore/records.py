@@ -7,7 +7,7 @@ Unknown buckets and entries are kept, as in etcd.
     cluster             without clusterVersion and downgrade, so that every release can start (etcd-files section 11)
     key                 all records. With `drop`, they are not attached to leases any more. With `drop-keys`, the keys of all
                         leases are deleted at the next revision. With a bump, there is one more record, with the new revision
-                        and an empty value
+                        and an empty value. If the source has version gaps, the compacted records are left out
     lease               empty with `drop` and `drop-keys`. Otherwise the leases of the source, and a new lease for each missing
                         lease that keys are attached to. `refresh` removes the remaining times of the leases. The leases up to
                         `dropped_ttl` and their keys are treated as with `drop-keys`
@@ -33,6 +33,7 @@ from backstay.snapshot.opened import OpenedStore
 from backstay.snapshot.restore.leases import MISSING_LEASE_SECONDS, note_lease
 from backstay.snapshot.restore.members import NewCluster
 from backstay.snapshot.restore.plan import LeaseTreatment, RestorePlan
+from backstay.snapshot.version_gaps import records_without_gaps
 from backstay.text.values import LeaseId
 
 Item = tuple[bytes, bytes]
@@ -55,7 +56,7 @@ def restored_buckets(
 
 def keeps_records(plan: RestorePlan) -> bool:
     """Whether the restored database has every record of the source unchanged, followed only by `bump_record`."""
-    return plan.leases not in _WITHOUT_LEASES and not plan.dropped_ttl
+    return plan.leases not in _WITHOUT_LEASES and not plan.dropped_ttl and not plan.last_version_gap
 
 
 def bump_record(plan: RestorePlan) -> list[Item]:
@@ -84,12 +85,12 @@ def _items(name: bytes, store: OpenedStore, plan: RestorePlan, cluster: NewClust
 
 
 def _records(store: OpenedStore, plan: RestorePlan) -> Iterable[Item]:
-    items = store.all_elements()
-    if not keeps_records(plan):
-        kept = {schema.decode_lease(*item).id for item in _leases(store, plan)}
-        return chain(_changed(items, plan, kept), bump_record(plan))
-    items.more = chain(items.more, bump_record(plan))
-    return items
+    if keeps_records(plan):
+        whole = store.all_elements()
+        whole.more = chain(whole.more, bump_record(plan))
+        return whole
+    kept = {schema.decode_lease(*item).id for item in _leases(store, plan)}
+    return chain(_changed(records_without_gaps(store, plan.last_version_gap), plan, kept), bump_record(plan))
 
 
 def _changed(items: Iterable[Item], plan: RestorePlan, kept: Container[int]) -> Iterator[Item]:
@@ -138,6 +139,6 @@ def _meta(store: OpenedStore, plan: RestorePlan, cluster: NewCluster) -> list[It
     meta[schema.CONF_STATE] = membership.encode_conf_state(cluster.conf_state)
     if cluster.recoveries:
         meta[schema.RECOVERIES] = cluster.recoveries
-    if plan.bump:
-        meta[schema.SCHEDULED_COMPACT] = mvcc.encode_revision(RevisionKey(plan.revision_after, 0))
+    if plan.compact_revision_after != plan.compact_revision_before:
+        meta[schema.SCHEDULED_COMPACT] = mvcc.encode_revision(RevisionKey(plan.compact_revision_after, 0))
     return sorted(meta.items())

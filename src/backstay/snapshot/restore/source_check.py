@@ -73,6 +73,8 @@ class SourceFacts:
     """Empty for the data of Kubernetes, whose leases are not locks."""
     sha256: str = ""
     """The checksum against which the source is verified, in hex; empty if there is none."""
+    last_version_gap: int = 0
+    """See `KeyspaceTotals`."""
 
 
 def open_source(
@@ -199,6 +201,7 @@ def examine(
         attached_lease_count=len(inspection.attached_leases),
         missing_leases=tuple(sorted(inspection.attached_leases - contents.leases.keys())),
         findings=found,
+        last_version_gap=inspection.records.last_version_gap,
         state=store.state,
         sha256=(store.trailer or b"").hex() if inspection.trailer is Trailer.RIGHT else "",
     )

@@ -157,8 +157,11 @@ def _bodies(entries: Iterable[LogEntry]) -> Iterator[Message]:
                 yield body
 
 
-def survivors(replayed: Replayed, compact: Revision) -> Iterator[Item]:
-    """The records from the log, without those that the compaction has deleted since."""
+def logged_items(replayed: Replayed, compact: Revision) -> Iterator[Item]:
+    """The records from the log, without those that a later one has replaced up to the compact revision.
+
+    Compacted deletions stay: the database may still have an older put of the key, which would otherwise come back.
+    """
     newest: dict[bytes, RevisionKey] = {}
     for revision, item in replayed.records():
         if revision.main > compact:
@@ -166,7 +169,7 @@ def survivors(replayed: Replayed, compact: Revision) -> Iterator[Item]:
         newest[item.key] = revision
     for record in replayed.records():
         revision, item = record
-        if revision.main <= compact and (newest[item.key] != revision or revision.tombstone):
+        if revision.main <= compact and newest[item.key] != revision:
             continue
         key, value = mvcc.encode_record(record)
         yield Item(key, value, Origin.LOG, item.key, 0 if revision.tombstone else item.create_revision, item.lease)

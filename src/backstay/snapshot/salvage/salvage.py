@@ -10,7 +10,7 @@ from backstay.formats import mvcc
 from backstay.formats.wal.damaged_log import LostEntries
 from backstay.snapshot.salvage.missing import Missing, Tally
 from backstay.snapshot.salvage.pages import Item, Origin, PageRecords
-from backstay.snapshot.salvage.partial_replay import Replayed, survivors
+from backstay.snapshot.salvage.partial_replay import Replayed, logged_items
 from backstay.snapshot.salvage.source import DamagedStore
 from backstay.text.values import Revision
 
@@ -72,7 +72,7 @@ class Salvage:
     def items(self) -> Iterator[Item]:
         """The records, in the order of their revisions."""
         found = self.pages.of_tree() if self.log_is_whole else iter(self.pages)
-        log = survivors(self.replayed, self.compact_revision) if self.replayed is not None else iter(())
+        log = logged_items(self.replayed, self.compact_revision) if self.replayed is not None else iter(())
         for item in merged(found, chain(self.recovered, log), self):
             if not (item.origin is Origin.DOUBTFUL and item.user_key in self.left_out):
                 yield item

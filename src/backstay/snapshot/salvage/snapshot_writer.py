@@ -10,12 +10,15 @@ from backstay.durable import Disk, durable_file
 from backstay.errors.findings import Severity
 from backstay.formats import mvcc, schema
 from backstay.formats.mvcc import RevisionKey
+from backstay.formats.record_scan import VERSION_GAP
 from backstay.formats.schema import Lease
 from backstay.snapshot.canonical import BucketElement, Element, SnapshotFile, build_canonical
 from backstay.snapshot.opened import open_file
 from backstay.snapshot.restore.leases import MISSING_LEASE_SECONDS
 from backstay.snapshot.salvage.salvage import Salvage
 from backstay.snapshot.verify import Level, verify
+from backstay.store.compaction import survivor_test
+from backstay.store.key_index import pack
 from backstay.telemetry import Progress
 from backstay.text.values import NO_COMPACTION, LeaseId
 
@@ -45,7 +48,10 @@ def _write(salvage: Salvage, target: Path, disk: Disk, progress: Progress) -> st
 
 
 def _records(salvage: Salvage) -> Iterator[Element]:
-    return ((item.key, item.value) for item in salvage.items())
+    """The records without the compacted ones. Some of those may be lost unnoticed, so the others could have version gaps."""
+    heads = ((pack(mvcc.decode_revision(item.key)), item.user_key) for item in salvage.items())
+    survives = survivor_test(heads, salvage.compact_revision if salvage.keeps_history else salvage.revision)
+    return ((item.key, item.value) for item in salvage.items() if survives(pack(mvcc.decode_revision(item.key))))
 
 
 def _elements(salvage: Salvage) -> Iterator[BucketElement]:
@@ -76,7 +82,11 @@ def _refuse_unsound(written: Path, target: Path, progress: Progress) -> None:
     """Raise `RESTORE_UNPROVEN` if the new file fails the verification, because a server would not notice the damage."""
     with open_file(written) as store:
         verification = verify(store, Level.COHERENT, progress=progress)
-    wrong = [str(finding) for finding in verification.findings if finding.severity is Severity.ERROR]
+    wrong = [
+        str(finding)
+        for finding in verification.findings
+        if finding.severity is Severity.ERROR or finding.code == VERSION_GAP.code
+    ]
     if wrong:
         raise errors.RESTORE_UNPROVEN.error(
             "the salvaged file failed the verification, so backstay deleted it",

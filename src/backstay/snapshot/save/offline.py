@@ -11,9 +11,9 @@ from pathlib import Path
 from backstay.durable import Disk, durable_file, translated
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.snapshot import restore as snapshot_restore
-from backstay.snapshot.canonical import SnapshotFile, build_canonical
 from backstay.snapshot.opened import Unpacking
 from backstay.snapshot.save.target import check_target, refuse_newer
+from backstay.snapshot.version_gaps import compact_revision_without_gaps, write_without_gaps
 from backstay.telemetry import Progress
 
 
@@ -47,7 +47,6 @@ def save_stored(
         check_target(target, 0, replaces=replaces)
         facts = snapshot_restore.examine(store, skip_hash_check=skip_hash_check, progress=progress)
         check_target(target, facts.needed_bytes, replaces=replaces)
-        page_size = store.database.page_size
         progress.begin("writing", None)
         if replaces:
             refuse_newer(target, store.revision)
@@ -55,10 +54,7 @@ def save_stored(
             durable_file(disk, target, replaces=replaces) as durable,
             translated(target, needed_bytes=facts.needed_bytes),
         ):
-            file = SnapshotFile(durable, page_size)
-            built = build_canonical(store.entries(), store.elements(), page_size=page_size, sink=file.add)
-            sha256 = file.finish(built, target)
+            built, sha256 = write_without_gaps(store, facts.last_version_gap, durable, target)
             store.require_unchanged()
-        return StoredReport(
-            target, source, built.size + len(sha256), store.revision, store.compact_revision, sha256.hex()
-        )
+        compacted = compact_revision_without_gaps(store.compact_revision, facts.last_version_gap)
+        return StoredReport(target, source, built.size + len(sha256), store.revision, compacted, sha256.hex())

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
 from functools import partial
@@ -11,7 +10,6 @@ from backstay.formats import bbolt, schema
 from backstay.formats.bbolt import Database, Extension, Sink
 from backstay.store.record_leaves import Row, write_records
 from backstay.store.state import StoreState
-from backstay.text.values import Revision
 
 
 @dataclass(frozen=True, slots=True)
@@ -24,8 +22,6 @@ class Addition:
     rows: Collection[Row]
     other_buckets: Callable[[], Mapping[bytes, list[tuple[bytes, bytes]]]]
     """All buckets except `key`."""
-    compacted_bytes: Counter[Revision]
-    """The bytes that compactions had already removed from memory, for `Superseded.added_log_to_base`."""
 
     def write(self, database: Database, sink: Sink) -> Extension:
         """Write the pages at the end of `database`, the base. Raises `FormatError`."""
@@ -35,4 +31,4 @@ class Addition:
 def plan_addition(state: StoreState, base: Database) -> Addition:
     """Everything in `state` that is newer than `base`, the database file from which `state` reads older records."""
     names = {*schema.BUCKETS, *base.buckets()} - {schema.KEY}
-    return Addition(state.frozen_rows(), state.frozen_buckets(names), state.superseded.log_bytes())
+    return Addition(state.frozen_rows(), state.frozen_buckets(names))

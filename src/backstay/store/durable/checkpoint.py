@@ -196,9 +196,7 @@ def adopt(store: DurableStore, plan: CheckpointPlan, built: BuiltBase) -> dict[i
     Returns the records that were in memory so far, for the caller to free in steps (`StoreState.adopt_base`).
     """
     store.database, store.base_index = built.database, plan.index
-    if plan.addition is not None:
-        store.state.superseded.added_log_to_base(plan.addition.compacted_bytes)
-    else:
+    if plan.addition is None:
         store.state.superseded.rewrote_base(plan.compact_revision)
         if plan.compact_revision != NO_COMPACTION:
             store.state.finished_compaction = plan.compact_revision

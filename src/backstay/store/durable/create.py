@@ -9,7 +9,7 @@ DATA may exist already, and a mount point cannot be replaced by a rename. So onl
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -26,7 +26,7 @@ from backstay.text.values import ClusterId
 FIRST_TERM = 1
 _ONLY_ENTRY = 1
 
-Buckets = Iterator[tuple[bytes, list[tuple[bytes, bytes]]]]
+Buckets = Iterator[tuple[bytes, Iterable[tuple[bytes, bytes]]]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,9 +61,9 @@ def found_store(directory: Path, founder: Founder, disk: StoreDisk) -> None:
             write_durable(disk, temporary / WAL / FIRST_SEGMENT, first_log(founder), mode=FILE_MODE)
 
 
-def write_database(path: Path, buckets: Buckets, disk: StoreDisk) -> None:
-    """Write a small database."""
-    with durable_file(disk, path, mode=FILE_MODE) as file:
+def write_database(path: Path, buckets: Buckets, disk: StoreDisk, *, replaces: bool = False) -> None:
+    """Write a database. With `replaces`, it takes the place of the file at `path`."""
+    with durable_file(disk, path, mode=FILE_MODE, replaces=replaces) as file:
         file.write([bytes(2 * layout.DEFAULT_PAGE_SIZE)])
         built = bbolt.build(buckets, file.write)
         file.sync()

@@ -3,7 +3,8 @@
     1  lock DATA, db and every segment
     2  read the database, and the log entries after its consistent_index
     3  apply these entries
-    4  cut off an incomplete record at the end of the log, and start the journal there
+    4  close the version gaps of earlier releases (`version_gaps`)
+    5  cut off an incomplete record at the end of the log, and start the journal there
 
 An incomplete last record was never acknowledged, so it is removed and reported. Before anything is changed, `open_store` refuses
 any other damage, a database that is newer than its log, and a member of a larger cluster. In a cluster of one member, all
@@ -13,6 +14,7 @@ complete entries are committed, even if the commit index in the log is lower (et
 from __future__ import annotations
 
 import contextlib
+import logging
 import os
 import threading
 from collections.abc import Iterator, Sequence
@@ -29,11 +31,14 @@ from backstay.formats.bbolt import Database
 from backstay.formats.data_directory import DATABASE, FIRST_SEGMENT, MEMBER, SNAP, WAL
 from backstay.formats.encryption_metadata import name_of
 from backstay.formats.raft import EntryType, HardState
+from backstay.formats.record_scan import stored_compact_revision
 from backstay.formats.wal import SEGMENT_SIZE, Log, Metadata, parse_segment_name
+from backstay.store.base import Base
 from backstay.store.durable.create import Founder, empty_buckets, found_store, write_database
 from backstay.store.durable.disk import LocalStoreDisk, StoreDisk
 from backstay.store.durable.file_locks import DirectoryLocks
 from backstay.store.durable.journal import Journal, JournalStart
+from backstay.store.durable.version_gaps import GAPS_LEFT, close_version_gaps, last_version_gap
 from backstay.store.durable.wal_replay import consistent_index, open_base, read_segments, release_pages, replay, unmap
 from backstay.store.durable.wal_writer import Done
 from backstay.store.encryption import Sealing
@@ -42,6 +47,8 @@ from backstay.store.loader import load_state
 from backstay.store.state import StoreState
 from backstay.text.plural import plural
 from backstay.text.values import hex_id
+
+_log = logging.getLogger(__name__)
 
 
 @dataclass(frozen=True, slots=True)
@@ -133,9 +140,11 @@ def open_store(directory: Path, *, disk: StoreDisk | None = None, options: Store
         database, state, log = _read(directory, opened)
         check_keys(directory, state, options.sealing, options.given_up)
         start = _journal_start(directory, state, log)
+        database, gaps = _without_version_gaps(database, path, state, locks, disk)
+        opened.callback(unmap, database.buffer)
         _cut_torn_tail(wal_dir, log, disk)
         journal = Journal(wal_dir, start, disk, locks, segment_size=options.segment_size)
-        found = [finding for finding in log.findings if finding.severity is not Severity.ERROR]
+        found = [finding for finding in log.findings if finding.severity is not Severity.ERROR] + gaps
         is_foreign = any(
             entry.kind is EntryType.NORMAL and not entry.data for entry in log.entries
         )  # a new leader's entry
@@ -164,6 +173,47 @@ def check_store(directory: Path, options: StoreOptions | None = None) -> None:
         _, state, log = _read(directory, opened)
         check_keys(directory, state, options.sealing, options.given_up)
         _journal_start(directory, state, log)
+
+
+def mend_directory(directory: Path, disk: StoreDisk) -> None:
+    """Close the version gaps in the database of a stopped store, for a real etcd. Needs no encryption keys.
+
+    Raises `DIRECTORY_IN_USE`, `FormatError`, and errors of writing.
+    """
+    path = directory / MEMBER / SNAP / DATABASE
+    with contextlib.ExitStack() as opened, translated(directory), _errors_name(path):
+        locks = DirectoryLocks()
+        opened.callback(locks.close)
+        _lock_files(locks, path, directory / MEMBER / WAL)
+        database = open_base(path)
+        opened.callback(unmap, database.buffer)
+        close_version_gaps(database, path, locks, disk)
+
+
+def _without_version_gaps(
+    database: Database, path: Path, state: StoreState, locks: DirectoryLocks, disk: StoreDisk
+) -> tuple[Database, list[Finding]]:
+    """Close the version gaps of `database`, and make `state` read from the new file. Returns that file.
+
+    If gaps remain, for example because the disk is full, it also returns a finding. The store does not count records, so it serves.
+    """
+    with _errors_name(path):
+        gap, compacted = last_version_gap(database), stored_compact_revision(database)
+        release_pages(database.buffer)
+    if gap > max(compacted, 0):
+        return database, [GAPS_LEFT.at(DATABASE, f"real etcd has stored a wrong version at revision {gap}")]
+    if not gap:
+        return database, []
+    try:
+        close_version_gaps(database, path, locks, disk)
+    except (errors.TargetFull, errors.TargetUnwritable) as problem:
+        return database, [GAPS_LEFT.at(DATABASE, f"the file could not be written again: {problem.what}")]
+    _log.info("closed the version gaps that an earlier release had left in %s", path)
+    state.index.compact(compacted)  # the index must not name records that the new file lacks
+    mended = open_base(path)
+    state.base = Base(mended)
+    unmap(database.buffer)
+    return mended, []
 
 
 def _lock_files(locks: DirectoryLocks, database: Path, wal_dir: Path) -> None:

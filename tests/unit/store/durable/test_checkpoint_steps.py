@@ -138,11 +138,10 @@ def test_history_that_a_checkpoint_leaves_out_takes_no_room_any_more(store: Dura
     do(store, requests.Compaction(revision=store.state.revision))
     for _ in store.state.compact_in_steps(1000):
         pass
-    in_log = superseded.total - superseded.in_base
-    in_base = superseded.in_base
-    assert in_log > 0
+    compacted = superseded.total
+    assert compacted > 0
     adopt(store, plan, run_checkpoint(store, plan))
-    assert superseded.in_base == superseded.total == in_log + in_base
+    assert superseded.total == compacted, "a checkpoint that appends writes the compacted records too"
     checkpoint(store, build=build_database)
     assert superseded.total == 0
     assert store.state.finished_compaction == store.state.compact_revision == store.state.revision

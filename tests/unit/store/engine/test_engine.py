@@ -224,17 +224,17 @@ def test_a_lease_that_is_kept_alive_is_not_short_again_after_the_next_start() ->
     assert after.time_to_live(LeaseId(7)).ttl == 3_601
 
 
-def test_history_that_is_compacted_leaves_memory_and_the_rest_reads_the_same() -> None:
+def test_history_that_is_compacted_leaves_the_index_and_the_rest_reads_the_same() -> None:
     store = engine()
     for number in range(100):
         store.put(b"key%d" % (number % 10), b"%d" % number)
     run(store, DeleteRange(b"key3"), Compaction(95))
     before = store.execute(Range(b"\0", b"\0", revision=95)).answer
     hashed = store.hash_kv(0)
-    assert store.state.record_count == 101
+    assert len(store.state.index.between((b"", None), 0, 102, 1_000) or ()) == 101
     for _ in range(3):
         store.tick()
-    assert store.state.record_count == 10 + 102 - 95
+    assert len(store.state.index.between((b"", None), 0, 102, 1_000) or ()) == 10 + 102 - 95
     assert store.execute(Range(b"\0", b"\0", revision=95)).answer == before
     assert store.hash_kv(0) == hashed
     assert store.hash_kv(-7) == HashKV(EMPTY_HASH, Revision(-7), Revision(95))

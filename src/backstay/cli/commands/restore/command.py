@@ -360,12 +360,15 @@ def _notes(restored: RestoredPoint, *, in_full: bool) -> Iterator[str]:
     plan, directory_plan = restored.plan, restored.directory_plan
     if plan.is_of_history:
         yield "users, roles, alarms and leases are those of the backup: only keys have a history"
-    if in_full and restored.compact_revision > plan.facts.compact_revision:
+    if restored.closed_gaps:
+        yield restored.closed_gaps
+    elif in_full and restored.compact_revision > plan.facts.compact_revision:
         yield f"the history before revision {restored.compact_revision} is left out: etcd may have compacted it"
     if directory_plan is not None:
         yield from directory_plan.changes if in_full else ()
         yield from directory_plan.notices
-    elif keys := store_keys(plan.facts.source):
+        return
+    if keys := store_keys(plan.facts.source):
         yield encryption_notice(keys)
 
 

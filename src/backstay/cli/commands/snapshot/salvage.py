@@ -123,7 +123,7 @@ def as_text(salvage: Salvage, target: Path, *, is_written: bool) -> str:
             ("Salvaged" if is_written else "Would salvage", f"{salvage.damaged.description}"),
             ("Into", target),
             ("Revision", f"{salvage.revision} ({compaction_text(salvage.compact_revision)})"),
-            ("Keys", f"{len(salvage.tally.leases)} in {salvage.tally.record_count} records"),
+            ("Keys", f"{len(salvage.tally.leases)}, from {salvage.tally.record_count} records"),
             ("Found", "; ".join(f"{number} {where}" for number, where in found if number) or "nothing"),
             ("Read by", salvage.found_by),
         ]
