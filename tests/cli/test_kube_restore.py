@@ -225,7 +225,7 @@ def test_volumes_that_were_kept_are_freed_and_others_are_called_empty(
     said = capsys.readouterr().err
     assert "shop/kept: gets its old data back\n" in said
     assert "shop/lost: EMPTY: the storage deleted the data" in said
-    assert "shop/forgotten: gets its old data back: the storage kept it" in said
+    assert "shop/forgotten: gets its old data back if the storage still has the disk" in said
     freed, again = server.find("pv", "pv-kept"), server.find("pv", "pv-forgotten")
     assert freed is not None and again is not None
     assert (
@@ -581,7 +581,7 @@ def test_a_copy_takes_nothing_of_the_original_and_names_what_points_there(
     original = [
         SHOP,
         made("Service", "web", spec=spec),
-        made("PersistentVolume", "disk"),
+        made("PersistentVolume", "disk", spec={"claimRef": {"namespace": "shop", "name": "data", "uid": "x"}}),
         made("PersistentVolumeClaim", "data", spec={"volumeName": "disk"}),
         made("Secret", "db", data={"url": base64.b64encode(b"postgres://db.shop.svc/orders").decode()}),
         made("RoleBinding", "read", RBAC, subjects=[{"kind": "ServiceAccount", "name": "web", "namespace": "shop"}]),
@@ -596,7 +596,7 @@ def test_a_copy_takes_nothing_of_the_original_and_names_what_points_there(
         assert restore(server, source, "-n", "shop", "--to-namespace", "copy", "-y") == 0
     said = capsys.readouterr().err
     assert "secrets/db -n copy still points to shop in data.url" in said and "postgres" not in said
-    assert "Ingress shop/web is not copied" in said and "EMPTY" in said
+    assert "ingresses.networking.k8s.io/web -n copy  it is not copied" in said and "EMPTY" in said
     assert not any("shop" in path or "disk" in path for _, path in server.writes)
     copies = [
         server.find(each["kind"].lower(), each["metadata"]["name"], "copy")

@@ -76,6 +76,8 @@ def test_lost_lists_changes_by_users_and_none_by_controllers(tmp_path: Path) -> 
         found = {str(each.identity): each.change for each in answer.changes}
     elsewhere = {name: change for name, change in found.items() if "production" not in name}
     assert elsewhere == {
+        "endpoints staging/ext": Change.DELETED,
+        "endpoints tools/ext": Change.DELETED,
         "apiservices.apiregistration.k8s.io v1.wardle.example.com": Change.DELETED,
         "apiservices.apiregistration.k8s.io v1beta1.metrics.example.com": Change.DELETED,
         "clusterroles.rbac.authorization.k8s.io orchid-reader": Change.CHANGED,

@@ -111,7 +111,7 @@ class ApiUnreachable(BackstayError):
         side=Side.YOU,
         meaning="The API server does not answer, or the kubeconfig has no usable address or certificate for it.",
         next_step="test the connection with `kubectl get namespaces`; to use another kubeconfig or context, add --kubeconfig or "
-        "--context",
+        "--context. If the cluster is down, run `sudo backstay doctor` on a control-plane node",
         retryable=True,
     )
 
@@ -142,7 +142,7 @@ class OtherCluster(BackstayError):
         meaning="The backup is from another cluster: its namespace kube-system has another uid. The Service addresses and "
         "PersistentVolumes in the backup belong to that other cluster.",
         next_step="name the right cluster with --context; or add --into-other-cluster, which restores the objects without their "
-        "Service addresses and PersistentVolumes",
+        "Service addresses, and without their PersistentVolumes unless you add --with-volumes",
     )
 
 
@@ -172,8 +172,8 @@ class PatchInvalid(BackstayError):
         code="patch-invalid",
         exit_status=ExitStatus.USAGE,
         side=Side.YOU,
-        meaning="The file of --patch cannot be read, or one of its patches fits no object or cannot be applied. Nothing was "
-        "written.",
+        meaning="The file of --patch cannot be read, or one of its patches fits no object, cannot be applied, or makes an "
+        "object that the API server refuses. Nothing was written.",
         next_step="correct the file. It is written like `patches` in kustomize: a list of entries with `target` and `patch`",
     )
 

@@ -49,6 +49,11 @@ def is_terminating(json: JsonObject | None) -> bool:
     return bool(text(json, "metadata", "deletionTimestamp"))
 
 
+def is_gone(json: JsonObject | None) -> bool:
+    """Whether the object is missing, or is being deleted."""
+    return json is None or is_terminating(json)
+
+
 def is_same_and_whole(before: JsonObject | None, now: JsonObject | None) -> bool:
     """Whether `now` is still the object `before`, and is not being deleted. `before` is None if it cannot be read."""
     return (

@@ -11,7 +11,6 @@ Short names are kubectl's. The API version of a stored object is never part of i
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
@@ -133,12 +132,18 @@ def _read_built_in() -> Iterator[Resource]:
 
 
 BUILT_IN: tuple[Resource, ...] = (*_read_built_in(), *_SPECIAL)
-_OF_KUBERNETES = re.compile(r"|[a-z]+|(?:[a-z]+\.)*k8s\.io")
+_GROUPS = frozenset(resource.group for resource in BUILT_IN) | {
+    f"{name}.k8s.io" for name in ("auditregistration", "authentication", "authorization", "events", "settings")
+}
+"""The groups of the API server itself, also those without stored objects, and those that it has had."""
 
 
 def is_of_kubernetes(group: str) -> bool:
-    """Whether an API group belongs to Kubernetes itself: `` (core), `apps`, `batch`, `storage.k8s.io`."""
-    return _OF_KUBERNETES.fullmatch(group) is not None
+    """Whether an API group is built into Kubernetes: `` (core), `apps`, `storage.k8s.io`.
+
+    The group of a definition must have a dot, and may end with `k8s.io` too, as `snapshot.storage.k8s.io` does.
+    """
+    return "." not in group or group in _GROUPS
 
 
 class Resources:

@@ -37,20 +37,16 @@ def for_text(wanted: str, *, ignore_case: bool) -> Search:
         return wanted in (text.casefold() if ignore_case else text)
 
     def search(item: JsonObject) -> Iterator[Match]:
-        waiting: list[tuple[str, Any]] = [("", item)]
+        waiting: list[tuple[str, str, Any]] = [("", "", item)]
         while waiting:
-            path, value = waiting.pop()
-            if isinstance(value, dict):
-                below = [(_joined(path, name), element) for name, element in value.items()]
-                for (inner, child), name in zip(below, value, strict=True):
-                    # If the value contains the text too, the loop yields this field later, when it reaches the value.
-                    if fits(name) and not isinstance(child, dict | list) and not fits(_text(child)):
-                        yield Match(inner, child)
-                waiting += reversed(below)
-            elif isinstance(value, list):
-                waiting += reversed([(f"{path}[{index}]", element) for index, element in enumerate(value)])
-            elif value is not None and fits(_text(value)):
+            path, name, value = waiting.pop()
+            is_scalar = value is not None and not isinstance(value, dict | list)
+            if (name and fits(name)) or (is_scalar and fits(_text(value))):
                 yield Match(path, value)
+            if isinstance(value, dict):
+                waiting += reversed([(_joined(path, field), field, element) for field, element in value.items()])
+            elif isinstance(value, list):
+                waiting += reversed([(f"{path}[{index}]", "", element) for index, element in enumerate(value)])
 
     return search
 

@@ -11,13 +11,16 @@ JSON. If the searched text could be one of these, the sieve rejects fewer values
 from __future__ import annotations
 
 import functools
+import json
 import re
 
 from backstay.errors import FormatError
 from backstay.formats.kubernetes_storage import PROTOBUF_MAGIC
 from backstay.kube.decode.special_types import CONVERTED
 from backstay.kube.envelope import open_envelope
+from backstay.kube.objects import Choice, Objects
 from backstay.kube.release import Release
+from backstay.kube.safe_access import mappings
 from backstay.kube.schema import message_name, shipped_table
 from backstay.kube.values import UNDECODED
 from backstay.sources.prefilter import Sieve
@@ -31,10 +34,10 @@ _TYPE_AT = 6
 _HIDDEN = "redacted: 0 bytes"
 
 
-def sieve_for(wanted: str, release: Release, *, shows_secrets: bool = True) -> Sieve | None:
+def sieve_for(wanted: str, release: Release, *, shows_secrets: bool = True, is_default: bool = False) -> Sieve | None:
     """The sieve for the text `wanted`, whose case matters; None if every value may contain the text.
 
-    Without `shows_secrets`, the values of Secrets are hidden before the search.
+    Without `shows_secrets`, the values of Secrets are hidden before the search. With `is_default`, all custom objects pass.
     """
     if not wanted or _NUMBER_OR_TIME.fullmatch(wanted) or _ESCAPED.search(wanted) or _is_printed(wanted):
         return None
@@ -52,12 +55,19 @@ def sieve_for(wanted: str, release: Release, *, shows_secrets: bool = True) -> S
 
     def lets_through(head: bytes) -> bool:
         if head.startswith(b"{"):
-            return b'"kind":"' not in head or b"CustomResourceDefinition" in head
+            return is_default or b'"kind":"' not in head or b"CustomResourceDefinition" in head
         # Keep only the type, which comes first. The byte before it is its length.
         is_typed = head.startswith(PROTOBUF_MAGIC + b"\n") and len(head) > _TYPE_AT and head[_TYPE_AT - 1] < 0x80
         return not is_typed or is_let_through(head[: _TYPE_AT + head[_TYPE_AT - 1]])
 
     return Sieve((wanted.encode(), *_ESCAPES), lets_through)
+
+
+def may_be_default(wanted: str, objects: Objects) -> bool:
+    """Whether a definition may give custom objects a default with `wanted` in its name or value. Defaults are not stored."""
+    definitions = objects.objects(Choice(objects.find("customresourcedefinitions")))
+    schemas = (json.dumps(mappings(obj.json, "spec", "versions"), ensure_ascii=False) for obj in definitions)
+    return any(wanted in schema and '"default":' in schema for schema in schemas)
 
 
 @functools.cache

@@ -5,18 +5,21 @@ accidents (`kube.history.accidents`).
 
 A loss counts even if the object is back by now. So a second run of a restore chooses the same state, and not an older accident.
 
+People delete an object that was created again badly, so that it can be restored. The last accident is then their own deletion. So
+the search goes on, and offers each earlier accident that has deleted another version of the same object.
+
 The search ends at the first backup that no available key decrypts (`repository.lineage.locked_backups`).
 """
 
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import cached_property
-from itertools import cycle, pairwise
+from itertools import chain, cycle, pairwise
 from pathlib import Path
 from weakref import WeakKeyDictionary
 
@@ -25,6 +28,7 @@ from backstay.kube.export.references import Reference
 from backstay.kube.history.accidents import Accident, BeyondHorizon, EarlierChanges, accidents
 from backstay.kube.history.losses import Horizon, Loss, Losses, Present, Scope
 from backstay.kube.objects import Objects, Settings, open_objects
+from backstay.kube.values import Identity
 from backstay.repository.archive.timeline import State, Timeline
 from backstay.repository.archive.windows import Window
 from backstay.repository.lineage.catalogue import read_catalogue
@@ -34,6 +38,7 @@ from backstay.repository.points.selection import LATEST, choose_point
 from backstay.repository.repository import Repository
 from backstay.repository.retention.pins import explaining_sweeps, reserved
 from backstay.resolve.breaks import warn_of_breaks
+from backstay.resolve.point_in_time import state_name
 from backstay.resolve.repositories import opened_repository
 from backstay.resolve.sources import Sources, find_repository
 from backstay.resolve.store_keys import decrypted
@@ -62,6 +67,10 @@ class StateChoice:
 
     likely: WholeState
     alternatives: tuple[WholeState, ...] = ()
+    deleted_twice: Identity | None = None
+    """An object of which these states have different versions, each of which was deleted."""
+    unsearched: str = ""
+    """Why the search for such an object has ended early."""
 
 
 class StateSearch:
@@ -73,6 +82,8 @@ class StateSearch:
         self._repository, self._timeline, self._newest, self._read = repository, timeline, newest, read
         self._ends: WeakKeyDictionary[Losses, State] = WeakKeyDictionary()
         self._starts: WeakKeyDictionary[Losses, Revision] = WeakKeyDictionary()
+        self._sought: Collection[bytes] = ()
+        """Once the last accident is found: the keys whose earlier losses still matter."""
 
     def newest(self) -> WholeState:
         """The newest state of the repository."""
@@ -105,8 +116,10 @@ class StateSearch:
         return key_needed(self._repository, self._behind_horizon[-1], purpose, at=at)
 
     def _choose(self, scope: Scope, present: Present) -> StateChoice:
+        self._sought = ()
         found = accidents(self._losses(scope, present))
         passed: list[Accident] = []
+        older: list[Accident] = []
         for accident in found:
             if accident.has_overwritten or not scope.overwritten:
                 break
@@ -114,7 +127,7 @@ class StateSearch:
         else:
             if not passed:
                 return StateChoice(likely=self._newest_readable())
-            accident, passed = passed[0], []
+            accident, older, passed = passed[0], passed[1:], []
         likely = self._before(accident)
         undone = (
             next((earlier for earlier in found if earlier.has_overwritten), None) if accident.may_be_restore else None
@@ -127,7 +140,33 @@ class StateSearch:
             listed = [backup, likely]
         else:
             listed = []
-        return StateChoice(likely=likely, alternatives=tuple({state.at: state for state in listed}.values()))
+        choice = StateChoice(likely=likely, alternatives=_distinct(listed))
+        return self._with_earlier_deletions(choice, accident, chain(older, filter(None, [undone]), found))
+
+    def _with_earlier_deletions(self, choice: StateChoice, last: Accident, earlier: Iterator[Accident]) -> StateChoice:
+        """`choice` with the state before each earlier accident that has deleted another version of an object of `last`."""
+        versions = {key: [loss] for key, loss in last.deletions.items()}
+        self._sought = versions.keys()
+        try:
+            for accident in _up_to_horizon(earlier) if versions else ():
+                others = [
+                    loss
+                    for key, loss in accident.deletions.items()
+                    if key in versions
+                    and all(loss.losses.differs(loss.object, seen.object.json) for seen in versions[key])
+                ]
+                for loss in others:
+                    versions[loss.object.key].append(loss)
+                if others:
+                    states = _distinct((*(choice.alternatives or (choice.likely,)), self._before(accident)))
+                    choice = replace(choice, alternatives=states, deleted_twice=others[0].object.identity)
+                if len(choice.alternatives) >= _MOST_LISTED:
+                    break
+        except (
+            errors.BackstayError
+        ) as problem:  # an old backup that cannot be read must not stop the restore of a newer one
+            return replace(choice, unsearched=str(problem))
+        return choice
 
     def _passes_over_backups(self, accident: Accident) -> bool:
         last = self._timeline.points[-1]
@@ -174,8 +213,7 @@ class StateSearch:
         )
 
     def _name(self, end: State, revision: int | None) -> str:
-        is_backup = revision in (None, self._timeline.facts(end.point).revision)
-        return end.point.id if is_backup else f"{end.point.id}@{revision}"
+        return state_name(end.point.id, self._timeline.facts(end.point).revision, revision)
 
     def _losses(self, scope: Scope, present: Present) -> Iterator[Loss | Horizon]:
         """All losses that can be read, newest first. The history in a backup has no times."""
@@ -243,15 +281,21 @@ class StateSearch:
             if timeline.is_locked(older):
                 break
             is_quiet = (
-                bool(scope.namespace or scope.requests)
+                bool(scope.namespace or scope.requests or self._sought)
                 and timeline.surely_continues(older, newer)
-                and not any(newest.may_be_loss(*pair) for pair in versions.between(older, newer))
+                and not any(
+                    self._is_sought(old.key) and newest.may_be_loss(old, new)
+                    for old, new in versions.between(older, newer)
+                )
                 and (self._has_all_changes(older, newer) or not self._window_ends(older))
             )
             if not (is_quiet and was_quiet):  # an accident may have begun outside the scope, just before the backup
                 yield from pairwise((State(newer), *self._window_ends(older), State(older)))
             was_quiet, oldest = is_quiet, older
         yield State(oldest), None
+
+    def _is_sought(self, key: bytes) -> bool:
+        return not self._sought or key in self._sought
 
     def _has_all_changes(self, older: Manifest, newer: Manifest) -> bool:
         facts = self._timeline.facts
@@ -309,6 +353,18 @@ def state_search(
                 return open_objects(decrypted(opened, keys), settings)
 
             yield StateSearch(repository, timeline, newest, read)
+
+
+def _distinct(states: Iterable[WholeState]) -> tuple[WholeState, ...]:
+    return tuple({state.at: state for state in states}.values())
+
+
+def _up_to_horizon(found: Iterator[Accident]) -> Iterator[Accident]:
+    """The accidents that can be read, the last one possibly without its beginning."""
+    try:
+        yield from found
+    except BeyondHorizon as beyond:
+        yield from filter(None, [beyond.unfinished])
 
 
 def _timed(loss: Loss, window: Window | None) -> Loss:

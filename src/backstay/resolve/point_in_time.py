@@ -58,6 +58,23 @@ def opened_objects(
         yield objects
 
 
+def state_name(backup: str, own_revision: int, revision: int | None) -> str:
+    """The --at of a revision in the history of a backup, or in the archive after it. No later backup changes its meaning."""
+    return backup if revision in (None, own_revision) else f"{backup}@{revision}"
+
+
+def name_of_opened(objects: Objects) -> str:
+    """The `state_name` of objects that were opened from a repository."""
+    from backstay.sources.decryption import DecryptedSource
+    from backstay.sources.repository.source import RepositorySource
+
+    source = objects.source
+    while isinstance(source, DecryptedSource):
+        source = source.encrypted
+    assert isinstance(source, RepositorySource)
+    return state_name(source.point.manifest.id, source.point.facts.revision, objects.revision)
+
+
 def dated_revision(objects: Objects, text: str, now: datetime) -> Revision | None:
     """The newest revision at the time in `text`. None if `text` is not a time, or if the history does not go back that far."""
     span = _span(text, now)

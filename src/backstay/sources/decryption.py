@@ -19,6 +19,11 @@ class DecryptedSource(Closing):
         self._source = source
         self._open_value = open_value
 
+    @property
+    def encrypted(self) -> Source:
+        """The wrapped source."""
+        return self._source
+
     def describe(self) -> str:
         return self._source.describe()
 

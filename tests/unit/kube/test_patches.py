@@ -45,11 +45,16 @@ def patcher_of(content: str | bytes, directory: Path, volume: Json | None = None
         ({"op": "add", "path": "/l/3", "value": 9}, None),
         ({"op": "add", "path": "/x/y", "value": 9}, None),
         ({"op": "remove", "path": "/l/01"}, None),
-        ({"op": "replace", "path": "/x", "value": 9}, None),
+        ({"op": "replace", "path": "/x", "value": 9}, {"l": [1, 2], "a/b": 0, "x": 9}),
+        ({"op": "replace", "path": "/x/y", "value": 9}, None),
+        ({"op": "replace", "path": "/l/2", "value": 9}, None),
+        ({"op": "replace", "path": "/l/-1", "value": 9}, {"l": [1, 9], "a/b": 0}),
+        ({"op": "add", "path": "/l/-1", "value": 9}, {"l": [1, 2, 9], "a/b": 0}),
+        ({"op": "remove", "path": "/l/-3"}, None),
         ({"op": "move", "from": "/l", "path": "/l/0"}, None),
     ],
 )
-def test_a_json_patch_follows_rfc_6902(operation: Json, result: Json | None) -> None:
+def test_a_json_patch_follows_rfc_6902_as_kustomize_does(operation: Json, result: Json | None) -> None:
     document = {"l": [1, 2], "a/b": 0}
     if result is None:
         with pytest.raises(ValueError, match="/"):
@@ -67,7 +72,7 @@ def test_a_merge_patch_merges_the_lists_of_built_in_types_by_name_and_replaces_o
         "containers": [{"name": "a", "image": "2", "args": ["x"]}, {"name": "b"}]
     }
     changes = [{"name": "a", "$patch": "delete"}, {"name": "c"}]
-    assert merge(pod, {"containers": changes}, is_strategic=True)["containers"] == [{"name": "b"}, {"name": "c"}]
+    assert merge(pod, {"containers": changes}, is_strategic=True)["containers"] == [{"name": "c"}, {"name": "b"}]
     whole = [{"$patch": "replace"}, {"name": "c"}]
     assert merge(pod, {"containers": whole}, is_strategic=True)["containers"] == [{"name": "c"}]
     with pytest.raises(ValueError, match="needs `name`"):
@@ -117,7 +122,13 @@ def test_a_patch_file_is_read_as_people_write_and_save_it(content: str | bytes, 
         (NO_REPLICAS.replace("replace", "set"), "needs `op`"),
         (NO_REPLICAS.replace("/spec/replicas", "spec.replicas"), "must look like"),
         (NO_REPLICAS.replace("value", "values"), "no `value`"),
-        (NO_REPLICAS.replace("replicas", "replica"), "it has no /spec/replica"),
+        (NO_REPLICAS.replace("spec/", "spek/"), "it has no /spek"),
+        (
+            "- {target: {}, options: {allowNameChange: true}, patch: {metadata: {name: new}}}",
+            "must not change metadata.name",
+        ),
+        ("- {target: {}, options: {other: true}, patch: {a: 1}}", "no field `other`"),
+        (NO_REPLICAS.replace("Deployment", "'[[:nothing:]]'"), "regular expression"),
         (NO_REPLICAS.replace("spec/replicas", "metadata/name"), "must not change metadata.name"),
         (NO_REPLICAS.replace("Deployment", "Deploy"), "fits none"),
     ],
@@ -146,7 +157,8 @@ def test_a_claim_with_another_class_keeps_only_a_volume_of_that_class(
 
 def test_a_patch_for_a_udp_port_leaves_the_tcp_port_of_that_number() -> None:
     tcp, udp = {"port": 53, "protocol": "TCP"}, {"port": 53, "protocol": "UDP"}
-    assert merge({"ports": [tcp, udp]}, {"ports": [udp | {"$patch": "delete"}]}, is_strategic=True) == {"ports": [tcp]}
+    patch = {"spec": {"ports": [udp | {"$patch": "delete"}]}}
+    assert merge({"spec": {"ports": [tcp, udp]}}, patch, is_strategic=True) == {"spec": {"ports": [tcp]}}
 
 
 def test_a_patch_that_names_a_core_object_leaves_the_same_kind_of_another_group(tmp_path: Path) -> None:

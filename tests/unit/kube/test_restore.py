@@ -213,7 +213,7 @@ def test_a_claim_gets_its_volume_back_if_the_data_exists() -> None:
         "kept": Fate.KEPT, "going": Fate.DELETED, "taken": Fate.TAKEN, "free": Fate.KEPT, "ending": Fate.FOUND_AGAIN,
         "forgotten": Fate.FOUND_AGAIN, "deleted": Fate.DELETED, "unknown": Fate.UNKNOWN,
     }  # fmt: skip
-    assert Volumes(living.get, stored.get, is_other_cluster=True).fate("kept", "shop", "data").is_empty
+    assert Volumes(living.get, stored.get, is_other_cluster=True).fate("kept", "shop", "data") is Fate.ELSEWHERE
     assert freeing(living["free"]) == []
     assert [each["op"] for each in freeing(living["kept"])] == ["test", "remove"]
 

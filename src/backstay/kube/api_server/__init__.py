@@ -5,7 +5,7 @@
         api.collection("/api/v1/secrets")                         every object, in one LIST
         Served(api).find("apps/v1", "Deployment")                 whether the server has this type, and its path
 
-Each thread has one connection.
+Each thread has one connection. `watchdog` has a client that gives up early if the cluster does not answer.
 """
 
 from backstay.kube.api_server.api_discovery import Endpoint, Served

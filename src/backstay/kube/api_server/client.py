@@ -29,8 +29,6 @@ from backstay.runtime.closeable import Closing
 
 MERGE_PATCH = "application/merge-patch+json"
 JSON_PATCH = "application/json-patch+json"
-_SECONDS = 70.0
-"""The API server itself ends a request after a minute."""
 _TRIES = 5
 _PAUSE_SECONDS = 0.2
 _LONGEST_PAUSE_SECONDS = 10.0
@@ -73,16 +71,21 @@ class Answer(NamedTuple):
 class ApiServer(Closing):
     """An API server. All methods may be called from several threads, and raise `API_UNREACHABLE` and `API_FORBIDDEN`."""
 
+    seconds = 70.0
+    """How long an answer may take. The API server itself ends a request after a minute."""
+    repeats_after_timeout = True
+
     def __init__(
         self,
         access: Access,
         environment: Mapping[str, str] = os.environ,
         *,
         pause: Callable[[float], None] = time.sleep,
+        login: Login | None = None,
     ) -> None:
         self.access = access
         self._address = urlsplit(access.server)
-        self._login = Login(access, environment)
+        self._login = login or Login(access, environment)
         self._pause = pause
         self._own = threading.local()
         self._opened: list[http.client.HTTPConnection] = []
@@ -101,7 +104,8 @@ class ApiServer(Closing):
                 answer, wait = self._exchange(method, path, content, headers, number, context)
             except HTTP_FAILURES as problem:
                 self._forget_connection()
-                if tries >= _TRIES or isinstance(problem, ssl.SSLCertVerificationError):
+                is_too_late = isinstance(problem, TimeoutError) and not self.repeats_after_timeout
+                if tries >= _TRIES or is_too_late or isinstance(problem, ssl.SSLCertVerificationError):
                     raise errors.API_UNREACHABLE.error(
                         "the connection to the API server failed",
                         where=f"{self.access.server}, context {self.access.context}",
@@ -196,11 +200,11 @@ class ApiServer(Closing):
         found: http.client.HTTPConnection | None = getattr(self._own, "connection", None)
         if found is None:
             host, port = self._address.hostname or "", self._address.port
-            found = http_connection(host, port, timeout=_SECONDS, tls=context, server_name=self.access.server_name)
+            found = http_connection(host, port, timeout=self.seconds, tls=context, server_name=self.access.server_name)
             self._own.connection, self._own.number = found, number
             self._opened.append(found)
         if self.access.proxy and found.sock is None:
-            found.sock = connect_through(self.access.proxy, found.host, found.port, _SECONDS)
+            found.sock = connect_through(self.access.proxy, found.host, found.port, self.seconds)
             if context is not None:
                 found.sock = context.wrap_socket(found.sock, server_hostname=self.access.server_name or found.host)
         return found

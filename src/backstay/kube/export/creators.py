@@ -56,6 +56,13 @@ def creator_of(identity: Identity, json: JsonObject, why: Left | None, context: 
     return _of_owned(identity, json) if why is Left.OWNED else Creator.NOBODY
 
 
+def why_not_needed(identity: Identity, why: Left | None) -> str:
+    """The reason for `Creator.NOT_NEEDED`. `why` is the result of `left_out`."""
+    if why is Left.OWNED and identity.resource == "jobs":
+        return "it is one run of a CronJob, and the next run starts on schedule"
+    return str(Left.OVER if why is Left.OWNED else why)
+
+
 def controller_of(json: JsonObject | None) -> JsonObject:
     """The owner reference of the object's controller; empty if it has none."""
     return next((owner for owner in mappings(json, "metadata", "ownerReferences") if is_true(owner, "controller")), {})

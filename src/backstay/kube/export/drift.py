@@ -18,6 +18,7 @@ from backstay.kube.export.creators import Creator, creator_of
 from backstay.kube.resources import is_of_kubernetes
 from backstay.kube.safe_access import mapping, text
 from backstay.kube.values import Identity, JsonObject
+from backstay.kube.volume_snapshots import CONTENTS, RESTORED_SUFFIX, SNAPSHOTS, content_name
 
 _RBAC = "rbac.authorization.k8s.io"
 _FREE_KEYS = re.compile(r"(?:^|\.)(?:data|stringData|binaryData|labels|annotations|matchLabels|parameters)\b")
@@ -50,6 +51,8 @@ def written_fields(
     old, new = (applicable(identity, obj, context) for obj in (before, after))
     new["apiVersion"] = old["apiVersion"]
     found = compare_objects(old, new, STANDARD)
+    if identity.group_resource in (SNAPSHOTS, CONTENTS) and _is_same_snapshot(before, after):
+        found = tuple(change for change in found if not change.path.startswith("spec.source."))
     return tuple(change for change in found if not (is_of_kubernetes(identity.group) and _is_filled_in(change)))
 
 
@@ -73,6 +76,12 @@ def status_for(stored: JsonObject, living: JsonObject) -> Any:
     return counted_again(stored.get("status"), observes=True) if before else stored.get("status")
 
 
+def _is_same_snapshot(before: JsonObject, after: JsonObject) -> bool:
+    """Whether the snapshot was taken between the two versions, or a restore has bound it through a second content."""
+    is_rebound = content_name(after) == content_name(before) + RESTORED_SUFFIX
+    return is_rebound or text(before, "metadata", "uid") == text(after, "metadata", "uid")
+
+
 def _is_filled_in(field: FieldChange) -> bool:
     if (field.before, field.after) == ([], MISSING):  # the server omits empty lists
         return True
@@ -80,6 +89,8 @@ def _is_filled_in(field: FieldChange) -> bool:
         return False
     if field.path == "spec.volumeName":
         return True  # the claim was bound later
+    if field.path in ("spec.claimRef.apiVersion", "spec.claimRef.kind"):
+        return True  # Kubernetes completes the reference when it binds a reserved volume
     if field.path == "spec.conversion":
         return bool(field.after == {"strategy": "None"})  # definitions from before Kubernetes 1.13 lack this default
     leaf = _LEAF.search(field.path)

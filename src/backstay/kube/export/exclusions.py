@@ -59,6 +59,9 @@ class Left(Enum):
     REMOVED = "the target release of Kubernetes no longer has its type, and no other version has all its fields"
     SECRET = "it is a Secret (--show-secrets exports it)"
     EXCLUDED = "--exclude names it"
+    SNAPSHOT = (
+        "it would not stand for its old snapshot on the storage (`backstay kube restore` binds it, if that is retained)"
+    )
 
     def __str__(self) -> str:
         return self.value

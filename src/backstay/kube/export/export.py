@@ -7,7 +7,6 @@
     export.names                         # for each reason, the names of the first objects that were left out
     export.partial                       # objects of a newer release, with fields whose names are unknown
     export.lacking                       # objects that exported objects need, but that neither the target nor the export has
-    export.excluded_needs                # objects that exported objects refer to, but that the user has excluded
     export.remarks                       # what Kubernetes would do with some objects, and their names
 
 Objects that are named one by one (`keys`) are always exported if they can be decoded.
@@ -23,10 +22,11 @@ from collections import Counter
 from collections.abc import Iterator, Sequence, Set
 from typing import NamedTuple
 
+from backstay.kube.disks import claim_named_by, is_same_disk
 from backstay.kube.excluded import NOTHING, Excluded
 from backstay.kube.export import ExportContext, Left, Stage, applicable, left_out, sort_key, stage_of
-from backstay.kube.export.facts import selects_pods, status_is_data
-from backstay.kube.export.references import Reference, needs, uses
+from backstay.kube.export.facts import look_up, selects_pods, status_is_data
+from backstay.kube.export.references import CONTAINERS, Reference, content_reference, needs, uses
 from backstay.kube.export.warnings import Remark, remark
 from backstay.kube.objects.cluster import Choice, Objects
 from backstay.kube.objects.existence import Names
@@ -34,11 +34,12 @@ from backstay.kube.patches.patch_file import Patch
 from backstay.kube.patches.patcher import Patcher
 from backstay.kube.redaction import is_secret
 from backstay.kube.resources import Resource
-from backstay.kube.safe_access import mapping, text
+from backstay.kube.safe_access import text
 from backstay.kube.values import Identity, JsonObject, KubernetesObject
+from backstay.kube.volume_snapshots import CONTENTS, OF_GROUPS, SNAPSHOTS, content_name, handle_of, is_retained
 
 _Kind = tuple[str, str]
-_MOST_NAMED = 10
+_MOST_NAMED = 50
 
 
 class Ready(NamedTuple):
@@ -71,9 +72,8 @@ class Export:
         excluded: Excluded = NOTHING,
         patches: Sequence[Patch] = (),
     ) -> None:
-        self.excluded_needs: dict[Reference, str] = {}
         self._excluded = excluded
-        self._patcher = Patcher(patches, self._future_volume)
+        self.patcher = Patcher(patches, self._future_volume)
         self.left: Counter[Left] = Counter()
         self.names: dict[Left, list[str]] = {}
         self.partial: dict[str, str] = {}
@@ -90,6 +90,7 @@ class Export:
         self._takes_children = takes_children
         self._missing: set[bytes] = set()
         self._exported: set[Reference] = set()
+        self._checked: set[Reference] = set()
         self._needed: dict[Reference, str] = {}
         self._kinds: set[_Kind] = set()
 
@@ -110,21 +111,13 @@ class Export:
                 if obj.notes:
                     self.partial[str(obj.identity)] = obj.notes[0]
                 unpatched = applicable(obj.identity, obj.json or {}, context)
-                json = self._patcher.apply(obj.identity, unpatched, stored=obj.json)
+                json = self.patcher.apply(obj.identity, unpatched, stored=obj.json)
                 volume = self._former_volume(text(json, "spec", "volumeName"))
                 if (said := remark(obj.identity, obj.json or {}, json, volume)) is not None:
                     self.remarks.setdefault(said[0], []).append(said[1])
                 self._note_needs(obj.identity, json)
-                self._note_excluded_needs(obj.identity, json)
                 yield Ready(obj.identity, json, stage_of(obj.identity), None if json is unpatched else unpatched)
-        self._patcher.require_all_used()
-
-    def _note_excluded_needs(self, identity: Identity, json: JsonObject) -> None:
-        if self._there is not None or not self._excluded.names:  # with a target, `lacking` has them
-            return
-        for need in (*needs(identity, json), *uses(identity, json)):
-            if self._is_excluded(need):
-                self.excluded_needs.setdefault(need, str(identity))
+        self.patcher.require_all_used()
 
     def _is_excluded(self, reference: Reference) -> bool:
         resource = self._objects.resources.of_kind(reference.group, reference.kind)
@@ -134,25 +127,36 @@ class Export:
         return self._excluded.has(identity) and self._source.has(*reference)
 
     def _note_needs(self, identity: Identity, json: JsonObject) -> None:
-        """Record the objects that this exported object refers to, if the target does not have them.
+        """Record the objects that this exported object refers to, unless the target is known to have them.
 
         If whole namespaces are exported, the Secrets, ConfigMaps, claims and accounts in them are exported too, and need no check.
         """
-        if self._there is None:
-            return
         is_part = bool(self._keys or self._wanted or self._excluded.names)
-        if (
-            not identity.namespace or identity.kind in ("Role", "Service") or is_part
-        ):  # only these objects can be in `_needed`
+        if not identity.namespace or identity.kind in ("Role", "Service") or is_part:  # only these can be in `_needed`
             self._exported.add(Reference.to(identity))
-        used = (reference for reference in uses(identity, json) if self._source.has(*reference)) if is_part else ()
+        used = list(uses(identity, json)) if is_part else []
+        if identity.group_resource == SNAPSHOTS:
+            used.append(_content_of(json))
         for need in (*needs(identity, json), *used):
-            if need not in self._needed and not self._there.has(*need):
-                self._needed[need] = str(identity)
+            if need not in self._checked:
+                self._checked.add(need)
+                if self._may_lack(need, is_only_used=need in used):
+                    self._needed[need] = str(identity)
+
+    def _may_lack(self, need: Reference, *, is_only_used: bool) -> bool:
+        """Without a target, a namespace and a definition count only if they are excluded: kubectl names those itself."""
+        if self._there is not None and self._there.has(*need):
+            return False
+        if self._there is not None and not is_only_used:
+            return True
+        if need.kind in CONTAINERS:
+            return self._is_excluded(need)
+        found = look_up(self._objects, need)
+        return found is not None and left_out(found.identity, found.json, ExportContext()) is not Left.MADE
 
     @property
     def lacking(self) -> dict[Reference, str]:
-        """Objects that neither the target nor the export has, each with an exported object that needs it."""
+        """Objects that the export lacks, and the target lacks or may lack, each with an exported object that needs it."""
         return {
             reference: needed_by for reference, needed_by in self._needed.items() if reference not in self._exported
         }
@@ -163,11 +167,23 @@ class Export:
         if obj.problem is not None and obj.problem.code == "unknown-type":
             return Left.UNKNOWN
         why = left_out(obj.identity, obj.json, context)
-        if why is not Left.NOT_READ and self._keys:
+        why = why or (None if self._has_old_data(obj.identity, obj.json) else Left.SNAPSHOT)
+        would_be_taken = obj.identity.group_resource in (SNAPSHOTS, CONTENTS, *OF_GROUPS) and not (
+            content_name(obj.json) or handle_of(obj.json)
+        )
+        if why is not Left.NOT_READ and self._keys and not would_be_taken:
             why = None  # the user named it, so it is exported
         if why is None and not self._with_secrets and is_secret(obj.identity, obj.json):
             return Left.SECRET
         return why
+
+    def _has_old_data(self, identity: Identity, json: JsonObject | None) -> bool:
+        """False for a content that is not retained, and for a snapshot whose content is not exported with it."""
+        if identity.group_resource == CONTENTS:
+            return is_retained(json) and bool(handle_of(json))
+        if identity.group_resource == SNAPSHOTS:
+            return _content_of(json) in self._exported  # contents come first
+        return identity.group_resource not in OF_GROUPS
 
     def _survey(self) -> None:
         """Collect what the source has. If the target has all objects of a kind, that kind is not read."""
@@ -248,16 +264,21 @@ class Export:
         if (there := self._volume_in_target(name)) is not None:
             return there
         found = self._objects.get(self._objects.find("persistentvolumes"), name)
-        return self._patcher.preview(found.identity, found.json) if found is not None and found.json else None
+        return self.patcher.preview(found.identity, found.json) if found is not None and found.json else None
 
     def _has_volume(self, takes_volumes: bool, name: str, namespace: str, claim: str) -> bool:
         resource = self._objects.find("persistentvolumes")
         if not name:
             return False
         if (there := self._volume_in_target(name)) is not None:
-            held = mapping(there, "spec", "claimRef")
-            return not held or (text(held, "namespace"), text(held, "name")) == (namespace, claim)
+            former = self._objects.get(resource, name)
+            is_old = former is None or is_same_disk(former.json, there)
+            return is_old and claim_named_by(there) in (None, (namespace, claim))
         found = self._objects.get(resource, name) if takes_volumes else None
         if found is None or self._excluded.has(found.identity):
             return False
         return left_out(found.identity, found.json, ExportContext()) is None
+
+
+def _content_of(snapshot: JsonObject | None) -> Reference:
+    return content_reference(content_name(snapshot))

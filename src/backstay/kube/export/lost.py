@@ -7,22 +7,25 @@
 
     volumes    the PersistentVolumes of deleted claims, and whether their reclaim policy may have deleted the data
 
+An object of a type that the user names counts as deleted whoever creates it.
+
 A restored object is not lost: without the server's fields (`kube.export`), both states are equal.
 """
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from enum import Enum
 from typing import NamedTuple
 
 from backstay.kube.compare import Change, FieldChange, ObjectChange
 from backstay.kube.compare.changes import changes
-from backstay.kube.compare.noise import STANDARD
+from backstay.kube.compare.noise import Noise
+from backstay.kube.disks import is_same_disk, loses_data
 from backstay.kube.export import ExportContext, Left, left_out
-from backstay.kube.export.creators import Creator, creator_of
+from backstay.kube.export.creators import Creator, creator_of, why_not_needed
 from backstay.kube.export.drift import drift, is_authored
 from backstay.kube.export.facts import look_up, selects_pods
 from backstay.kube.export.references import Reference, deleted_with
@@ -32,7 +35,7 @@ from backstay.kube.objects.existence import Names
 from backstay.kube.release import Release
 from backstay.kube.resources import Resource
 from backstay.kube.safe_access import mapping, text
-from backstay.kube.values import KubernetesObject
+from backstay.kube.values import Identity, JsonObject, KubernetesObject
 from backstay.sources.stored import StoredSource
 
 _BY_ITSELF = frozenset({Left.MADE, Left.OWNED, Left.TOKEN, Left.OVER, Left.ENDING})
@@ -59,6 +62,22 @@ class Volume(NamedTuple):
     fate: Fate
 
 
+class NotListed(NamedTuple):
+    """A deleted object that is no loss. `comes_back` is False if nobody creates it again, as for a finished Job."""
+
+    identity: Identity
+    why: str
+    comes_back: bool
+
+
+class _NoiseExcept(Noise):
+    def __init__(self, matters: Callable[[KubernetesObject], bool]) -> None:
+        self._matters = matters
+
+    def leaves_out_object(self, obj: KubernetesObject) -> bool:
+        return super().leaves_out_object(obj) and not self._matters(obj)
+
+
 @dataclass(slots=True)
 class Lost:
     """The answer to "what did I lose?". Iterate `changes` first; after that the numbers are complete."""
@@ -70,6 +89,8 @@ class Lost:
     """How many of the deleted or new objects are created by controllers, nodes or the server."""
     rollout_revisions: Counter[str] = field(default_factory=Counter)
     """Of those, the deleted revisions of deleted workloads, by namespace. A restore brings them back with their workload."""
+    not_listed: list[NotListed] = field(default_factory=list)
+    """Of those, the deleted ones."""
     volumes: list[Volume] = field(default_factory=list)
 
 
@@ -83,23 +104,36 @@ def lost(
 ) -> Lost:
     """The changes from `before` to `after`, without objects that came back or will come back."""
     answer = Lost(iter(()))
-    found = changes(before, after, resources=resources, namespace=namespace, names=names, noise=STANDARD)
-    is_listed = not resources and all(isinstance(objects.source, StoredSource) for objects in (before, after))
-    answer.changes = _judged(answer, found, before, after, namespace, by_key=is_listed)
+    release = max(before.release, after.release)
+    by_key = not resources and all(isinstance(objects.source, StoredSource) for objects in (before, after))
+    at_first, at_last = (_export_context(objects, release, namespace, by_key=by_key) for objects in (before, after))
+
+    def matters(obj: KubernetesObject) -> bool:
+        is_by_hand = obj.identity.resource.startswith("endpoint") and all(
+            is_authored(obj.identity, obj.json, context) for context in (at_first, at_last)
+        )
+        return bool(resources) or is_by_hand
+
+    found = changes(before, after, resources=resources, namespace=namespace, names=names, noise=_NoiseExcept(matters))
+    answer.changes = _judged(answer, found, (before, at_first), (after, at_last), is_named=bool(resources))
     return answer
 
 
 def _judged(
-    answer: Lost, found: Iterator[ObjectChange], before: Objects, after: Objects, namespace: str | None, *, by_key: bool
+    answer: Lost,
+    found: Iterator[ObjectChange],
+    first: tuple[Objects, ExportContext],
+    last: tuple[Objects, ExportContext],
+    *,
+    is_named: bool,
 ) -> Iterator[ObjectChange]:
-    release = max(before.release, after.release)
-    at_first, at_last = (_export_context(objects, release, namespace, by_key=by_key) for objects in (before, after))
+    (before, at_first), (after, at_last) = first, last
     for change in found:
         if change.before is not None and change.after is not None and is_terminating(change.after.json):
             change = replace(change, change=Change.DELETED, fields=())
         _note_volume(answer, change, before, after)
         if change.change is Change.DELETED:
-            is_own = change.before is None or not _is_missed(change.before, at_first, before, after)
+            is_own = change.before is None or not (is_named or _is_missed(change.before, at_first, before, after))
         elif change.change is Change.CREATED:
             is_own = _comes_by_itself(change.after, at_last)
         else:
@@ -107,6 +141,8 @@ def _judged(
             is_own = not any(obj and is_authored(obj.identity, obj.json, context) for obj, context in versions)
         if is_own:
             answer.by_itself += 1
+            if change.change is Change.DELETED and change.before is not None:
+                answer.not_listed.append(_not_listed(change.before, at_first))
             if change.change is Change.DELETED and _went_with_workload(change.before, at_first, after):
                 answer.rollout_revisions[change.identity.namespace] += 1
             continue
@@ -141,6 +177,13 @@ def _is_missed(obj: KubernetesObject, context: ExportContext, before: Objects, a
         namespace = Reference("", "Namespace", "", identity.namespace)
         return bool(_state(after, namespace)) if identity.namespace else identity.resource != "apiservices"
     return creator is Creator.NOBODY or (creator is Creator.STARTING_SERVER and identity.resource != "csinodes")
+
+
+def _not_listed(obj: KubernetesObject, context: ExportContext) -> NotListed:
+    why = left_out(obj.identity, obj.json, context)
+    if creator_of(obj.identity, obj.json or {}, why, context) is Creator.NOT_NEEDED:
+        return NotListed(obj.identity, why_not_needed(obj.identity, why), comes_back=False)
+    return NotListed(obj.identity, str(why), comes_back=True)
 
 
 def _went_with_workload(obj: KubernetesObject | None, context: ExportContext, after: Objects) -> bool:
@@ -189,9 +232,7 @@ def _note_volume(answer: Lost, change: ObjectChange, before: Objects, after: Obj
         return
     spec = mapping(volume.json, "spec")
     claim = mapping(spec, "claimRef")
-    policy = text(spec, "persistentVolumeReclaimPolicy") or "Retain"
-    is_there = after.get(resource, name) is not None
-    fate = Fate.THERE if is_there else Fate.DELETED if policy == "Delete" else Fate.GONE
+    policy, fate = _fate(volume.json, after)
     where = text(spec, "csi", "driver")
     if where:
         where += f" {text(spec, 'csi', 'volumeHandle')}"
@@ -200,6 +241,19 @@ def _note_volume(answer: Lost, change: ObjectChange, before: Objects, after: Obj
     answer.volumes.append(
         Volume(name, f"{text(claim, 'namespace')}/{text(claim, 'name')}" if claim else "", policy, where, fate)
     )
+
+
+def _fate(volume: JsonObject | None, after: Objects) -> tuple[str, Fate]:
+    """The policy and the fate of a volume, by the later state if that still has its disk."""
+    found = look_up(after, Reference("", "PersistentVolume", "", text(volume, "metadata", "name")))
+    now = found.json if found is not None and is_same_disk(volume, found.json) else None
+    policy = text(now or volume, "spec", "persistentVolumeReclaimPolicy") or "Retain"
+    if now is None:
+        return policy, Fate.DELETED if loses_data(volume) else Fate.GONE
+    claim = mapping(now, "spec", "claimRef")
+    holder = _state(after, Reference("", "PersistentVolumeClaim", text(claim, "namespace"), text(claim, "name")))
+    is_released = bool(text(claim, "uid")) and text(claim, "uid") not in holder
+    return policy, Fate.DELETED if is_released and loses_data(now) else Fate.THERE
 
 
 _KINDS = frozenset(

@@ -5,12 +5,15 @@ If one of them is missing, a server refuses the object ("no PriorityClass with n
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from typing import NamedTuple, Self
 
 from backstay.kube.resources import is_of_kubernetes
-from backstay.kube.safe_access import group_of, mapping, mappings, text
+from backstay.kube.safe_access import group_of, is_true, mapping, mappings, text
 from backstay.kube.values import Identity, JsonObject
+from backstay.kube.volume_snapshots import GROUP as SNAPSHOT_GROUP
+from backstay.kube.volume_snapshots import SNAPSHOTS, content_name
 
 _MOST_CLAIMS = 10_000
 _RBAC = "rbac.authorization.k8s.io"
@@ -37,6 +40,8 @@ class Reference(NamedTuple):
 
 CONTAINERS = ("Namespace", "CustomResourceDefinition")
 """The kinds whose deletion takes all objects in them, or of their type."""
+IN_EVERY_NAMESPACE = (("ServiceAccount", "default"), ("ConfigMap", "kube-root-ca.crt"))
+"""The kinds and names of the objects that Kubernetes creates with a namespace."""
 FIRST_NAMESPACE = Reference("", "Namespace", "", "kube-system")
 """Every cluster has this namespace from the start, so the uid of the namespace identifies the cluster."""
 
@@ -54,9 +59,14 @@ def needs(identity: Identity, json: JsonObject) -> Iterator[Reference]:
         yield from _class("storage.k8s.io", "VolumeAttributesClass", text(spec, "volumeAttributesClassName"))
     for claim in mappings(spec, "volumeClaimTemplates"):
         yield from _class("storage.k8s.io", "StorageClass", text(claim, "spec", "storageClassName"))
+    if identity.group == SNAPSHOT_GROUP:
+        yield from _class(SNAPSHOT_GROUP, "VolumeSnapshotClass", text(spec, "volumeSnapshotClassName"))
     if identity.resource == "ingresses":
         yield from _class("networking.k8s.io", "IngressClass", text(spec, "ingressClassName"))
     pod = pod_of(identity, json)
+    for volume in mappings(pod, "volumes"):
+        claim = mapping(volume, "ephemeral", "volumeClaimTemplate", "spec")
+        yield from _class("storage.k8s.io", "StorageClass", text(claim, "storageClassName"))
     yield from _class("scheduling.k8s.io", "PriorityClass", text(pod, "priorityClassName"))
     yield from _class("node.k8s.io", "RuntimeClass", text(pod, "runtimeClassName"))
     if identity.group == _RBAC and (role := text(json, "roleRef", "name")):
@@ -87,35 +97,103 @@ def called_services(group: str, json: JsonObject) -> Iterator[Reference]:
             yield Reference("", "Service", text(client, "service", "namespace"), name)
 
 
-def uses(identity: Identity, json: JsonObject) -> Iterator[Reference]:
-    """The objects in the same namespace that a workload names: its ServiceAccount, claims, Secrets and ConfigMaps."""
-    pod, namespace = pod_of(identity, json), identity.namespace
-    found: list[tuple[str, str]] = [("ServiceAccount", text(pod, "serviceAccountName"))]
-    found += [("Secret", text(secret, "name")) for secret in mappings(pod, "imagePullSecrets")]
+def uses(identity: Identity, json: JsonObject, *, with_optional: bool = True) -> Iterator[Reference]:
+    """The objects without which this one can be created, but does not work.
+
+    A workload uses its ServiceAccount, claims, Secrets and ConfigMaps; an account its pull secrets; an Ingress its Services and
+    certificates; a volume the Secrets of its driver. Without `with_optional`, those that a Pod can start without are left out.
+    """
+    namespace, spec = identity.namespace, mapping(json, "spec")
+    found = [*_used_by_pod(namespace, pod_of(identity, json), with_optional), *claims_of_replicas(identity, json)]
+    if identity.group_resource == "serviceaccounts":
+        found += pull_secrets(namespace, json)
+    elif identity.group_resource == "statefulsets.apps" and with_optional:
+        found.append(Reference("", "Service", namespace, text(spec, "serviceName")))
+    elif identity.resource == "ingresses":
+        paths = (path for rule in mappings(spec, "rules") for path in mappings(rule, "http", "paths"))
+        backends = (mapping(spec, "defaultBackend"), *(mapping(path, "backend") for path in paths))
+        found += [Reference("", "Service", namespace, text(backend, "service", "name")) for backend in backends]
+        found += [Reference("", "Secret", namespace, text(tls, "secretName")) for tls in mappings(spec, "tls")]
+    elif identity.group_resource == "persistentvolumes":
+        secrets = (value for name, value in mapping(spec, "csi").items() if name.endswith("SecretRef"))
+        found += [Reference("", "Secret", text(secret, "namespace"), text(secret, "name")) for secret in secrets]
+    return (reference for reference in dict.fromkeys(found) if reference.name)
+
+
+def _used_by_pod(namespace: str, pod: JsonObject, with_optional: bool) -> Iterator[Reference]:
+    if not pod:
+        return
+    yield account_of(namespace, pod)
+    yield from pull_secrets(namespace, pod)
+    for claim in mappings(pod, "resourceClaims"):
+        yield Reference("resource.k8s.io", "ResourceClaim", namespace, text(claim, "resourceClaimName"))
+        yield Reference("resource.k8s.io", "ResourceClaimTemplate", namespace, text(claim, "resourceClaimTemplateName"))
+    sources: list[tuple[str, JsonObject]] = []
     for volume in mappings(pod, "volumes"):
-        found.append(("PersistentVolumeClaim", text(volume, "persistentVolumeClaim", "claimName")))
+        yield Reference("", "PersistentVolumeClaim", namespace, text(volume, "persistentVolumeClaim", "claimName"))
+        sources.append(("Secret", mapping(volume, "csi", "nodePublishSecretRef")))
         for part in (volume, *mappings(volume, "projected", "sources")):
-            found.append(("ConfigMap", text(part, "configMap", "name")))
-            found += [("Secret", text(part, "secret", name)) for name in ("secretName", "name")]
+            sources += [("ConfigMap", mapping(part, "configMap")), ("Secret", mapping(part, "secret"))]
     for container in (*mappings(pod, "containers"), *mappings(pod, "initContainers")):
         variables = [mapping(variable, "valueFrom") for variable in mappings(container, "env")]
         for part in (*mappings(container, "envFrom"), *variables):
-            for kind, names in (
-                ("ConfigMap", ("configMapRef", "configMapKeyRef")),
-                ("Secret", ("secretRef", "secretKeyRef")),
-            ):
-                found += [(kind, text(part, name, "name")) for name in names]
-    found += [(claim.kind, claim.name) for claim in claims_of_replicas(identity, json)]
-    return (Reference("", kind, namespace, name) for kind, name in dict.fromkeys(found) if name)
+            sources += [("ConfigMap", mapping(part, name)) for name in ("configMapRef", "configMapKeyRef")]
+            sources += [("Secret", mapping(part, name)) for name in ("secretRef", "secretKeyRef")]
+    for kind, source in sources:
+        if with_optional or not is_true(source, "optional"):
+            yield Reference("", kind, namespace, text(source, "secretName") or text(source, "name"))
+
+
+def account_of(namespace: str, pod: JsonObject) -> Reference:
+    """The ServiceAccount of a Pod with this specification."""
+    return Reference("", "ServiceAccount", namespace, text(pod, "serviceAccountName") or "default")
+
+
+def pull_secrets(namespace: str, holder: JsonObject | None) -> list[Reference]:
+    """The pull secrets of a ServiceAccount, or of the specification of a Pod."""
+    return [Reference("", "Secret", namespace, text(secret, "name")) for secret in mappings(holder, "imagePullSecrets")]
+
+
+def content_reference(name: str) -> Reference:
+    """The reference to a VolumeSnapshotContent."""
+    return Reference(SNAPSHOT_GROUP, "VolumeSnapshotContent", "", name)
+
+
+def storage_of(identity: Identity, json: JsonObject) -> Iterator[Reference]:
+    """The volume of a claim, or the content of a snapshot."""
+    if identity.group_resource == "persistentvolumeclaims" and (volume := text(json, "spec", "volumeName")):
+        yield Reference("", "PersistentVolume", "", volume)
+    if identity.group_resource == SNAPSHOTS and (content := content_name(json)):
+        yield content_reference(content)
+
+
+def data_source_of(claim: JsonObject) -> Reference | None:
+    """The snapshot, the other claim or the custom object from which a new volume of this claim is filled."""
+    source = mapping(claim, "spec", "dataSourceRef") or mapping(claim, "spec", "dataSource")
+    namespace = text(source, "namespace") or text(claim, "metadata", "namespace")
+    return (
+        Reference(text(source, "apiGroup"), text(source, "kind"), namespace, text(source, "name")) if source else None
+    )
 
 
 def claims_of_replicas(identity: Identity, json: JsonObject) -> Iterator[Reference]:
     """The claims that a StatefulSet creates from its templates."""
     spec = mapping(json, "spec")
-    for claim in mappings(spec, "volumeClaimTemplates"):
-        count, template = spec.get("replicas", 1), text(claim, "metadata", "name")
+    count, start = spec.get("replicas", 1), mapping(spec, "ordinals").get("start")
+    first = start if isinstance(start, int) else 0
+    for prefix in _claim_prefixes(identity, json):
         for number in range(min(count, _MOST_CLAIMS) if isinstance(count, int) else 1):
-            yield Reference("", "PersistentVolumeClaim", identity.namespace, f"{template}-{identity.name}-{number}")
+            yield Reference("", "PersistentVolumeClaim", identity.namespace, f"{prefix}{first + number}")
+
+
+def is_claim_of_a_replica(identity: Identity, json: JsonObject, name: str) -> bool:
+    """Whether a StatefulSet would use the claim of this name with some number of replicas."""
+    return any(re.fullmatch(rf"{re.escape(prefix)}[0-9]+", name) for prefix in _claim_prefixes(identity, json))
+
+
+def _claim_prefixes(identity: Identity, json: JsonObject) -> list[str]:
+    templates = mappings(json, "spec", "volumeClaimTemplates")
+    return [f"{text(template, 'metadata', 'name')}-{identity.name}-" for template in templates]
 
 
 def owners(identity: Identity, json: JsonObject) -> Iterator[tuple[JsonObject, tuple[Reference, ...]]]:

@@ -37,6 +37,9 @@ _FINALIZERS = frozenset(
         "scheduling.k8s.io/podgroup-protection", "networking.k8s.io/service-cidr-finalizer",
         "resource.kubernetes.io/delete-protection", "customresourcecleanup.apiextensions.k8s.io", "kubernetes",
         "external-provisioner.volume.kubernetes.io/finalizer",
+        "snapshot.storage.kubernetes.io/volumesnapshot-as-source-protection",
+        "snapshot.storage.kubernetes.io/volumesnapshot-bound-protection",
+        "snapshot.storage.kubernetes.io/volumesnapshotcontent-bound-protection",
     )
 )  # fmt: skip
 """Finalizers that Kubernetes' own controllers add to every new object that needs them."""

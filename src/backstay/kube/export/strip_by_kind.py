@@ -12,6 +12,7 @@ from typing import Any
 from backstay.kube.export.object_context import ExportContext
 from backstay.kube.safe_access import is_made_token, is_true, mapping, mappings, text
 from backstay.kube.values import JsonObject
+from backstay.kube.volume_snapshots import GROUP, content_name, handle_of
 
 Rule = Callable[[JsonObject, JsonObject, ExportContext], None]
 
@@ -24,6 +25,9 @@ _BINDING = frozenset(
 )  # fmt: skip
 _UID_LABELS = frozenset(
     ("controller-uid", "batch.kubernetes.io/controller-uid", "job-name", "batch.kubernetes.io/job-name")
+)
+_SNAPSHOT_PROGRESS = frozenset(
+    f"snapshot.storage.kubernetes.io/volumesnapshot-being-{word}" for word in ("created", "deleted")
 )
 LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 _API_ACCESS = re.compile(r"kube-api-access-[bcdfghjklmnpqrstvwxz0-9]{5}")
@@ -97,6 +101,18 @@ def _volume(made: JsonObject, json: JsonObject, context: ExportContext) -> None:
         spec["claimRef"] = {name: value for name, value in claim.items() if name not in ("uid", "resourceVersion")}
     made["spec"] = spec
     _drop_annotations(made, frozenset({"pv.kubernetes.io/bound-by-controller"}))
+
+
+def _snapshot(made: JsonObject, json: JsonObject, context: ExportContext) -> None:
+    if name := content_name(json):
+        made["spec"] = {**mapping(json, "spec"), "source": {"volumeSnapshotContentName": name}}
+
+
+def _snapshot_content(made: JsonObject, json: JsonObject, context: ExportContext) -> None:
+    if handle := handle_of(json):
+        snapshot = _without(_without(mapping(json, "spec", "volumeSnapshotRef"), "uid"), "resourceVersion")
+        made["spec"] = {**mapping(json, "spec"), "source": {"snapshotHandle": handle}, "volumeSnapshotRef": snapshot}
+    _drop_annotations(made, _SNAPSHOT_PROGRESS)
 
 
 def _pod(made: JsonObject, json: JsonObject, context: ExportContext) -> None:
@@ -211,5 +227,7 @@ RULES: dict[tuple[str, str], Rule] = {
     ("apps", "statefulsets"): _stateful_set,
     ("discovery.k8s.io", "endpointslices"): _endpoint_slice,
     ("rbac.authorization.k8s.io", "clusterroles"): _cluster_role,
+    (GROUP, "volumesnapshots"): _snapshot,
+    (GROUP, "volumesnapshotcontents"): _snapshot_content,
 }
 """The rules by group and resource."""

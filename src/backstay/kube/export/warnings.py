@@ -18,7 +18,10 @@ class Remark(Enum):
     """A remark, shown once for all objects that it applies to."""
 
     PORTS = "Services that keep their node ports, so that `kubectl apply` fails if a port is taken"
-    NEW_VOLUME = "claims that get a new, empty volume, because their old volume is not exported, or has another class"
+    NEW_VOLUME = (
+        "claims that do not name their old volume, because it is not exported or has another class; they get an empty one, "
+        "unless the target has a free volume that fits"
+    )
     WAITS = "PersistentVolumes that still name a deleted claim, so that the new claim waits"
     EFFECTS = (
         "webhooks that get `sideEffects: NoneOnDryRun`, because API servers refuse the old value "

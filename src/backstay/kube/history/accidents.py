@@ -3,6 +3,7 @@
 So an accident reaches back from its last loss:
 
 * while there is another loss shortly before, and the lost objects already existed then,
+* while an object that the lost ones need was deleted shortly before, also if the user has not asked about it,
 * while the namespace, the definition or the owner of a lost object was already being deleted,
 * while an object that the user has named is missing.
 
@@ -37,9 +38,12 @@ class Accident:
         self.first_overwritten = last
         """Its earliest loss of an object to overwrite; without one, its last loss."""
         self.is_named = self.has_overwritten = False
+        self.deletions: dict[bytes, Loss] = {}
+        """The last deletion of each object whose content people decide, by its key."""
         self._keys: set[bytes] = set()
         self._edits: dict[bytes, Loss] = {}
         self._causes: set[Reference] = set()
+        self._needs: set[Reference] = set()
         self._has_named, self._created = True, 0
         self._add(last)
 
@@ -82,8 +86,11 @@ class Accident:
             self._causes = {cause for cause in self._causes if cause.kind in CONTAINERS}
             if self._has_named and not self._causes:
                 return False
-        is_cause = loss.change is Change.DELETED and Reference.to(loss.object.identity) in self._causes
-        if is_cause or ((is_near or not self._has_named) and loss.losses.includes(loss.object)):
+        reference = Reference.to(loss.object.identity)
+        is_related = loss.change is Change.DELETED and (
+            reference in self._causes or (is_near and reference in self._needs)
+        )
+        if is_related or ((is_near or not self._has_named) and loss.losses.includes(loss.object)):
             self._add(loss)
         return True
 
@@ -102,6 +109,9 @@ class Accident:
         if loss.change is Change.CHANGED:
             self._edits[obj.key] = loss
         else:
+            if losses.is_authored(obj):
+                self.deletions.setdefault(obj.key, loss)
+            self._needs |= losses.needs(loss)
             self._causes = (self._causes - {Reference.to(obj.identity)}) | losses.causes(loss)
 
 

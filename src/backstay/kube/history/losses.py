@@ -23,7 +23,7 @@ from backstay.kube.export.creators import Creator, controller_of, creator_of
 from backstay.kube.export.drift import drift, is_authored
 from backstay.kube.export.exclusions import is_record
 from backstay.kube.export.facts import look_up, selects_pods
-from backstay.kube.export.references import CONTAINERS, Reference, deleted_with, needs
+from backstay.kube.export.references import CONTAINERS, Reference, deleted_with, needs, storage_of, uses
 from backstay.kube.finalizers import is_same_and_whole, is_terminating
 from backstay.kube.helm import release_of
 from backstay.kube.history.edits import is_edit
@@ -37,6 +37,7 @@ from backstay.text.values import Revision
 
 _NEAR, _NEAR_WRITES = timedelta(minutes=1), 100
 """The longest pause within one accident: in time, or in writes if the times are unknown."""
+_WITH_OWN_NEEDS = ("ServiceAccount", "PersistentVolumeClaim")
 
 Present = Callable[[KubernetesObject], JsonObject | None]
 """The running cluster's object of the same name: None if it has none, and empty if it cannot be read."""
@@ -140,6 +141,10 @@ class Losses:
     def is_overwritten(self, identity: Identity) -> bool:
         """Whether the edits of the object count."""
         return _is_requested(identity, self._overwritten) and self._fits(identity)
+
+    def is_authored(self, obj: KubernetesObject) -> bool:
+        """Whether the object can be read, and people decide its content."""
+        return obj.json is not None and is_authored(obj.identity, obj.json, self._context)
 
     def differs(self, obj: KubernetesObject, other: JsonObject | None) -> bool:
         """Whether `other` is a version of `obj` with other content."""
@@ -279,6 +284,18 @@ class Losses:
             if _is_scoped_right(then, reference)
             and ((owner := look_up(then, reference)) is None or is_terminating(owner.json))
         }
+
+    def needs(self, loss: Loss) -> set[Reference]:
+        """The objects that a restore of the lost one would add if they are missing, and those that these need."""
+        found, waiting = set[Reference](), [loss.object]
+        while waiting:
+            obj = waiting.pop()
+            identity, json = obj.identity, obj.json or {}
+            new = {*needs(identity, json), *uses(identity, json), *storage_of(identity, json)} - found
+            found |= new
+            indirect = (reference for reference in new if reference.kind in _WITH_OWN_NEEDS)
+            waiting += filter(None, (look_up(self._at(loss.revision), reference) for reference in indirect))
+        return found
 
     def has_named(self, revision: Revision) -> bool:
         """Whether every object that the user has named is whole at `revision`. An object to prune need not exist."""

@@ -1,4 +1,7 @@
-"""JSON Patch (RFC 6902). No message has a value of the document, which may be a Secret."""
+"""JSON Patch (RFC 6902). No message has a value of the document, which may be a Secret.
+
+As in kustomize, a negative index counts from the end of its list, and `replace` adds a field that a map lacks.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +15,7 @@ from backstay.kube.values import JsonObject
 
 _OPERANDS = {"add": "value", "remove": "path", "replace": "value", "move": "from", "copy": "from", "test": "value"}
 _POINTER = re.compile(r"(/([^/~]|~[01])*)+")
-_INDEX = re.compile(r"0|[1-9][0-9]{0,8}")
+_INDEX = re.compile(r"0|-?[1-9][0-9]{0,8}")
 
 
 def check_operations(operations: Sequence[Any]) -> None:
@@ -36,7 +39,7 @@ def apply_operations(
 ) -> JsonObject:
     """A patched copy of `document`. Raises `ValueError` if an operation does not apply.
 
-    If `document` is `whole` without some fields, these fields can still be removed and replaced.
+    If `document` is `whole` without some fields, these fields can still be removed.
     """
     patched = copy.deepcopy(document)
     for operation in operations:
@@ -49,7 +52,7 @@ def apply_operations(
                 raise ValueError(f"the test of {path} failed")
         elif name == "remove":
             _remove(patched, path)
-        elif name == "replace" and not is_stripped:
+        elif name == "replace" and not isinstance(_parent(patched, path)[0], dict):
             holder, place = _existing(patched, path)
             holder[place] = copy.deepcopy(operation["value"])
         elif name == "move":
@@ -86,8 +89,8 @@ def _add(document: JsonObject, pointer: str, value: Any) -> None:
         holder[name] = value
     elif isinstance(holder, list) and name == "-":
         holder.append(value)
-    elif isinstance(holder, list) and _INDEX.fullmatch(name) and int(name) <= len(holder):
-        holder.insert(int(name), value)
+    elif isinstance(holder, list) and (index := _index(name, len(holder) + 1)) is not None:
+        holder.insert(index, value)
     else:
         raise ValueError(f"{pointer} cannot be added")
 
@@ -97,9 +100,13 @@ def _existing(document: JsonObject, pointer: str) -> tuple[Any, str | int]:
     holder, name = _parent(document, pointer)
     if isinstance(holder, dict) and name in holder:
         return holder, name
-    if isinstance(holder, list) and _INDEX.fullmatch(name) and int(name) < len(holder):
-        return holder, int(name)
+    if isinstance(holder, list) and (index := _index(name, len(holder))) is not None:
+        return holder, index
     raise ValueError(f"it has no {pointer}")
+
+
+def _index(name: str, places: int) -> int | None:
+    return int(name) % places if _INDEX.fullmatch(name) and -places <= int(name) < places else None
 
 
 def _parent(document: JsonObject, pointer: str) -> tuple[Any, str]:

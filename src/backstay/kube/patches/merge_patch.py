@@ -1,7 +1,8 @@
 """JSON Merge Patch (RFC 7386): a map is merged, null removes a field, and any other value replaces it.
 
 As in kustomize, a patch of a built-in type is strategic: it merges lists such as `containers` element by element, and does not
-replace them. `$patch: delete` removes an element or a map, and `$patch: replace` replaces its map or list.
+replace them. The elements of the patch come first. `$patch: delete` removes an element or a map, and `$patch: replace`
+replaces its map or list.
 """
 
 from __future__ import annotations
@@ -26,13 +27,17 @@ _MERGE_KEYS = {
     "ownerReferences": ("uid",),
 }  # fmt: skip
 """The field that identifies an element of each list; for `ports`, that of a container and that of a Service."""
+_TWO_KEYS = {"ports": ("protocol", "TCP"), "topologySpreadConstraints": ("whenUnsatisfiable", "")}
+"""The lists with a second key, and its default. In these, kustomize leaves a changed element at its place."""
+_REPLACED = (("imagePullSecrets",), ("ports",))
+"""The lists of a ServiceAccount and of an EndpointSlice. In other places, lists with these names are merged."""
 
 
 def check_directives(patch: Any) -> None:
     """Raise `ValueError` if the patch has a directive that `merge` does not support."""
     if isinstance(patch, dict):
-        if patch.get(_DIRECTIVE, "delete") not in ("delete", "replace"):
-            raise ValueError(f"`{_DIRECTIVE}` must be delete or replace")
+        if patch.get(_DIRECTIVE, "delete") not in ("delete", "merge", "replace"):
+            raise ValueError(f"`{_DIRECTIVE}` must be delete, merge or replace")
         for name in patch:
             if name.startswith(("$retainKeys", "$setElementOrder", "$deleteFromPrimitiveList")):
                 raise ValueError(f"`{name}` is not supported; use a JSON patch")
@@ -45,8 +50,11 @@ def is_deletion(patch: Any) -> bool:
     return patch is None or _directive(patch) == "delete"
 
 
-def merge(value: Any, patch: Any, *, is_strategic: bool = False) -> Any:
-    """`value` with `patch`; the result shares the unchanged parts with `value`. Raises `ValueError` if a list cannot be merged."""
+def merge(value: Any, patch: Any, *, is_strategic: bool = False, path: tuple[str, ...] = ()) -> Any:
+    """`value` with `patch`; the result shares the unchanged parts with `value`. Raises `ValueError` if a list cannot be merged.
+
+    `path` is the place of `value` in its object.
+    """
     if not isinstance(patch, dict):
         return copy.deepcopy(patch)
     merged = dict(value) if isinstance(value, dict) and _directive(patch) != "replace" else {}
@@ -56,33 +64,47 @@ def merge(value: Any, patch: Any, *, is_strategic: bool = False) -> Any:
         if is_deletion(change):
             merged.pop(name, None)
         elif isinstance(change, list):
-            merged[name] = _merge_list(name, merged.get(name), change, is_strategic=is_strategic)
+            merged[name] = _merge_list((*path, name), merged.get(name), change, is_strategic=is_strategic)
         else:
-            merged[name] = merge(merged.get(name), change, is_strategic=is_strategic)
+            merged[name] = merge(merged.get(name), change, is_strategic=is_strategic, path=(*path, name))
     return merged
 
 
-def _merge_list(name: str, value: Any, patch: list[Any], *, is_strategic: bool) -> list[Any]:
-    changes = [change for change in patch if change != {_DIRECTIVE: "replace"}]
-    merged = list(value) if isinstance(value, list) else []
-    key = _merge_key(name, merged or changes) if is_strategic and changes == patch else ""
-    if not key:
-        if any(map(_directive, changes)):
-            raise ValueError(f"the list `{name}` can only be replaced as a whole; use a JSON patch for one element")
-        return copy.deepcopy(changes)
+def _merge_list(path: tuple[str, ...], value: Any, patch: list[Any], *, is_strategic: bool) -> list[Any]:
+    name, old = path[-1], value if isinstance(value, list) else []
+    changes = [change for change in patch if change not in ({_DIRECTIVE: "replace"}, {_DIRECTIVE: "merge"})]
+    is_merged = is_strategic and {_DIRECTIVE: "replace"} not in patch and path not in _REPLACED
+    if is_merged and path[-2:] == ("metadata", "finalizers"):
+        return [*changes, *(finalizer for finalizer in old if finalizer not in changes)]
+    if is_merged and (key := _merge_key(name, old or changes)):
+        return _merge_by_key(path, key, old, changes)
+    if any(map(_directive, changes)):
+        raise ValueError(f"the list `{name}` can only be replaced as a whole; use a JSON patch for one element")
+    return copy.deepcopy(changes)
+
+
+def _merge_by_key(path: tuple[str, ...], key: str, old: list[Any], changes: list[Any]) -> list[Any]:
+    name, first, rest = path[-1], list[Any](), list(old)
     for change in changes:
         if not isinstance(change, dict) or key not in change:
             raise ValueError(f"every element of `{name}` in the patch needs `{key}`")
-        index = next((index for index, element in enumerate(merged) if _is_meant(element, change, key)), len(merged))
-        old = merged[index] if index < len(merged) else {}
-        merged[index : index + 1] = [] if is_deletion(change) else [merge(old, change, is_strategic=True)]
-    return merged
+        index = next((index for index, element in enumerate(rest) if _is_meant(name, element, change, key)), None)
+        element = {} if index is None else rest.pop(index)
+        if is_deletion(change):
+            continue
+        merged = merge(element, change, is_strategic=True, path=path)
+        if index is not None and name in _TWO_KEYS:
+            rest.insert(index, merged)
+        else:
+            first.append(merged)
+    return first + rest
 
 
-def _is_meant(element: Any, change: Any, key: str) -> bool:
-    """One number may be both a TCP port and a UDP port."""
-    protocol = element.get("protocol", "TCP")
-    return bool(element[key] == change[key] and change.get("protocol", protocol) == protocol)
+def _is_meant(name: str, element: Any, change: Any, key: str) -> bool:
+    """One number may be both a TCP port and a UDP port. A change without the second key means the first such element."""
+    second, default = _TWO_KEYS.get(name, (key, ""))
+    own = element.get(second, default)
+    return bool(element[key] == change[key] and change.get(second, own) == own)
 
 
 def _merge_key(name: str, elements: list[Any]) -> str:

@@ -17,10 +17,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-import yaml
-
 from backstay import errors
-from backstay.kube.encryption.yaml_document import Document, Mistake, plain, read_document
+from backstay.kube.encryption.yaml_document import Document, Mistake, Unquoted, read_document
 from backstay.kube.patches.json_patch import check_operations
 from backstay.kube.patches.merge_patch import check_directives, is_deletion
 from backstay.kube.printers.label_selectors import LabelSelector, read_label_selector
@@ -33,6 +31,16 @@ _PATTERNS = ("group", "version", "kind", "name", "namespace")
 _SELECTORS = {"labelSelector": "labels", "annotationSelector": "annotations"}
 _OF_KUSTOMIZATION = ("patches", "apiVersion", "kind", "metadata", "resources")
 """Other fields, such as `images`, would change objects too, so they must not be ignored."""
+_OPTIONS = {"allowNameChange": ("metadata", "name"), "allowKindChange": ("kind",)}
+"""kustomize's options, and the field that each one lets a merge patch change."""
+_POSIX_CLASSES = {
+    "alnum": "0-9A-Za-z", "alpha": "A-Za-z", "ascii": r"\x00-\x7f", "blank": r" \t", "cntrl": r"\x00-\x1f\x7f", "digit": "0-9",
+    "graph": "!-~", "lower": "a-z", "print": " -~", "punct": r"!-/:-@\[-`{-~", "space": r"\s", "upper": "A-Z",
+    "word": "0-9A-Za-z_", "xdigit": "0-9A-Fa-f",
+}  # fmt: skip
+"""Go's regular expressions have them, and Python's do not."""
+_DOCUMENT_START = re.compile(r"^(?=---(?:\s|$))", re.MULTILINE)
+_OLD_OCTAL = re.compile(r"[-+]?0[0-7]+")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -56,11 +64,15 @@ class Patch:
     target: Target
     content: list[JsonObject] | JsonObject
     place: str
+    has_target: bool = True
+    """False for a merge patch that names its object itself."""
 
 
 def read_patches(file: Path) -> Iterator[Patch]:
     """The patches in a file. Raises `PATCH_INVALID`."""
-    document = _read(file)
+    document, *later = _read(file)
+    if later:
+        raise _invalid(f"{file}:{later[0].line('')}", "it has a second document", "put all patches into one list")
     entries, path = document.value, ""
     if isinstance(entries, dict) and "patches" in entries:
         if unknown := [name for name in entries if name not in _OF_KUSTOMIZATION]:
@@ -71,47 +83,77 @@ def read_patches(file: Path) -> Iterator[Patch]:
     for index, entry in enumerate(entries):
         place = f"{file}:{document.line(f'{path}[{index}]')}" if document.lines else f"{file}, patch {index + 1}"
         try:
-            yield _patch(entry, file.parent, place)
+            yield from _patches(entry, file.parent, place)
         except ValueError as problem:
             raise _invalid(place, str(problem)) from problem
 
 
-def _patch(entry: Any, directory: Path, place: str) -> Patch:
+def _patches(entry: Any, directory: Path, place: str) -> Iterator[Patch]:
     if isinstance(entry, dict) and "op" in entry:
         raise ValueError("an operation of a JSON patch belongs below `patch`, beside a `target`")
-    _require_fields(entry, "a patch", ("target", "patch", "path"))
-    content = _content(entry, directory)
-    if isinstance(content, list):
-        check_operations(content)
-        if "target" not in entry:
-            raise ValueError("a JSON patch needs a `target`")
-        return Patch(target=_target(entry["target"]), content=content, place=place)
+    _require_fields(entry, "a patch", ("target", "patch", "path", "options"))
+    _require_fields(entry.get("options", {}), "`options`", _OPTIONS)
+    for content in _contents(entry, directory):
+        if not isinstance(content, list | dict) or not content:
+            raise ValueError("the patch must be a list of operations, or the fields to merge")
+        typed = _typed(content, is_yaml_1_1=isinstance(content, list))
+        json.dumps(typed, allow_nan=False)  # JSON has no `.inf` and no `.nan`
+        yield _json_patch(entry, typed, place) if isinstance(typed, list) else _merge_patch(entry, typed, place)
+
+
+def _json_patch(entry: JsonObject, operations: list[Any], place: str) -> Patch:
+    check_operations(operations)
+    if "target" not in entry:
+        raise ValueError("a JSON patch needs a `target`")
+    return Patch(target=_target(entry["target"]), content=operations, place=place)
+
+
+def _merge_patch(entry: JsonObject, content: JsonObject, place: str) -> Patch:
     check_directives(content)
     if is_deletion(content):
         raise ValueError("a patch cannot delete an object; leave it out with --exclude")
     target = _target(entry["target"]) if "target" in entry else _named_by(content)
-    changes = _without(content, ("apiVersion", "kind"))
+    # A name or a kind that may change stays in the patch. If it differs, the patch is refused: no object can be renamed.
+    allowed = [_OPTIONS[name] for name, value in _typed(entry.get("options", {}), is_yaml_1_1=True).items() if value]
+    changes = _without(content, {"apiVersion", "kind"} - {path[0] for path in allowed})
     if isinstance(content.get("metadata"), dict):
-        changes["metadata"] = _without(content["metadata"], ("name", "namespace"))
-    return Patch(target=target, content=changes, place=place)
+        changes["metadata"] = _without(content["metadata"], {"name", "namespace"} - {path[-1] for path in allowed})
+    return Patch(target=target, content=changes, place=place, has_target="target" in entry)
 
 
-def _content(entry: JsonObject, directory: Path) -> list[Any] | JsonObject:
+def _contents(entry: JsonObject, directory: Path) -> list[Any]:
+    """One value for each document of the patch."""
     if ("patch" in entry) == ("path" in entry):
         raise ValueError("a patch needs either `patch` or `path`")
-    if "path" in entry and not text(entry, "path"):
-        raise ValueError("`path` must be the name of a file")
-    content = _read(directory / entry["path"]).value if "path" in entry else entry["patch"]
-    if isinstance(content, str) and "patch" in entry:
-        try:
-            content = _parse(content).value
-        except Mistake as mistake:
-            raise ValueError(f"line {mistake.line} of `patch`: {mistake.why}") from mistake
-    if not isinstance(content, list | dict) or not content:
-        raise ValueError("the patch must be a list of operations, or the fields to merge")
-    content = plain(content)
-    json.dumps(content, allow_nan=False)  # JSON has no `.inf` and no `.nan`
-    return content  # type: ignore[no-any-return]  # `plain` keeps a list a list, and a map a map
+    if "path" in entry:
+        if not text(entry, "path"):
+            raise ValueError("`path` must be the name of a file")
+        return [document.value for document in _read(directory / entry["path"])]
+    if not isinstance(entry["patch"], str):
+        return [entry["patch"]]
+    try:
+        return [document.value for document in _parse(entry["patch"])]
+    except Mistake as mistake:
+        raise ValueError(f"line {mistake.line} of `patch`: {mistake.why}") from mistake
+
+
+def _typed(value: Any, *, is_yaml_1_1: bool) -> Any:
+    """The value with numbers and booleans. kustomize reads only a JSON patch as YAML 1.1, in which `on` and `y` are booleans."""
+    if isinstance(value, Unquoted):
+        word = value.text.lower()
+        if value.kind == "number":
+            return _number(word.replace("_", ""))
+        return word in ("true", "yes", "y", "on") if is_yaml_1_1 or word in ("true", "false") else value.text
+    if isinstance(value, dict):
+        return {name: _typed(element, is_yaml_1_1=is_yaml_1_1) for name, element in value.items()}
+    return [_typed(element, is_yaml_1_1=is_yaml_1_1) for element in value] if isinstance(value, list) else value
+
+
+def _number(word: str) -> int | float:
+    with suppress(ValueError):
+        return int(word, 8 if _OLD_OCTAL.fullmatch(word) else 0)
+    number = float(word.replace(".inf", "inf").replace(".nan", "nan"))
+    return int(number) if number.is_integer() else number
 
 
 def _target(given: Any) -> Target:
@@ -124,10 +166,10 @@ def _target(given: Any) -> Target:
             if name in _SELECTORS:
                 selectors[_SELECTORS[name]] = read_label_selector(value)
             elif value:
-                patterns[name] = re.compile(value)
+                patterns[name] = re.compile(re.sub(r"\[:([a-z]+):\]", lambda found: _POSIX_CLASSES[found[1]], value))
         except errors.FormatError as problem:
             raise ValueError(f"`{name}` of the target: {problem.why or problem.what}") from problem
-        except re.error as problem:
+        except (re.error, KeyError) as problem:
             raise ValueError(f"`{name}` of the target is not a regular expression (.* matches any text)") from problem
     return Target(patterns=patterns, selectors=selectors)
 
@@ -154,7 +196,7 @@ def _without(fields: JsonObject, names: Collection[str]) -> JsonObject:
     return {name: value for name, value in fields.items() if name not in names}
 
 
-def _read(file: Path) -> Document:
+def _read(file: Path) -> list[Document]:
     try:
         return _parse(decode_text(read_small(file)))
     except OSError as problem:
@@ -168,21 +210,17 @@ def _read(file: Path) -> Document:
         raise _invalid(f"{file}:{mistake.line}", mistake.why, mistake.next_step) from mistake
 
 
-def _parse(content: str) -> Document:
-    """The only document of `content`. Raises `Mistake`."""
+def _parse(content: str) -> list[Document]:
+    """The documents of `content` that are not empty; at least one. Raises `Mistake`."""
     if "\t" in content:
         with suppress(ValueError, RecursionError):
-            return Document(json.loads(content))  # JSON may be indented with tabs, and YAML may not
-    document = read_document(content)
-    try:
-        later = [node for node in yaml.compose_all(content, yaml.SafeLoader) if node.value][1:]
-    except yaml.MarkedYAMLError as problem:
-        raise Mistake(
-            "it has a second document", problem.problem_mark.line + 1 if problem.problem_mark else 1
-        ) from None
-    if later:
-        raise Mistake("it has a second document", later[0].start_mark.line + 1, "put all patches into one list")
-    return document
+            return [Document(json.loads(content))]  # JSON may be indented with tabs, and YAML may not
+    documents, lines_before = [], 0
+    for part in _DOCUMENT_START.split(content):
+        if any(line.partition("#")[0].strip() not in ("", "---") for line in part.splitlines()):
+            documents.append(read_document("\n" * lines_before + part))
+        lines_before += part.count("\n")
+    return documents or [read_document(content)]
 
 
 def _invalid(place: str, why: str, next_step: str = "") -> errors.BackstayError:

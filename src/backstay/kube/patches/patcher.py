@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import base64
 import copy
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 
 from backstay import errors
 from backstay.kube.patches.json_patch import apply_operations
@@ -29,7 +29,7 @@ class Patcher:
         self._patches = patches
         self._find_volume = find_volume
         self._copied_from = copied_from
-        self._used: set[Patch] = set()
+        self._fitting: dict[Patch, dict[Identity, None]] = {patch: {} for patch in patches}
 
     def apply(
         self, identity: Identity, obj: JsonObject, *, is_revision: bool = False, stored: JsonObject | None = None
@@ -41,7 +41,8 @@ class Patcher:
         patches = [
             patch for patch in self._targeting(identity, obj) if not is_revision or "kind" in patch.target.patterns
         ]
-        self._used.update(patches)
+        for patch in patches:
+            self._fitting[patch][identity] = None
         return self._patched(identity, obj, patches, stored)
 
     def preview(self, identity: Identity, obj: JsonObject) -> JsonObject:
@@ -51,12 +52,21 @@ class Patcher:
     def require_all_used(self) -> None:
         """Raise `PATCH_INVALID` if `apply` has found no object for a patch."""
         for patch in self._patches:
-            if patch not in self._used:
+            if not self._fitting[patch]:
                 raise errors.PatchInvalid(
                     "a patch fits none of the selected objects",
                     where=patch.place,
                     next_step="correct its target, or remove it. A kind is written as in the object, such as Deployment. "
                     "Objects that are left out, or that controllers create, are not patched",
+                )
+
+    def warnings(self) -> Iterator[str]:
+        """One for each patch without a target that fits several objects. In kustomize, such a patch changes one object."""
+        for patch, fitting in self._fitting.items():
+            if not patch.has_target and len(fitting) > 1:
+                yield (
+                    f"the patch at {patch.place} has no target, and fits {len(fitting)} objects: "
+                    f"{', '.join(map(str, fitting))}. To change only one, give it `apiVersion` and `metadata.namespace`"
                 )
 
     def _targeting(self, identity: Identity, obj: JsonObject) -> list[Patch]:

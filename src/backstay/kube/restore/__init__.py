@@ -1,9 +1,13 @@
 """Puts deleted objects back into a running cluster, through its API server: the work of `backstay kube restore`.
 
     planner        which objects of the source are missing, unchanged or different now    -> Plan
-        selection, conflicts, volumes, service_addresses: the modules that `planner` uses
+        selection, conflicts, step_patches, service_addresses, former_uids: the modules that `planner` uses
+        storage_steps: its rules for claims and snapshots, with `volumes` and `snapshots`
     additions      which objects only the cluster has; `helm_releases` then takes partial rollbacks out of the plan
+    patch_review   whether the API server accepts the patched objects
     update_review  what an overwrite would change, and what no update can change
+    claims         which data each claim will have
+    remedies       the way to get each object that is left out; `dependencies` finds what the restored ones will lack
     undo_file      saves what is overwritten or deleted
     executor       creates the missing objects in rounds, eight at a time; `object_writer` writes one object
         schedule, blocked_steps: which object comes before which, and which ones fail with another

@@ -25,6 +25,7 @@ from backstay.kube.restore.selection import Wanted
 from backstay.kube.restore.steps import Addition, Plan
 from backstay.kube.safe_access import mapping, mappings, text
 from backstay.kube.values import Identity, JsonObject
+from backstay.kube.volume_snapshots import CONTENTS, RESTORED_SUFFIX
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.wait import poll
 
@@ -117,7 +118,7 @@ class Additions:
         for group in groups:
             try:
                 types = list(self._served.stored_types(group))
-            except (errors.ApiForbidden, errors.ApiUnreachable):
+            except (errors.ApiForbidden, TypeUnavailable):
                 types = []
                 unlisted += [group] if any(resource.group == group for resource in self._objects.resources) else []
             for kind, endpoint in types:
@@ -127,7 +128,7 @@ class Additions:
                         yield Addition(
                             identity=identity, living=obj, path=endpoint.path(identity.namespace, identity.name)
                         )
-                except (errors.ApiForbidden, errors.ApiUnreachable):
+                except (errors.ApiForbidden, TypeUnavailable):
                     unlisted.append(_identity(kind, endpoint, {}).group_resource)
 
     def _groups(self) -> Sequence[str]:
@@ -145,6 +146,10 @@ class Additions:
             return False
         if _name(obj.identity) in self._named:
             return True
+        if obj.identity.group_resource == CONTENTS and (
+            (CONTENTS, "", obj.identity.name.removesuffix(RESTORED_SUFFIX)) in self._stored
+        ):
+            return False  # an earlier restore has made it for a snapshot of the source
         return not controller_of(obj.living) and self._creator(obj) is Creator.NOBODY
 
     def _is_older(self, obj: Addition) -> bool:

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from backstay.kube.export.references import content_reference
 from backstay.kube.restore.links import LookUp, claim_of
+from backstay.kube.restore.snapshots import why_unbound
 from backstay.kube.restore.steps import Step
 from backstay.kube.safe_access import has_condition, mapping, mappings, text
 from backstay.kube.values import JsonObject
+from backstay.kube.volume_snapshots import SNAPSHOTS, content_name
 
 _CONDITIONS = {
     "customresourcedefinitions.apiextensions.k8s.io": "Established",
@@ -21,7 +24,11 @@ def defect(step: Step, found: JsonObject, look_up: LookUp, *, is_other_cluster: 
             f"it is not {condition}" if has_condition(stored, condition) and not has_condition(found, condition) else ""
         )
     if resource == "persistentvolumeclaims":
+        if step.volume not in ("", text(found, "spec", "volumeName")):
+            return f"the claim is not bound to the volume {step.volume}"
         return _unbound(stored, found, "the claim")
+    if resource == SNAPSHOTS and step.is_created:
+        return why_unbound(found, look_up(content_reference(content_name(found))))
     if resource == "persistentvolumes":
         return _unbound(stored, claim_of(found, look_up), f"its claim {text(found, 'spec', 'claimRef', 'name')}")
     if resource == "services":

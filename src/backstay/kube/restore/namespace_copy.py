@@ -26,7 +26,8 @@ from backstay.kube.objects.cluster import Choice, Objects
 from backstay.kube.objects.excerpt import open_excerpt
 from backstay.kube.resources import is_of_kubernetes
 from backstay.kube.safe_access import is_true, mapping, mappings, text
-from backstay.kube.values import Identity, JsonObject
+from backstay.kube.values import Identity, JsonObject, KubernetesObject
+from backstay.kube.volume_snapshots import SNAPSHOTS
 
 _ADDRESS_FIELDS = ("loadBalancerIP", "externalIPs", "healthCheckNodePort")
 _ADDRESS_MARK = re.compile(r"^external-dns\.|load-?balancer-?(ip|id|name|eip)|lb-?ipam.*ips|pip-name", re.IGNORECASE)
@@ -53,7 +54,8 @@ class NamespaceCopy:
     original: str
     notes: dict[Reference, list[str]]
     suspended: set[Reference]
-    left_out: dict[Reference, str]
+    left_out: tuple[tuple[KubernetesObject, str], ...]
+    """The objects of the original that are not copied, each with the reason."""
     outside: dict[Reference, list[str]]
     """The objects outside the original that point into it, with these fields. They do not apply to the copy."""
 
@@ -73,7 +75,7 @@ def copy_namespace(objects: Objects, old: str, new: str, excluded: Excluded) -> 
     """The namespace `old` of `objects` under the name `new`, with the classes and definitions that it needs."""
     objects.learn(objects.undefined)
     mapped: dict[bytes, JsonObject] = {}
-    notes, suspended, left_out, shared = {}, set(), {}, {FIRST_NAMESPACE}
+    notes, suspended, left_out, shared = {}, set(), [], {FIRST_NAMESPACE}
     for obj in (
         *objects.objects(Choice(objects.find("namespaces"), name=old)),
         *objects.objects(Choice(namespace=old)),
@@ -94,7 +96,7 @@ def copy_namespace(objects: Objects, old: str, new: str, excluded: Excluded) -> 
                 next_step="an encrypted object needs --encryption-config",
             )
         if why := _why_left_out(identity, obj.json):
-            left_out[Reference.to(obj.identity)] = why
+            left_out.append((obj, why))
             continue
         made = mapped[objects.layout.key(resource, identity.name, identity.namespace)] = copy.deepcopy(obj.json)
         _rename(identity, made, old, new)
@@ -111,7 +113,7 @@ def copy_namespace(objects: Objects, old: str, new: str, excluded: Excluded) -> 
         original=old,
         notes=notes,
         suspended=suspended,
-        left_out=left_out,
+        left_out=tuple(left_out),
         outside=outside,
     )
 
@@ -142,6 +144,8 @@ def _why_left_out(identity: Identity, obj: JsonObject) -> str:
     pod = pod_of(identity, obj)
     if helm.revision_of(obj):
         return "with this record, Helm could change or delete the original"
+    if identity.group_resource == SNAPSHOTS:
+        return "it would take a new snapshot of an empty claim"
     if _ROUTES.fullmatch(identity.kind):
         return "it would take requests for the original's host names"
     if identity.group.endswith(".toolkit.fluxcd.io") or identity.group_resource == "applications.argoproj.io":
@@ -175,7 +179,7 @@ def _release(identity: Identity, obj: JsonObject) -> list[str]:
     if identity.group_resource == "persistentvolumeclaims":
         for name in ("volumeName", "selector"):
             spec.pop(name, None)
-        return ["gets a new, EMPTY volume"]
+        return []
     containers = (*mappings(pod, "containers"), *mappings(pod, "initContainers"))
     fields = [(port, "hostPort") for container in containers for port in mappings(container, "ports")]
     fields += [(mapping(claim, "spec"), "volumeName") for claim in mappings(spec, "volumeClaimTemplates")]

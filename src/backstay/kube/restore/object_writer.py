@@ -17,10 +17,8 @@ from contextlib import contextmanager, suppress
 
 from backstay.kube.api_server import Answer, ApiServer, Endpoint, Served
 from backstay.kube.api_server.client import JSON_PATCH, MERGE_PATCH, TypeUnavailable
-from backstay.kube.export.drift import status_for
 from backstay.kube.export.references import Reference
 from backstay.kube.finalizers import is_terminating, pending_deletion
-from backstay.kube.resources import is_of_kubernetes
 from backstay.kube.restore.conflicts import (
     CHANGED_SINCE_PLAN,
     STILL_THERE,
@@ -31,12 +29,13 @@ from backstay.kube.restore.conflicts import (
 )
 from backstay.kube.restore.links import linked_owners, unlink_patch
 from backstay.kube.restore.live_objects import Living
-from backstay.kube.restore.request_bodies import MANAGER, managers, missing_parts, replacement
+from backstay.kube.restore.request_bodies import MANAGER, STRICT, managers, missing_parts, replacement, restored_status
 from backstay.kube.restore.service_addresses import without
 from backstay.kube.restore.steps import Action, Cause, Step
 from backstay.kube.restore.volumes import freeing
 from backstay.kube.safe_access import has_condition, text
 from backstay.kube.values import JsonObject
+from backstay.kube.volume_snapshots import SNAPSHOTS, content_name
 
 _TEMPORARY = frozenset({404, 429, 500, 502, 503, 504})
 _TEMPORARY_WORDS = (
@@ -178,6 +177,8 @@ class Writer:
             _require_gone(self._read(step, endpoint))
         if step.identity.group_resource == "persistentvolumeclaims":
             self._free_volume(text(step.body, "spec", "volumeName"))
+        elif step.identity.group_resource == SNAPSHOTS:
+            self._free_content(step)
         answer = self._post(step, endpoint, _owned(step, uids))
         if answer.status == 422 and "already allocated" in answer.message:
             # The server also answers like this if the Service exists.
@@ -196,7 +197,7 @@ class Writer:
             raise failure_of(answer)
 
     def _post(self, step: Step, endpoint: Endpoint, body: JsonObject) -> Answer:
-        return self._api.call("POST", f"{endpoint.path(step.identity.namespace)}?fieldManager={UNFINISHED}", body)
+        return self._api.call("POST", endpoint.path(step.identity.namespace) + _first_query(step), body)
 
     def _continue_with_existing(self, step: Step, endpoint: Endpoint, uids: Mapping[str, str]) -> None:
         """Continue with an object that exists: this run created it but lost the server's answer, or somebody else created it."""
@@ -229,7 +230,7 @@ class Writer:
         living = planned = step.living or {}
         for _ in range(_TRIES):
             changed = replacement(step.identity, step.body, living)
-            answer = self._api.call("PUT", f"{path}?fieldManager={UNFINISHED}", changed)
+            answer = self._api.call("PUT", path + _first_query(step), changed)
             if answer.status != 409:
                 break
             living = self._api.get(path) or {}
@@ -241,8 +242,8 @@ class Writer:
 
     def _finish(self, step: Step, endpoint: Endpoint, living: JsonObject, uids: Mapping[str, str]) -> None:
         """Do steps 2 to 4 of this module's list. After a CustomResourceDefinition, wait until the server accepts its objects."""
-        status = status_for(step.stored, living)
-        if _restores_status(step, endpoint) and status and status != living.get("status"):
+        status = restored_status(step.identity, step.stored, living)
+        if endpoint.has_status and status and status != living.get("status"):
             path = endpoint.path(step.identity.namespace, step.identity.name)
             answer = self._api.call(
                 "PATCH", f"{path}/status?fieldManager={MANAGER}", {"status": status}, content_type=MERGE_PATCH
@@ -310,9 +311,20 @@ class Writer:
             return
         if text(volume, "status", "phase") == "Bound":
             raise NotYet(f"its volume {name} is not released from the deleted claim yet")
-        answer = self._api.call(
-            "PATCH", f"{endpoint.path('', name)}?fieldManager={MANAGER}", patch, content_type=JSON_PATCH
-        )
+        self._free(endpoint.path("", name), patch)
+
+    def _free_content(self, snapshot: Step) -> None:
+        """Free the content of a deleted snapshot. If the snapshot exists by now, the content may be bound to it already."""
+        version, identity = text(snapshot.body, "apiVersion"), snapshot.identity
+        own, endpoint = (self._served.find(version, kind) for kind in (identity.kind, "VolumeSnapshotContent"))
+        if own is None or endpoint is None or self._read(snapshot, own) is not None:
+            return
+        path = endpoint.path("", content_name(snapshot.body))
+        if patch := freeing(self._api.get(path) or {}, "volumeSnapshotRef"):
+            self._free(path, patch)
+
+    def _free(self, path: str, patch: list[JsonObject]) -> None:
+        answer = self._api.call("PATCH", f"{path}?fieldManager={MANAGER}", patch, content_type=JSON_PATCH)
         if not answer.is_success:
             raise failure_of(answer)
 
@@ -329,7 +341,12 @@ class Writer:
 
 
 def _restores_status(step: Step, endpoint: Endpoint) -> bool:
-    return endpoint.has_status and not is_of_kubernetes(step.identity.group)
+    return endpoint.has_status and restored_status(step.identity, step.stored, {}) is not None
+
+
+def _first_query(step: Step) -> str:
+    """The server must not drop a misspelt field of a patch. An old object of the source may have fields that it can drop."""
+    return f"?fieldManager={UNFINISHED}" + (STRICT if step.is_patched and not step.is_validated else "")
 
 
 def _require_gone(old: JsonObject | None) -> None:

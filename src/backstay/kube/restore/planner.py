@@ -5,8 +5,6 @@ A server-side dry run cannot replace this plan: the server answers 404 for every
 
 from __future__ import annotations
 
-import json
-import re
 from collections import Counter
 from collections.abc import Iterable, Iterator, Set
 from contextlib import suppress
@@ -15,24 +13,24 @@ from backstay import errors
 from backstay.errors.suggest import advice
 from backstay.kube.api_server import Endpoint, Served
 from backstay.kube.api_server.client import TypeUnavailable
-from backstay.kube.compare import MISSING, FieldChange, compare_objects
+from backstay.kube.compare import FieldChange, compare_objects
 from backstay.kube.export import ExportContext, Left, left_out
-from backstay.kube.export.creators import Creator, controller_of, creator_of
-from backstay.kube.export.drift import is_authored, status_for, written_fields
+from backstay.kube.export.creators import Creator, controller_of, creator_of, why_not_needed
+from backstay.kube.export.drift import is_authored, written_fields
 from backstay.kube.export.facts import look_up, selects_pods, status_is_data
 from backstay.kube.export.references import (
     Reference,
     api_service_of,
     called_services,
-    claims_of_replicas,
     definition_of,
     deleted_with,
+    is_claim_of_a_replica,
     needs,
     owners,
+    pull_secrets,
     uses,
 )
-from backstay.kube.export.strip_by_kind import LAST_APPLIED
-from backstay.kube.finalizers import is_terminating, pending_deletion
+from backstay.kube.finalizers import is_gone, is_terminating, pending_deletion
 from backstay.kube.objects.cluster import Choice, Objects
 from backstay.kube.objects.excerpt import is_excerpt
 from backstay.kube.objects.existence import Names
@@ -47,17 +45,26 @@ from backstay.kube.restore.conflicts import (
     judge,
     without_completions,
 )
+from backstay.kube.restore.dependencies import confined
+from backstay.kube.restore.former_uids import note_former_uids
 from backstay.kube.restore.links import claim_of, link_patch
 from backstay.kube.restore.live_objects import Living
 from backstay.kube.restore.order import rank
-from backstay.kube.restore.request_bodies import body
+from backstay.kube.restore.remedies import Remedies
+from backstay.kube.restore.request_bodies import body, restored_status
 from backstay.kube.restore.schedule import requirements
 from backstay.kube.restore.selection import Wanted, choose, dependents, is_possible_custom_owner
 from backstay.kube.restore.service_addresses import Addresses, without
+from backstay.kube.restore.step_patches import StepPatches
 from backstay.kube.restore.steps import Action, Cause, Plan, Step
-from backstay.kube.restore.volumes import Fate, Volumes
+from backstay.kube.restore.storage_steps import StorageSteps
 from backstay.kube.safe_access import mapping, text
 from backstay.kube.values import Identity, JsonObject, KubernetesObject
+from backstay.kube.volume_snapshots import (
+    CONTENTS,
+    OF_GROUPS,
+    SNAPSHOTS,
+)
 
 _IMPOSSIBLE = (Left.NOT_READ, Left.UNKNOWN, Left.REMOVED)
 _CLAIMS, _VOLUMES = "persistentvolumeclaims", "persistentvolumes"
@@ -66,13 +73,15 @@ _ADOPTED = ("pods", "endpointslices.discovery.k8s.io")
 
 
 class Planner:
-    """Plans one restore from `objects` into the cluster that `living` and `served` describe."""
+    """Plans the restore of the `wanted` objects into the cluster that `living` and `served` describe."""
 
     def __init__(
         self,
         objects: Objects,
         living: Living,
         served: Served,
+        wanted: Wanted,
+        remedies: Remedies,
         *,
         overwrite: Set[bytes] = frozenset(),
         is_other_cluster: bool = False,
@@ -83,18 +92,25 @@ class Planner:
         self._served = served
         self._overwrite = overwrite
         self.is_other_cluster = is_other_cluster
-        self._volumes = Volumes(self._living_volume, self._stored_volume, is_other_cluster=is_other_cluster)
+        self._wanted, self._remedies = wanted, remedies
+        self._named = self._references(wanted.keys | wanted.overwritten)
+        self._storage = StorageSteps(
+            living, served, wanted, remedies, stored=self.stored, require=self._require, named=self._named,
+            is_other_cluster=is_other_cluster,
+        )  # fmt: skip
+        self.volumes = self._storage.volumes
         self.context = ExportContext(
             exists=Names(objects, living.namespace).has,
             has_selector=selects_pods(objects),
-            has_volume=self._volumes.is_kept,
+            has_volume=lambda volume, *claim: bool(volume) and self.volumes.name_for(volume, *claim) == volume,
             keeps_addresses=not is_other_cluster,
             status_is_data=status_is_data(objects),
             release=served.release,
         )
-        self._wanted = Wanted()
-        self._patcher = Patcher((), self._future_volume)
-        self._single_overwritten: set[Reference] = set()
+        self._patcher = Patcher(wanted.patches, self._future_volume, wanted.copied_from)
+        patchable = self._named | self._references(overwrite if wanted.patches else ())
+        self._patches = StepPatches(self._patcher, objects, living, self.context, patchable)
+        self._single_overwritten = self._references(overwrite if self._is_undo else wanted.overwritten)
         self._steps: dict[Reference, Step] = {}
         self._referred: dict[Reference, None] = {}
         """The objects that other objects need, in the order in which they were found."""
@@ -108,39 +124,35 @@ class Planner:
         }
         """The namespaces that were being deleted when the source was saved."""
 
-    def plan(self, wanted: Wanted) -> Plan:
+    def plan(self) -> Plan:
         """The steps for the chosen objects, for the objects that were deleted with them, and for what they all need.
 
         Raises `PATCH_INVALID`.
         """
-        self._wanted = wanted
-        self._patcher = Patcher(wanted.patches, self._future_volume, wanted.copied_from)
-        single = self._overwrite if self._is_undo else wanted.overwritten
-        self._single_overwritten = {Reference.to(obj.identity) for obj in map(self._objects.read, single) if obj}
-        for obj in choose(self._objects, wanted):
+        for obj in choose(self._objects, self._wanted):
             self._consider(obj)
         self._add_dependents(self._steps.values())
-        selected = set(self._steps)
         self._add_unfinished_relatives()
         while self._referred:
             needed = self._add_needed()
             # A needed owner must not invent its other children either. Classes, volumes and definitions have none.
             self._add_dependents(
-                step for step in needed if step.identity.namespace or not is_of_kubernetes(step.identity.group)
+                (step for step in needed if step.identity.namespace or not is_of_kubernetes(step.identity.group)),
+                is_dependency=True,
             )
+        for second in filter(self._make_body, self._storage.second_contents):
+            self._steps[second.reference] = second
+        self._add_unselected()
         self._patcher.require_all_used()
         plan = Plan(sorted(self._steps.values(), key=lambda planned: (rank(planned.identity), planned.identity)))
         self._settle_exclusions(plan)
         self._settle_unreadable(plan)
         hold_back_blocked(plan)
         self._drop_surplus_pods(plan)
-        plan.warnings += _services_without_pods(plan, selected, self._called)
+        plan.warnings += [*self._patcher.warnings(), *self._services_without_pods(plan)]
         for step in plan.steps:
             self._settle_links(step)
-            volume = text(step.stored, "spec", "volumeName") or text(step.unpatched, "spec", "volumeName")
-            if step.action is Action.CREATE and step.identity.group_resource == _CLAIMS and volume:
-                plan.volumes[f"{step.identity.namespace}/{step.identity.name}"] = self._fate(step)
-            elif (
+            if (
                 step.left is Left.DATA
                 and step.action is Action.LEAVE
                 and step.was_missing
@@ -154,6 +166,11 @@ class Planner:
         """What to do about an object that somebody created since the plan was made."""
         if not self._is_authored(step, living):
             return Verdict(Action.KEEP)
+        return self._verdict(step, living)
+
+    def _verdict(self, step: Step, living: JsonObject | None) -> Verdict:
+        if self._patches.spare(step, living) and step.body:
+            self._make_body(step)
         return judge(step.identity, step.stored, living, self.context, is_patched=step.is_patched)
 
     def take_over(self, step: Step) -> None:
@@ -163,7 +180,11 @@ class Planner:
         step.is_created = step.is_done = False
         step.owners = tuple(self._owners(step.identity, step.stored))
         step.action = Action.CREATE
-        if not step.body and not self._make_body(step):
+        if step.is_spared:
+            step.problem = f"{step.why}, and the plan has not shown it with its patch"
+        elif step.identity.group_resource in (SNAPSHOTS, CONTENTS):
+            step.problem = f"{step.why}, and the plan has not checked whether the storage keeps the snapshot"
+        if step.problem or not (step.body or self._make_body(step)):
             step.action, step.is_expected = Action.LEAVE, False
 
     def remaining(self, step: Step) -> tuple[FieldChange, ...]:
@@ -179,9 +200,10 @@ class Planner:
             fields = without_completions(step.identity, fields)
         if step.action is Action.FINISH and not self.judge(step, living).fields:
             fields = ()  # somebody else created it, with additions of their own
-        if is_of_kubernetes(step.identity.group) or "status" not in step.stored:
+        wanted = restored_status(step.identity, step.stored, living)
+        if wanted is None or step.identity.group_resource == CONTENTS:  # its controller adds to the status
             return fields
-        status = compare_objects({"status": status_for(step.stored, living)}, {"status": living.get("status")})
+        status = compare_objects({"status": wanted}, {"status": living.get("status")})
         return fields + tuple(change for change in status if change not in fields)
 
     def is_obsolete(self, step: Step) -> bool:
@@ -198,10 +220,27 @@ class Planner:
             self._stored[reference] = look_up(self._objects, reference)
         return self._stored[reference]
 
-    def _add_dependents(self, steps: Iterable[Step]) -> None:
+    def _references(self, keys: Iterable[bytes]) -> set[Reference]:
+        _ = self._objects.resources  # only then do the keys of custom objects tell their kinds
+        return {Reference.to(identity) for identity in map(self._objects.layout.identify, keys) if identity}
+
+    def _add_dependents(self, steps: Iterable[Step], *, is_dependency: bool = False) -> None:
         deleted = [step.reference for step in steps if _was_deleted(step)]
         for obj in dependents(self._objects, self._wanted, deleted):
-            self._consider(obj)
+            self._consider(obj, is_dependency=is_dependency)
+
+    def _add_unselected(self) -> None:
+        """Add the objects that a copy lacks, and those that the user has named and another option does not select."""
+        for obj, why in self._wanted.not_copied:
+            if self._wanted.selects(obj):
+                remedy = "to use it in the copy, export it with `backstay kube export`, and adapt it by hand"
+                step = Step(obj.identity._replace(namespace=self._wanted.namespace or ""), Action.LEAVE, remedy=remedy)
+                self._steps[step.reference] = step
+                step.leave_out(f"it is not copied: {why}", self._living.referred(step.reference))
+        for reference in self._named - self._steps.keys():
+            if (named := self.stored(reference)) is not None:
+                step = self._steps[reference] = Step(named.identity, Action.LEAVE, is_named=True)
+                step.leave_out("-n, -l or --missing-in does not select it", self._living.referred(reference))
 
     def _add_unfinished_relatives(self) -> None:
         """Add the owners of selected objects, and their other children, if an interrupted run has left them unfinished."""
@@ -227,10 +266,12 @@ class Planner:
                 living = self._living.read(reference)
             except TypeUnavailable:
                 living = None  # its own step finds out later
-            if _is_gone(living):
-                self._from_source(reference)
+            if is_gone(living):
+                self._require(reference)
             else:
                 self._refer_to_services(reference.group, living or {})
+                if reference.kind == "ServiceAccount":
+                    self._referred.update(dict.fromkeys(pull_secrets(reference.namespace, living)))
         return list(self._steps.values())[known:]
 
     def _refer_to_services(self, group: str, obj: JsonObject) -> None:
@@ -238,15 +279,14 @@ class Planner:
         self._called.update(services)
         self._referred.update(dict.fromkeys(services))
 
-    def _consider(self, obj: KubernetesObject) -> None:
+    def _consider(self, obj: KubernetesObject, *, is_dependency: bool = False) -> None:
         """Add the step for one object."""
-        identity = obj.identity
-        if Reference.to(identity) in self._steps or self._wanted.excluded.has(identity):
+        identity, reference = obj.identity, Reference.to(obj.identity)
+        if reference in self._steps or self._wanted.excluded.has(identity):
             return
         why, creator = self._origin(obj)
-        step = self._steps[Reference.to(identity)] = Step(
-            identity, Action.LEAVE, stored=obj.json or {}, creator=creator
-        )
+        step = self._steps[reference] = Step(identity, Action.LEAVE, stored=obj.json or {}, creator=creator)
+        step.is_named, step.is_dependency = reference in self._named, is_dependency
         try:
             self._decide(step, obj, why)
         except TypeUnavailable as failure:
@@ -254,59 +294,51 @@ class Planner:
 
     def _decide(self, step: Step, obj: KubernetesObject, why: Left | None) -> None:
         identity, creator = step.identity, step.creator
-        if why not in _IMPOSSIBLE and creator in (Creator.NOBODY, Creator.HISTORY):
-            self._patch(step)
-        if self.is_other_cluster and identity.group_resource == _VOLUMES:
-            step.why, step.is_expected, step.was_missing = "its disk belongs to another cluster", False, True
+        is_foreign = self._storage.is_foreign(step)
+        is_brought = is_foreign and self._storage.is_brought(step.reference)
+        if why not in _IMPOSSIBLE:
+            self._adapt(step, is_brought=is_brought)
+            if creator in (Creator.NOBODY, Creator.HISTORY):
+                self._patches.apply(step)
+        if is_foreign and not is_brought:
+            self._storage.leave_foreign(step)
         elif why in _IMPOSSIBLE:
             self._give_up(step, str(why))
             version = text(self._living.referred(step.reference), "metadata", "resourceVersion")
             if version != str(obj.mod_revision):
                 step.left = why
                 step.problem = step.why if obj.key in self._overwrite else step.problem
-        elif why is None or (creator is Creator.NOBODY and why is not Left.DATA):
+        elif why is None or (creator is Creator.NOBODY and (why is not Left.DATA or is_brought)):
             self._compare(step, may_overwrite=obj.key in self._overwrite)
         else:
             step.left, step.why = why, str(why)
             try:
                 self._leave(step, why, may_overwrite=obj.key in self._overwrite)
             except errors.ApiForbidden:
-                step.is_expected = False
+                step.is_expected, step.is_unseen = False, True
                 if creator is not Creator.NOT_NEEDED:
                     step.problem = (
                         f"you may not list {identity.group_resource}, so backstay cannot tell whether it exists"
                     )
 
-    def _patch(self, step: Step) -> None:
-        """From here on, the step is about the patched object. Raises `PATCH_INVALID`."""
-        identity, original = step.identity, step.stored
-        patched = self._patcher.apply(identity, original, is_revision=step.creator is Creator.HISTORY)
-        if patched is original:
-            return
-        patched = self._objects.with_defaults(identity, patched)
-        changes = compare_objects(original, patched)
-        if not changes:
-            return
-        step.stored, step.unpatched = patched, original
-        apart = ("metadata.ownerReferences", *(() if is_of_kubernetes(identity.group) else ("status",)))
-        sent = compare_objects(body(identity, original, self.context), body(identity, patched, self.context))
-        step.patched_fields = (
-            *sent,
-            *(change for change in changes if change.path.startswith(apart) and change not in sent),
-        )
-        if not step.patched_fields and (unsent := [change.path for change in changes if change.after is not MISSING]):
-            raise errors.PatchInvalid(
-                f"a patch of {identity} sets only fields that are not restored",
-                why=", ".join(unsent),
-                next_step="remove the patch, or narrow its target",
-            )
+    def _adapt(self, step: Step, *, is_brought: bool) -> None:
+        """Change an object that would do harm as it is in the source. That comes before the patches, which may undo it."""
+        if is_brought:
+            self._storage.retain(step)
+        elif step.is_dependency and not step.identity.namespace and is_gone(self._living.referred(step.reference)):
+            step.stored, step.adaptation = confined(step.identity.kind, step.stored)
+            step.is_confined = bool(step.adaptation)
 
     def _defer(self, step: Step, why: str) -> None:
         """Plan an object that cannot be compared, because the server cannot read its type now."""
         step.action, step.is_expected = Action.LEAVE, False
         if step.creator is Creator.NOT_NEEDED:
+            step.is_unseen = True
             return
-        if step.creator in (Creator.NOBODY, Creator.HISTORY) and step.left is not Left.DATA:
+        depends_on_storage = step.left is Left.DATA or step.identity.group_resource in (SNAPSHOTS, CONTENTS, *OF_GROUPS)
+        if depends_on_storage:
+            step.body = {}
+        elif step.creator in (Creator.NOBODY, Creator.HISTORY):
             with suppress(TypeUnavailable):  # the body of a claim depends on its volume
                 step.body = self._body(step)
         if not step.body:
@@ -321,10 +353,13 @@ class Planner:
         step.owners = tuple(self._owners(identity, stored))
         self._referred.update(dict.fromkeys(needs(identity, stored)))
         self._refer_to_services(identity.group, stored)
-        if self._wanted.resources:
-            self._referred.update(dict.fromkeys(uses(identity, stored)))
-            if step.unpatched is not None:  # the claims of all former replicas, or scaling up would make empty ones
-                self._referred.update(dict.fromkeys(claims_of_replicas(identity, step.unpatched)))
+        self._referred.update(dict.fromkeys(uses(identity, stored)))
+        if (
+            identity.group_resource == "statefulsets.apps"
+        ):  # also of former replicas, or scaling up would make empty ones
+            heads = self._objects.heads(Choice(self._objects.find(_CLAIMS), identity.namespace))
+            claims = (head.identity for head in heads if is_claim_of_a_replica(identity, stored, head.identity.name))
+            self._referred.update(dict.fromkeys(map(Reference.to, claims)))
         if step.action is not Action.KEEP:
             self._referred.update((owner, None) for _, owner in step.owners)
 
@@ -345,20 +380,22 @@ class Planner:
 
     def _compare(self, step: Step, *, may_overwrite: bool = False) -> None:
         """Plan an object that the restore writes itself, unless the cluster has it."""
-        identity, stored = step.identity, step.stored
+        identity = step.identity
         if not self._make_body(step):
             return
         living = step.living = self._living.of(step)
-        step.action, step.why, step.fields = judge(identity, stored, living, self.context, is_patched=step.is_patched)
+        step.action, step.why, step.fields = self._verdict(step, living)
         if step.action is Action.CONFLICT and not self._is_authored(step, living):
             step.action, step.why, step.fields = Verdict(Action.KEEP)
         if (deletion := pending_deletion(living)) is not None:
             step.held = str(deletion)
         step.was_missing = step.action is Action.CREATE
-        self._refer_to_needs(step)
+        if step.was_missing and (why := self._storage.why_without_data(step)):
+            step.action, step.why, step.is_expected = Action.LEAVE, why, False
+            return
         if identity.group_resource == _CLAIMS:
-            volume = text(step.body if step.was_missing else living, "spec", "volumeName")
-            self._referred.update({Reference("", "PersistentVolume", "", volume): None} if volume else {})
+            self._referred.update(dict.fromkeys(self._storage.needs_of_claim(step)))
+        self._refer_to_needs(step)
         if step.action is Action.CONFLICT and may_overwrite:
             step.action = Action.OVERWRITE
         elif step.action is Action.CREATE and identity.group_resource == "services" and not step.held:
@@ -369,15 +406,15 @@ class Planner:
         """Plan an object that an export leaves out. Whether somebody else creates it is checked, here or after the writes."""
         identity, creator = step.identity, step.creator
         living = step.living = self._living.of(step)
-        step.was_missing = _is_gone(living)
+        step.was_missing = is_gone(living)
         step.owners = tuple(self._owners(identity, step.stored))
         if self._was_edited(step):
             self._compare(step, may_overwrite=may_overwrite)
         elif why is Left.DATA:
             # While its claim exists, nobody has told the storage to delete the data.
             claim = claim_of(step.stored, self._living.referred)
-            step.is_expected = False
-            if step.was_missing and not _is_gone(claim):
+            step.why, step.is_expected = "its policy is Delete, so the storage deletes the disk with its claim", False
+            if step.was_missing and not is_gone(claim):
                 self._compare(step)
         elif reason := self._why_not_needed(step):
             step.why, step.is_expected = reason, False
@@ -421,12 +458,12 @@ class Planner:
         """Why the cluster is whole without an object that an export leaves out; empty if it is not."""
         identity = step.identity
         if step.creator is Creator.NOT_NEEDED:
-            is_run = step.left is Left.OWNED and identity.resource == "jobs"
-            return "it is one run of a CronJob, and the next run starts on schedule" if is_run else step.why
+            return why_not_needed(identity, step.left)
         is_of_cluster = (
             not identity.namespace or step.creator is Creator.STARTING_SERVER or identity.namespace == "kube-system"
         )
         if self.is_other_cluster and is_of_cluster and step.left is Left.MADE and identity.resource != "namespaces":
+            step.remedy = "join the machine to this cluster" if identity.resource == "nodes" else ""
             return "every cluster has its own"
         parents = [parent for parent in deleted_with(identity, step.stored) if self.stored(parent) is not None]
         if parents and all(map(self._drops_children, parents)):
@@ -447,12 +484,11 @@ class Planner:
             elif why in _IMPOSSIBLE:
                 drops = False
             elif creator is Creator.NOBODY:
-                if (patched := self._patcher.preview(obj.identity, step.stored)) is not step.stored:
-                    step.stored, step.unpatched = self._objects.with_defaults(obj.identity, patched), step.stored
+                self._patches.preview(step)
                 has_changed = bool(living) and self.judge(step, living or {}).action is Action.CONFLICT
                 drops = has_changed and obj.key not in self._overwrite
             elif reference.kind in ("Pod", "Node"):
-                drops = _is_gone(living) and (reference.kind == "Pod" or not self._wanted.resources)
+                drops = is_gone(living) and (reference.kind == "Pod" or not self._wanted.resources)
             else:
                 drops = bool(self._why_not_needed(step))
             self._dropped[reference] = drops
@@ -491,7 +527,7 @@ class Planner:
         lost = {
             step.identity.namespace: step.reference
             for step in plan.steps
-            if step.left is Left.NOT_READ and _is_gone(self._living.referred(step.reference))
+            if step.left is Left.NOT_READ and is_gone(self._living.referred(step.reference))
         }
         for step in (step for step in plan.steps if step.may_be_created and not step.problem):
             children = (child for child in lost.values() if is_possible_custom_owner(step.reference, child.namespace))
@@ -509,21 +545,25 @@ class Planner:
                 replicas = mapping(workload.stored, "spec").get("replicas")
                 if isinstance(replicas, int) and expected[workload.reference] > replicas:
                     pod.why, pod.is_expected = "a patch gives its workload fewer replicas", False
+                    pod.remedy = "scale the workload up"
 
     def _is_excluded(self, reference: Reference) -> bool:
         found = self.stored(reference)
         return found is not None and self._wanted.excluded.has(found.identity)
 
     def _stays_missing(self, reference: Reference) -> bool:
-        return self._is_excluded(reference) and _is_gone(self._living.referred(reference))
+        return self._is_excluded(reference) and is_gone(self._living.referred(reference))
 
-    def _fate(self, claim: Step) -> Fate:
-        volume = text(claim.stored, "spec", "volumeName")
-        if not volume:
-            return Fate.PATCHED
-        fate = self._volumes.fate(volume, claim.identity.namespace, claim.identity.name)
-        is_excluded = fate is Fate.UNKNOWN and self._is_excluded(Reference("", "PersistentVolume", "", volume))
-        return Fate.EXCLUDED if is_excluded else fate
+    def _services_without_pods(self, plan: Plan) -> Iterator[str]:
+        """Warnings about Services that are restored only because the API server calls them."""
+        for step in plan.of(Action.CREATE):
+            if step.reference in self._called and step.is_dependency:
+                yield advice(
+                    "{} is restored too, because a webhook or an aggregated API needs it. If the server behind it is gone as "
+                    "well, restore that with `{}`",
+                    str(step.reference),
+                    self._remedies.of_namespace(step.identity.namespace),
+                )
 
     def _settle_links(self, step: Step) -> None:
         """Plan to connect an object that has outlived its owner or its claim with the restored one."""
@@ -571,12 +611,17 @@ class Planner:
         made = body(step.identity, step.stored, self.context)
         if step.creator is Creator.HISTORY and step.identity.resource == "replicasets":
             made["spec"] = {**mapping(made, "spec"), "replicas": 0}  # its Deployment decides which revision runs
+        if step.identity.group_resource == _CLAIMS:
+            old = text(step.stored, "spec", "volumeName")
+            if name := self.volumes.name_for(old, step.identity.namespace, step.identity.name):
+                made["spec"] = {**mapping(made, "spec"), "volumeName": name}
         return made
 
     def _give_up(self, step: Step, why: str) -> None:
         """Leave an object that cannot be restored. That is a problem only if the cluster lacks it."""
-        step.why, step.is_expected = why, False
-        step.problem = why if _is_gone(self._living.referred(step.reference)) else ""
+        living = self._living.referred(step.reference)
+        step.why, step.is_expected, step.is_unseen = why, False, living == {}
+        step.problem = why if is_gone(living) else ""
 
     def _endpoint(self, identity: Identity, made: JsonObject) -> Endpoint | None:
         """Where the object can be created; None if the server does not have its type in a version that fits."""
@@ -590,14 +635,15 @@ class Planner:
 
     def _will_be_defined(self, identity: Identity) -> bool:
         """Whether the restore also creates the definition of a custom object, or would without --exclude."""
-        return self._from_source(definition_of(identity)) or self._stays_missing(definition_of(identity))
+        step = self._require(definition_of(identity))
+        return (step is not None and step.action is not Action.LEAVE) or self._stays_missing(definition_of(identity))
 
     def _will_be_aggregated(self, made: JsonObject) -> bool:
         """Whether the object belongs to an aggregated API whose APIService is missing."""
         reference = api_service_of(text(made, "apiVersion"))
         found = self.stored(reference)
         is_aggregated = found is not None and any(called_services(reference.group, found.json or {}))
-        return is_aggregated and _is_gone(self._living.referred(reference))
+        return is_aggregated and is_gone(self._living.referred(reference))
 
     def _owners(self, identity: Identity, stored: JsonObject) -> Iterator[tuple[JsonObject, Reference]]:
         """The owners that the source contains. An undo file may lack an owner that the cluster has."""
@@ -611,12 +657,23 @@ class Planner:
                     yield owner, reference
                     break
 
-    def _from_source(self, reference: Reference) -> bool:
-        """Add an object that another object needs. Returns False if the source lacks it, or if the plan leaves it out."""
+    def _require(self, reference: Reference) -> Step | None:
+        """Add an object that another object needs. Returns None if the source lacks it, or if it is excluded."""
         if reference not in self._steps and (found := self.stored(reference)) is not None:
-            self._consider(found)
-        step = self._steps.get(reference)
-        return step is not None and step.action is not Action.LEAVE
+            self._consider(found, is_dependency=not self._is_selected(found))
+        return self._steps.get(reference)
+
+    def _is_selected(self, obj: KubernetesObject) -> bool:
+        """Whether an object without a namespace, which another one needs first, has its own turn later."""
+        wanted = self._wanted
+        is_in_reach = not obj.identity.namespace and (wanted.namespace is None or bool(wanted.resources))
+        return obj.key in wanted.keys or (is_in_reach and wanted.missing_in is None and wanted.selects(obj))
+
+    def _future_volume(self, name: str) -> JsonObject | None:
+        if living := self.volumes.with_disk_of(name):
+            return living
+        found = self._storage.restored_volume(name)
+        return self._patcher.preview(found.identity, found.json) if found is not None and found.json else None
 
     def _settle_addresses(self, step: Step) -> None:
         """Drop assigned addresses that other Services have now. If a requested address is taken, the step is a conflict."""
@@ -632,67 +689,8 @@ class Planner:
         else:
             step.body = without(step.body, (address.field for address in taken))
 
-    def _stored_volume(self, name: str) -> JsonObject | None:
-        """The volume without patches: the policy that it had has decided what happened to its data."""
-        found = self.stored(Reference("", "PersistentVolume", "", name))
-        return None if found is None or self._wanted.excluded.has(found.identity) else found.json
-
-    def _future_volume(self, name: str) -> JsonObject | None:
-        if self.is_other_cluster:
-            return None
-        if living := self._living_volume(name):
-            return living
-        found, volume = self.stored(Reference("", "PersistentVolume", "", name)), self._stored_volume(name)
-        return self._patcher.preview(found.identity, volume) if found is not None and volume is not None else None
-
-    def _living_volume(self, name: str) -> JsonObject | None:
-        endpoint = self._served.find("v1", "PersistentVolume")
-        return self._living.find(endpoint, "PersistentVolume", "", name) if endpoint is not None else None
-
-
-def _is_gone(living: JsonObject | None) -> bool:
-    return living is None or is_terminating(living)
-
 
 def _was_deleted(step: Step) -> bool:
     """Whether the object of the source may have been deleted, also if the cluster has another one of its name by now."""
     uid = text(step.living, "metadata", "uid")
     return step.was_missing or step.action is Action.DEFER or uid not in ("", text(step.stored, "metadata", "uid"))
-
-
-def _services_without_pods(plan: Plan, selected: Set[Reference], called: Set[Reference]) -> Iterator[str]:
-    """Warnings about Services that are restored only because the API server calls them."""
-    for step in plan.of(Action.CREATE):
-        if step.reference in called and step.reference not in selected:
-            yield advice(
-                "{} is restored too, because a webhook or an aggregated API needs it. If the server behind it is gone as well, "
-                "restore that with `backstay kube restore SOURCE -n {}`",
-                str(step.reference),
-                step.identity.namespace,
-            )
-
-
-# --- former uids ---
-#
-# Finds restored objects that still name the former uid of another restored object, in an annotation or anywhere else.
-#
-# The API server gives every object a new uid. The restore writes the new uid into `ownerReferences`. It does not change uids in
-# other places, because it does not know what they are used for.
-
-
-_UID = re.compile(r"(?<![\w-])[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}(?![\w-])")
-"""Matches only a whole word: `pvc-` followed by a uid is the name of a volume, which stays valid."""
-
-
-def note_former_uids(steps: Iterable[Step]) -> None:
-    """Set `former_uids` of every object that is created."""
-    created = list(steps)
-    by_uid: dict[str, Reference] = {
-        text(creation.stored, "metadata", "uid"): creation.reference for creation in created
-    }
-    for step in created:
-        metadata = mapping(step.body, "metadata")
-        annotations = {name: value for name, value in mapping(metadata, "annotations").items() if name != LAST_APPLIED}
-        content = json.dumps({**step.body, "metadata": {**metadata, "annotations": annotations}})
-        named = (by_uid.get(match) for match in _UID.findall(content))
-        step.former_uids = tuple(dict.fromkeys(uid_key for uid_key in named if uid_key is not None))

@@ -10,16 +10,20 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping
+from typing import Any
 
 from backstay.kube.export import ExportContext, applicable
 from backstay.kube.export.drift import status_for
 from backstay.kube.export.strip_by_kind import LAST_APPLIED
 from backstay.kube.finalizers import is_terminating
+from backstay.kube.resources import is_of_kubernetes
 from backstay.kube.restore.conflicts import UNFINISHED
 from backstay.kube.safe_access import mapping, mappings, text
 from backstay.kube.values import Identity, JsonObject
+from backstay.kube.volume_snapshots import CONTENTS, SNAPSHOTS, handle_of
 
 MANAGER = "backstay"
+STRICT = "&fieldValidation=Strict"
 _ROLLOUT = ("deployment.kubernetes.io/", "deprecated.daemonset.template.generation")
 _BINDING = ("pv.kubernetes.io/bound-by-controller", "volume.kubernetes.io/", "volume.beta.kubernetes.io/")
 """Without `bind-completed`: Kubernetes calls a new claim with that annotation Lost."""
@@ -29,6 +33,8 @@ _FIXED: Mapping[str, tuple[str, ...]] = {
         "volumeName", "storageClassName", "accessModes", "volumeMode", "selector", "dataSource", "dataSourceRef",
     ),
     "jobs.batch": ("selector", "template", "completionMode"),
+    SNAPSHOTS: ("source",),
+    CONTENTS: ("source", "volumeSnapshotRef"),
 }  # fmt: skip
 """Fields of a specification that no update can change, and that often differ. An overwrite leaves them, and changes the rest."""
 
@@ -46,11 +52,22 @@ def body(identity: Identity, stored: JsonObject, context: ExportContext) -> Json
         made["status"] = status_for(stored, {})
     if resource == "clusterroles.rbac.authorization.k8s.io" and stored.get("rules"):
         made["rules"] = stored["rules"]  # of an aggregated role too: its controller may have lost its own rights
+    is_retained = text(stored, "spec", "persistentVolumeReclaimPolicy") == "Retain"
+    if is_retained and text(stored, "status", "phase") == "Released" and "claimRef" in spec:
+        made["spec"] = {**spec, "claimRef": stored["spec"]["claimRef"]}  # with its uid, so no new claim gets the data
     return _for_same_cluster(resource, stored, made) if context.keeps_addresses else made
 
 
+def restored_status(identity: Identity, stored: JsonObject, living: JsonObject) -> Any:
+    """The status that a new object gets back; None if its controller must find it out, as that of a snapshot must."""
+    if identity.group_resource == CONTENTS:
+        return {"snapshotHandle": handle_of(stored)}
+    is_computed = is_of_kubernetes(identity.group) or identity.group_resource == SNAPSHOTS
+    return None if is_computed else status_for(stored, living)
+
+
 def _for_same_cluster(resource: str, stored: JsonObject, made: JsonObject) -> JsonObject:
-    """Add the parts that refer to the controllers, nodes and claims of the cluster that the object is from."""
+    """Add the parts that refer to the controllers and nodes of the cluster that the object is from."""
     finalizers = mapping(stored, "metadata").get("finalizers")
     if finalizers and resource != "pods" and not is_terminating(stored):
         made["metadata"] = {**made["metadata"], "finalizers": finalizers}
@@ -60,11 +77,6 @@ def _for_same_cluster(resource: str, stored: JsonObject, made: JsonObject) -> Js
         field = "finalizers"
     elif resource == "pods" and any("f:nodeName" in fields for fields in written):
         field = "nodeName"  # somebody chose the node; the scheduler's choice has no manager
-    elif (
-        text(stored, "status", "phase") == "Released"
-        and text(stored, "spec", "persistentVolumeReclaimPolicy") == "Retain"
-    ):
-        field = "claimRef"  # with its uid, so that no new claim gets the data
     if field in mapping(stored, "spec"):
         made["spec"] = {**mapping(made, "spec"), field: stored["spec"][field]}
     return made

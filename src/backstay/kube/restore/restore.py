@@ -19,12 +19,16 @@ from backstay.kube.restore.access_review import require_rights
 from backstay.kube.restore.additions import Additions, prune, why_incomplete
 from backstay.kube.restore.backends import backend_remedy, failed_backend
 from backstay.kube.restore.blocked_steps import drop_unused_revisions, fail_dependents
+from backstay.kube.restore.claims import Claims
 from backstay.kube.restore.conflicts import STILL_THERE
+from backstay.kube.restore.dependencies import Lacks
 from backstay.kube.restore.executor import carry_out
 from backstay.kube.restore.helm_releases import keep_releases_whole
 from backstay.kube.restore.live_objects import Living
 from backstay.kube.restore.object_writer import Writer
+from backstay.kube.restore.patch_review import PatchReview
 from backstay.kube.restore.planner import Planner
+from backstay.kube.restore.remedies import Remedies, name_of
 from backstay.kube.restore.selection import Wanted
 from backstay.kube.restore.steps import Action, Addition, Cause, Plan, Step
 from backstay.kube.restore.terminating_namespaces import ending_namespaces, wait_until_gone
@@ -38,7 +42,10 @@ _MOST_NAMED = 10
 
 
 class Restore:
-    """Call `wait_for_namespaces`, `plan`, `prepare`, `run` and `require_success` in this order; a dry run only plans."""
+    """Call `wait_for_namespaces`, `plan`, `prepare`, `run`, `require_success` and `require_no_doubt` in this order.
+
+    A dry run only plans.
+    """
 
     def __init__(
         self,
@@ -51,9 +58,11 @@ class Restore:
         is_other_cluster: bool = False,
         prunes: bool = False,
         earlier: EarlierChanges | None = None,
+        command: Command,
         helm_options: Command,
     ) -> None:
-        """`helm_options` make Helm use the cluster of `api`."""
+        """`command` restores from the same state into the same cluster, and `helm_options` make Helm use that cluster."""
+        self._remedies = Remedies(command, wanted)
         self._earlier = earlier
         self._helm_options = helm_options
         self._objects = objects
@@ -68,6 +77,8 @@ class Restore:
             objects.as_in(self._served.release),
             self._living,
             self._served,
+            wanted,
+            self._remedies,
             overwrite=overwrite,
             is_other_cluster=is_other_cluster or bool(wanted.copied_from),
         )
@@ -101,16 +112,20 @@ class Restore:
                 why=f"SOURCE is not one: {incomplete}",
                 next_step="restore without --prune, or choose another backup",
             )
-        plan = self._planner.plan(self._wanted)
+        plan = self._planner.plan()
         if incomplete and not is_excerpt(self._objects) and self._planner.stored(FIRST_NAMESPACE) is not None:
             plan.warnings.append(f"the backup is incomplete: {incomplete}")
         additions = Additions(self._objects, self._wanted, self._living, self._served)
         if not incomplete and not self._is_other_cluster and self._wanted.missing_in is None:
             additions.find(plan, prunes=self._prunes)
+        PatchReview(self._api, self._served, self._planner.context).run(plan)
         self._review.run(plan)
         keep_releases_whole(plan, self._objects, self._living, self._helm_options)
         drop_unused_revisions(plan)
         additions.add_dependents(plan)
+        Claims(plan, self._planner.volumes, is_copy=bool(self._wanted.copied_from)).settle()
+        self._remedies.account_for(plan)
+        plan.lacks = Lacks(plan, self._objects, self._planner.stored, self._living, self._wanted, self._remedies).find()
         earlier = self._earlier.objects if self._earlier is not None else {}
         for step in plan.steps:
             if step.reference in earlier and not step.was_missing and step.action is not Action.CONFLICT:
@@ -127,7 +142,7 @@ class Restore:
     def abandoned_plan(self) -> Plan:
         """The plan, for a restore that cannot begin: every object that is missing has a `problem`."""
         self._living.forget()
-        plan = self._new_planner().plan(self._wanted)
+        plan = self._new_planner().plan()
         for step in plan.steps:
             if step.is_expected and step.was_missing:
                 step.problem = f"{STILL_THERE}; {step.held}" if step.held else "it is missing, and nothing was written"
@@ -158,7 +173,7 @@ class Restore:
         fail_dependents(plan)
         self._may_work_later |= Verification(plan, self._planner, self._living, writer, write).run(self._wait_seconds)
         self._review.run(Plan(list(plan.of(Action.CONFLICT))))  # some conflicts have appeared since the plan
-        return sum(step.is_done and not step.fields and not step.problem for step in plan.steps)
+        return sum(step.is_as_in_source for step in plan.steps)
 
     def require_success(self, plan: Plan) -> None:
         """Raise `RESTORE_INCOMPLETE`, `RESTORE_REFUSED` or `RESTORE_CONFLICT` if objects are not as in the source."""
@@ -171,7 +186,7 @@ class Restore:
                 why=_reasons(failed),
                 next_step=next(filter(None, map(self._remedy, failed[:_MOST_NAMED])), ""),
             )
-        _require_no_conflicts(plan)
+        _require_no_conflicts(plan, has_patches=bool(self._wanted.patches))
         if altered := [step for step in plan.steps if step.lasting_differences]:
             raise errors.RESTORE_CONFLICT.error(
                 f"{counted(len(altered), 'restored object differs', 'restored objects differ')} from the backup",
@@ -181,6 +196,9 @@ class Restore:
                 next_step="the API server, a webhook or a controller has changed these fields; check that the new values are right",
             )
         self._require_nothing_added(plan)
+
+    def require_no_doubt(self, plan: Plan) -> None:
+        """Raise `RESTORE_CONFLICT` if the state may lie in the middle of an accident. Its advice names another state."""
         if self._earlier is not None and (doubted := [step for step in plan.steps if step.is_in_doubt]):
             raise errors.RestoreConflict(
                 f"{counted(len(doubted), 'object was', 'objects were')} changed or added just before the restored state",
@@ -206,6 +224,8 @@ class Restore:
 
     def _remedy(self, step: Step) -> str:
         """What to do about one object that the server refuses; empty if nothing is known beyond the server's message."""
+        if step.remedy and step.cause is None:
+            return advice("{}: {}", _name(step), step.remedy)
         if step.cause is Cause.DELETION:
             return advice(errors.NAMESPACE_ENDING.next_step)
         if step.cause is Cause.REFUSAL:
@@ -239,7 +259,7 @@ class Restore:
             )
 
 
-def _require_no_conflicts(plan: Plan) -> None:
+def _require_no_conflicts(plan: Plan, *, has_patches: bool) -> None:
     conflicts = [step for step in plan.steps if step.action is Action.CONFLICT or (step.fixed_fields and step.fields)]
     if not conflicts:
         return
@@ -249,14 +269,16 @@ def _require_no_conflicts(plan: Plan) -> None:
         all_of_kind = f", or {fragment('--overwrite {}', kind)} to replace all of this type"
         ways.append(
             f"--dry-run shows the differences; add {fragment('--overwrite {}', first)} to replace {first}"
-            + (all_of_kind if len(replaceable) > 1 else "")
+            + (all_of_kind if len(replaceable) > 1 and not has_patches else "")  # it would patch the healthy ones too
+            + ("; an object that you overwrite gets the patches too" if has_patches else "")
         )
     if fixed := [step for step in conflicts if step.fixed_fields]:
         ways.append(_by_deleting(fixed[0]) if fixed[0].needs_deletion else _by_patching(fixed[0]))
+    source = "patched backup" if all(step.is_patched for step in conflicts) else "backup"
     names = ", ".join(_name(conflict) for conflict in conflicts[:_MOST_NAMED])
     more = f" and {len(conflicts) - _MOST_NAMED} more" if len(conflicts) > _MOST_NAMED else ""
     raise errors.RESTORE_CONFLICT.error(
-        f"existing objects differ from the backup, and were not replaced ({len(conflicts)} in all)",
+        f"existing objects differ from the {source}, and were not replaced ({len(conflicts)} in all)",
         why=f"{names}{more}",
         next_step="\n".join(plan.helm_advice or ways),
     )
@@ -268,7 +290,7 @@ def _reasons(steps: Sequence[Step]) -> str:
 
 
 def _name(step: Step | Addition) -> str:
-    return f"{step.identity.group_resource}/{step.identity.name}"
+    return name_of(step.identity)
 
 
 def _by_deleting(step: Step) -> str:

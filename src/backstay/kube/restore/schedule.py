@@ -20,6 +20,7 @@ from backstay.kube.export.references import (
     definition_of,
     deleted_with,
     needs,
+    storage_of,
     uses,
 )
 from backstay.kube.resources import is_of_kubernetes
@@ -136,8 +137,7 @@ def requirements(step: Step) -> Iterator[Reference]:
     if step.action is Action.DEFER:
         yield api_service_of(text(step.body, "apiVersion"))
     yield from called_services(identity.group, step.stored)
-    if identity.kind == _CLAIM and (volume := text(step.body, "spec", "volumeName")):
-        yield Reference("", "PersistentVolume", "", volume)
+    yield from storage_of(identity, step.body)
 
 
 def _depends_on(step: Step, used: Reference) -> bool:

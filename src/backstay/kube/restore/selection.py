@@ -39,6 +39,19 @@ class Wanted:
     patches: tuple[Patch, ...] = ()
     copied_from: str = ""
     """If the source is a copy of a namespace: the name of the original."""
+    not_copied: tuple[tuple[KubernetesObject, str], ...] = ()
+    """The objects of the original that the copy lacks, each with the reason."""
+    named_types: frozenset[str] = frozenset()
+    """The types of which the user has asked for all objects. A category such as `all` names no type."""
+    with_volumes: bool = False
+    """Whether the volumes and snapshot contents of another cluster are restored."""
+
+    def selects(self, obj: KubernetesObject) -> bool:
+        """Whether the types and labels select an object of the namespace, and no exclusion has it."""
+        types = {resource.group_resource for resource in self.resources}
+        has_labels = self.labels is None or self.labels.fits(mapping(obj.json, "metadata", "labels"))
+        has_type = not self.keys and (not types or obj.identity.group_resource in types)
+        return has_type and has_labels and not self.excluded.has(obj.identity)
 
 
 def choose(objects: Objects, wanted: Wanted) -> Iterator[KubernetesObject]:

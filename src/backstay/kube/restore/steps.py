@@ -6,12 +6,14 @@ import re
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from enum import Enum, auto
+from typing import NamedTuple
 
 from backstay.kube.compare import FieldChange
 from backstay.kube.export import Left
 from backstay.kube.export.creators import Creator
 from backstay.kube.export.references import Reference
-from backstay.kube.restore.volumes import Fate
+from backstay.kube.finalizers import is_gone
+from backstay.kube.restore.volumes import Data, Fate
 from backstay.kube.values import Identity, JsonObject
 
 _ADDRESS = re.compile(r"clusterIP|[nN]odePort")
@@ -46,9 +48,12 @@ class Outcome(Enum):
     BY_CONTROLLER = "by-controller"
     """A controller has created the object again, or a successor."""
     NOT_NEEDED = "not-needed"
+    """The object is missing, and the plan has left it out."""
     DIFFERENT = "different"
     FAILED = "failed"
     """The object is missing, or does not work."""
+    UNKNOWN = "unknown"
+    """The restore does not need the object, and could not read whether the cluster has it."""
 
 
 class Cause(Enum):
@@ -115,6 +120,44 @@ class Step:
     """What delays the deletion of the cluster's object of this name, and what happens when the deletion goes on."""
     is_in_doubt: bool = False
     """Whether somebody changed or added the object just before the state of the source, perhaps in the same accident."""
+    is_named: bool = False
+    """Whether the user has named this very object, as an argument or with --overwrite."""
+    is_dependency: bool = False
+    """Whether the object is in the plan only because another one needs it."""
+    is_confined: bool = False
+    """Whether it has lost the marks by which it would act on objects outside the selection."""
+    is_unseen: bool = False
+    """Whether it is unknown if the cluster has the object."""
+    is_spared: bool = False
+    """Whether a patch fits the object, and is not applied because the object exists."""
+    is_validated: bool = False
+    """Whether the server has checked the patched object for unknown fields."""
+    adaptation: str = ""
+    """How the restore itself makes the object differ from the source, and why."""
+    remedy: str = ""
+    """The way to get an object that is left out or adapted."""
+    fate: Fate | None = None
+    """What happens to the data of a claim or a snapshot."""
+    prospect: Fate | None = None
+    """For a claim in conflict: its `fate` if a person deletes it, and repeats the restore."""
+    volume: str = ""
+    """The volume to which a claim must be bound in the end, for its `fate` to be true."""
+
+    def leave_out(self, why: str, living: JsonObject | None) -> None:
+        """Do not write the object, whether the cluster has it or not. `living` is empty if it cannot be read."""
+        self.action, self.why, self.is_expected, self.living = Action.LEAVE, why, False, living
+        self.was_missing, self.is_unseen = is_gone(living), living == {}
+
+    @property
+    def is_left_out(self) -> bool:
+        """Whether the object stays missing on purpose."""
+        return self.action is Action.LEAVE and self.was_missing and not self.is_expected and not self.problem
+
+    @property
+    def is_as_in_source(self) -> bool:
+        """Whether the restore has written the object, and neither its fields nor its data differ from the patched source."""
+        has_data = self.fate is None or self.fate.data is Data.OLD
+        return self.is_done and has_data and not (self.fields or self.problem or self.adaptation)
 
     @property
     def is_patched(self) -> bool:
@@ -141,7 +184,7 @@ class Step:
             return Outcome.RESTORED
         if self.was_missing:
             return Outcome.BY_CONTROLLER if self.is_expected else Outcome.NOT_NEEDED
-        return Outcome.PRESENT
+        return Outcome.UNKNOWN if self.is_unseen else Outcome.PRESENT
 
     @property
     def lasting_differences(self) -> list[str]:
@@ -175,13 +218,23 @@ class Addition:
         return Reference.to(self.identity)
 
 
+class Lack(NamedTuple):
+    """An object that the restored `user` needs, and will not have."""
+
+    reference: Reference
+    user: Reference
+    why: str
+    remedy: str
+
+
 @dataclass(slots=True)
 class Plan:
     """All steps, in the order of their types."""
 
     steps: list[Step]
-    volumes: dict[str, Fate] = field(default_factory=dict)
-    """What happens to the data of each claim that is created, by `NAMESPACE/NAME`."""
+    lacks: list[Lack] = field(default_factory=list)
+    takes_over_disks: bool = False
+    """Whether this cluster gets disks that another cluster has used."""
     added: list[Addition] = field(default_factory=list)
     unlisted: list[str] = field(default_factory=list)
     """The types that could not be searched for added objects."""

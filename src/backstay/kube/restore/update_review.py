@@ -23,6 +23,7 @@ from backstay.kube.restore.object_writer import Refused, failure_of, is_denial
 from backstay.kube.restore.order import ADMISSION, rank
 from backstay.kube.restore.request_bodies import MANAGER, replacement
 from backstay.kube.restore.steps import Action, Cause, Plan, Step
+from backstay.kube.restore.volumes import Data
 from backstay.kube.safe_access import mappings, text
 from backstay.kube.values import JsonObject
 
@@ -34,6 +35,7 @@ _NO_RIGHT = re.compile(r"cannot update resource")
 _LOST_BY_DELETION = {
     "persistentvolumeclaims": "the data on its volume, unless the reclaim policy is Retain; no backup of etcd has that data",
     "persistentvolumes": "the data on the volume, unless the reclaim policy is Retain; no backup of etcd has that data",
+    "volumesnapshots.snapshot.storage.k8s.io": "its present snapshot on the storage, unless the deletionPolicy is Retain",
     "services": "its present addresses, and its load balancer if it has one",
     "customresourcedefinitions.apiextensions.k8s.io": "every object of this type, in all namespaces",
     "namespaces": "every object in it",
@@ -44,8 +46,11 @@ _LOST_BY_DELETION = {
 
 
 def lost_by_deletion(step: Step) -> str:
-    """What deleting the cluster's object would cost."""
-    return _LOST_BY_DELETION.get(step.identity.group_resource, "its present contents, and the objects that it owns")
+    """What deleting the cluster's object would cost, and whether a claim would get its old data for that."""
+    lost = _LOST_BY_DELETION.get(step.identity.group_resource, "its present contents, and the objects that it owns")
+    if step.prospect is None:
+        return lost
+    return f"{lost}. The restored claim {'' if step.prospect.data is Data.OLD else 'is '}{step.prospect}"
 
 
 class UpdateReview:

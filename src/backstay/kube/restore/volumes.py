@@ -1,4 +1,4 @@
-"""Finds out which claims get their old data back, and makes the patches that free their PersistentVolumes.
+"""Finds out which claims can get their old disks in the target cluster, and makes the patches that free their PersistentVolumes.
 
 A volume with the policy `Retain` outlives its claim. It stays `Released`, with the uid of the deleted claim, until somebody removes
 that uid; then a new claim of the same name gets the volume. With the policy `Delete`, the storage deletes the data with the claim.
@@ -6,87 +6,170 @@ that uid; then a new claim of the same name gets the volume. With the policy `De
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Container, Sequence
 from enum import Enum
+from functools import cached_property
 
+from backstay.kube.disks import claim_named_by, disk_of, is_same_disk, loses_data
 from backstay.kube.finalizers import is_terminating
 from backstay.kube.safe_access import mapping, text
 from backstay.kube.values import JsonObject
 
+_SHARED = ("ReadWriteMany", "ReadOnlyMany")
+
+
+class Data(Enum):
+    """The data that a claim or a snapshot has after the restore. The values are part of the JSON output."""
+
+    OLD = "old"
+    EMPTY = "empty"
+    UNKNOWN = "unknown"
+
 
 class Fate(Enum):
-    """What happens to the data of a claim that is created again."""
+    """What happens to the data of a claim or a snapshot. The names are part of the JSON output."""
 
-    KEPT = "gets its old data back"
-    FOUND_AGAIN = "gets its old data back: the storage kept it, and the volume is created again"
-    DELETED = "EMPTY: the storage deleted the data"
-    TAKEN = "EMPTY: another claim has its volume now"
-    UNKNOWN = "EMPTY: neither the cluster nor the backup has its volume"
-    ELSEWHERE = "EMPTY: its volume belongs to another cluster"
-    EXCLUDED = "EMPTY: its volume is excluded"
-    PATCHED = "EMPTY: the patch separates it from its volume"
+    KEPT = Data.OLD, "gets its old data back"
+    FOUND_AGAIN = Data.OLD, "gets its old data back if the storage still has the disk; its volume is created again"
+    BROUGHT = (
+        Data.OLD,
+        "gets its old data back if the storage still has the disk; its volume comes from the other cluster",
+    )
+    SNAPSHOT = Data.OLD, "stands for its old snapshot on the storage again"
+    DELETED = Data.EMPTY, "the storage deleted the data"
+    TAKEN = Data.EMPTY, "another claim has its volume now"
+    REPLACED = Data.EMPTY, "the volume of that name has another disk now"
+    UNKNOWN = Data.EMPTY, "neither the cluster nor the backup has its volume"
+    ELSEWHERE = Data.EMPTY, "its volume belongs to another cluster; --with-volumes brings it along"
+    EXCLUDED = Data.EMPTY, "its volume is excluded"
+    ENDING = Data.EMPTY, "its volume was being deleted, and is restored only if you name it"
+    PATCHED = Data.EMPTY, "the patch separates it from its volume"
+    COPY = Data.EMPTY, "a copy gets a new volume"
+    DOUBTFUL = Data.UNKNOWN, "it gets its old volume, but the reclaim policy may have deleted the data"
+    REDIRECTED = Data.UNKNOWN, "a patch gives it another volume or disk"
+    ANY_VOLUME = Data.UNKNOWN, "it does not get its old disk, and Kubernetes may bind it to a volume that exists"
+    FILLED = Data.UNKNOWN, "it does not get its old disk, and the new one is filled from its dataSource"
+    OTHER_VOLUME = Data.UNKNOWN, "it exists, and has another disk than in the backup"
+
+    def __init__(self, data: Data, words: str) -> None:
+        self.data = data
+        self._words = words
 
     def __str__(self) -> str:
-        return self.value
-
-    @property
-    def is_empty(self) -> bool:
-        return self not in (Fate.KEPT, Fate.FOUND_AGAIN)
+        return self._words if self.data is Data.OLD else f"{self.data.name}: {self._words}"
 
 
 Find = Callable[[str], JsonObject | None]
 
 
 class Volumes:
-    """The volumes of a cluster (`living`) and of the source (`stored`), by name."""
+    """The volumes of the target cluster (`living`) and of the source (`stored`), by name.
 
-    def __init__(self, living: Find, stored: Find, *, is_other_cluster: bool = False) -> None:
-        self._living = living
-        self._stored = stored
-        self._is_other_cluster = is_other_cluster
+    `list_living` gives all volumes of the cluster, or None if the user may not list them. The user has `named` and `excluded` some.
+    """
+
+    def __init__(
+        self,
+        living: Find,
+        stored: Find,
+        list_living: Callable[[], Sequence[JsonObject] | None] = tuple,
+        *,
+        is_other_cluster: bool = False,
+        with_volumes: bool = False,
+        named: Container[str] = (),
+        excluded: Callable[[str], bool] = lambda name: False,
+    ) -> None:
+        self._living, self.stored, self._list_living = living, stored, list_living
+        self.is_other_cluster, self._with_volumes = is_other_cluster, with_volumes
+        self._named, self._is_excluded = named, excluded
         self._fates: dict[tuple[str, str, str], Fate] = {}
 
+    @cached_property
+    def listed(self) -> Sequence[JsonObject] | None:
+        """All volumes of the cluster; None if they are unknown."""
+        return self._list_living()
+
     def fate(self, volume: str, namespace: str, claim: str) -> Fate:
-        """What happens to the data of this claim, which the cluster does not have."""
+        """Whether this claim, which the cluster does not have, can get the disk of `volume`."""
         key = volume, namespace, claim
         if key not in self._fates:
             self._fates[key] = self._judge(*key)
         return self._fates[key]
 
-    def is_kept(self, volume: str, namespace: str, claim: str) -> bool:
-        """Whether the claim can name its old volume: a claim for a missing volume would wait forever."""
-        return bool(volume) and not self.fate(volume, namespace, claim).is_empty
+    def name_for(self, volume: str, namespace: str, claim: str) -> str:
+        """The volume that the claim must name to get its old disk. Empty if there is none: the claim would wait forever."""
+        fate = self.fate(volume, namespace, claim) if volume else Fate.UNKNOWN
+        if fate is Fate.KEPT:
+            return text(self.with_disk_of(volume), "metadata", "name") or volume
+        return volume if fate.data is Data.OLD else ""
+
+    def with_disk_of(self, volume: str) -> JsonObject | None:
+        """The cluster's volume that has the disk of the source's `volume`. Somebody may have added it under another name."""
+        living, stored = self._living(volume), self.stored(volume)
+        if stored is None:
+            return None if self.is_other_cluster else living
+        if living is not None and is_same_disk(stored, living):
+            return living
+        added = self._added.get(disk_of(stored))
+        is_shared = any(mode in _SHARED for mode in mapping(stored, "spec").get("accessModes") or ())
+        return None if is_shared and claim_named_by(added) != claim_named_by(stored) else added
+
+    @cached_property
+    def _added(self) -> dict[str, JsonObject]:
+        """The volumes that only the cluster has, by their disks."""
+        added = (volume for volume in self.listed or () if self.stored(text(volume, "metadata", "name")) is None)
+        return {disk: volume for volume in added if (disk := disk_of(volume))}
 
     def _judge(self, volume: str, namespace: str, claim: str) -> Fate:
-        if self._is_other_cluster:
-            return Fate.ELSEWHERE
-        living = self._living(volume)
+        living = self.with_disk_of(volume)
         if living is None:
-            stored = self._stored(volume)
-            if stored is None:
-                return Fate.UNKNOWN
-            return Fate.DELETED if _deletes(stored) else Fate.FOUND_AGAIN
-        held = mapping(living, "spec", "claimRef")
-        if held and (text(held, "namespace"), text(held, "name")) != (namespace, claim):
+            return self._of_missing(volume)
+        if claim_named_by(living) not in (None, (namespace, claim)):
             return Fate.TAKEN
         if is_terminating(living):
-            return Fate.DELETED if _deletes(living) else Fate.FOUND_AGAIN
-        return Fate.DELETED if _deletes(living) and text(held, "uid") else Fate.KEPT
+            if loses_data(living):
+                return Fate.DELETED
+            return self._of_foreign(volume) if self.is_other_cluster else Fate.FOUND_AGAIN
+        is_released = bool(text(living, "spec", "claimRef", "uid"))
+        is_recycled = text(living, "spec", "persistentVolumeReclaimPolicy") == "Recycle"
+        return Fate.DELETED if is_recycled or (is_released and loses_data(living)) else Fate.KEPT
+
+    def _of_missing(self, volume: str) -> Fate:
+        stored = self.stored(volume)
+        if stored is None:
+            return Fate.ELSEWHERE if self.is_other_cluster else Fate.UNKNOWN
+        if self._living(volume) is not None:
+            return Fate.REPLACED
+        if self._is_excluded(volume):
+            return Fate.EXCLUDED
+        if is_terminating(stored) and volume not in self._named:
+            return Fate.ENDING
+        if self.is_other_cluster:
+            return self._of_foreign(volume)
+        return Fate.DELETED if loses_data(stored) else Fate.FOUND_AGAIN
+
+    def _of_foreign(self, volume: str) -> Fate:
+        return Fate.BROUGHT if self._with_volumes or volume in self._named else Fate.ELSEWHERE
 
 
-def _deletes(volume: JsonObject) -> bool:
-    return text(volume, "spec", "persistentVolumeReclaimPolicy") == "Delete"
+def with_policy_retain(obj: JsonObject) -> JsonObject:
+    """A volume or a snapshot content that may have a second object. Deleting one of the two must not delete the data of both."""
+    field = "persistentVolumeReclaimPolicy" if text(obj, "kind") == "PersistentVolume" else "deletionPolicy"
+    return {**obj, "spec": {**mapping(obj, "spec"), field: "Retain"}}
 
 
-def freeing(volume: JsonObject) -> list[JsonObject]:
-    """A JSON patch that frees a volume from its deleted claim; empty for a free volume. Fails if another claim has the volume."""
-    uid = text(volume, "spec", "claimRef", "uid")
+def freeing(obj: JsonObject, field: str = "claimRef") -> list[JsonObject]:
+    """A JSON patch that frees a volume from its deleted claim; empty for a free volume. Fails if another claim has the volume.
+
+    With another `field`, it frees a snapshot content.
+    """
+    uid = text(obj, "spec", field, "uid")
     if not uid:
         return []
     patch: list[JsonObject] = [
-        {"op": "test", "path": "/spec/claimRef/uid", "value": uid},
-        {"op": "remove", "path": "/spec/claimRef/uid"},
+        {"op": "test", "path": f"/spec/{field}/uid", "value": uid},
+        {"op": "remove", "path": f"/spec/{field}/uid"},
     ]
-    if "resourceVersion" in mapping(volume, "spec", "claimRef"):
-        patch.append({"op": "remove", "path": "/spec/claimRef/resourceVersion"})
+    if "resourceVersion" in mapping(obj, "spec", field):
+        patch.append({"op": "remove", "path": f"/spec/{field}/resourceVersion"})
     return patch

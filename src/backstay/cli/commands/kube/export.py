@@ -157,18 +157,22 @@ def command(
         is_absent = not (advice.count or export.left) and warn_if_absent(
             [objects], wanted.resources, namespace, call.reporting
         )
-    _say_left_out(export, call.reporting)
+    _say_left_out(export, call.reporting, names_all=bool(wanted.resources))
+    _warn_of_lacks(export, call.reporting, has_target=missing_in is not None)
     return ExitStatus.WARNINGS if is_absent or (wanted.keys and not advice.count) else None
 
 
-def _say_left_out(export: Export, reporting: Reporting) -> None:
+def _say_left_out(export: Export, reporting: Reporting, *, names_all: bool) -> None:
+    """Without `names_all`, the objects that Kubernetes creates again are only counted."""
     from backstay.cli.output.tables import printable
+    from backstay.kube.export import Left
     from backstay.kube.export.warnings import Remark
 
     for why, number in export.left.most_common():
-        names = [] if why.comes_back else export.names[why]
+        names = export.names[why] if names_all or not why.comes_back or why in (Left.OVER, Left.DATA) else []
         more = f" and {number - len(names)} more" if number > len(names) else ""
-        named = f": {', '.join(names)}{more}" if names else ""
+        way = "; to export one, name it as TYPE/NAME" if why.comes_back or why is Left.ENDING else ""
+        named = f": {', '.join(names)}{more}{way}" if names else ""
         reporting.note(
             printable(f"{counted(number, 'object')} not exported, each because {why}{named}"),
             count=number,
@@ -181,18 +185,19 @@ def _say_left_out(export: Export, reporting: Reporting) -> None:
             printable(f"{remark}: {', '.join(subjects[:_NAMED])}{more}{remedy}"),
             count=len(subjects), reason=remark.name.lower(),
         )  # fmt: skip
-    for lacking, what in (
-        (
-            export.lacking,
-            "export these objects too, because exported objects need them and the target cluster does not have them",
-        ),
-        (export.excluded_needs, "exported objects need these excluded ones, so the target cluster must have them"),
-    ):
-        if needed := [f"{reference} (for {needed_by})" for reference, needed_by in lacking.items()]:
-            more = f" and {len(needed) - _NAMED} more" if len(needed) > _NAMED else ""
-            reporting.warn(
-                printable(f"{what}: {', '.join(needed[:_NAMED])}{more}"), code="export-lacks", count=len(needed)
-            )
+
+
+def _warn_of_lacks(export: Export, reporting: Reporting, *, has_target: bool) -> None:
+    from backstay.cli.output.tables import printable
+
+    for warning in export.patcher.warnings():
+        reporting.warn(printable(warning))
+    what = "exported objects need these, which are not exported, so the target cluster must have them"
+    if has_target:
+        what = "export these objects too, because exported objects need them and the target cluster does not have them"
+    if needed := [f"{reference} (for {needed_by})" for reference, needed_by in export.lacking.items()]:
+        more = f" and {len(needed) - _NAMED} more" if len(needed) > _NAMED else ""
+        reporting.warn(printable(f"{what}: {', '.join(needed[:_NAMED])}{more}"), code="export-lacks", count=len(needed))
     if export.partial:
         (first, lacks), count = next(iter(export.partial.items())), len(export.partial)
         reporting.warn(

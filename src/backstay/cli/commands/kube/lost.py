@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -12,6 +13,7 @@ from backstay.cli.commands.kube.hidden_secrets import HiddenSecrets
 from backstay.cli.commands.kube.options import KubeSettings, kube_options
 from backstay.cli.commands.kube.progress import awaited
 from backstay.cli.commands.kube.resource_arguments import compared, requests_of, warn_if_absent
+from backstay.cli.commands.kube.state_read import StateRead
 from backstay.cli.context import Call, own_command
 from backstay.cli.options.shared import Format
 from backstay.cli.options.sources import implied_source
@@ -19,20 +21,21 @@ from backstay.cli.output.reporter import Reporting
 from backstay.cli.output.tables import printable
 from backstay.cli.output.terminal import wants_colours
 from backstay.errors import ExitStatus
-from backstay.errors.suggest import OWN, Command, fragment, suggest
+from backstay.errors.suggest import Command, arguments, fragment, options
 from backstay.resolve.sources import find_repository
 from backstay.text.plural import counted
 
 if TYPE_CHECKING:
     from backstay.cli.output.json_yaml import Plain
     from backstay.kube.compare import Change
-    from backstay.kube.export.lost import Lost
+    from backstay.kube.export.lost import Lost, NotListed
     from backstay.kube.history.losses import Scope
     from backstay.kube.objects.revision_times import Moments
-    from backstay.kube.values import JsonObject, KubernetesObject
+    from backstay.kube.values import Identity, JsonObject, KubernetesObject
 
 
 _LIVE = "live"
+_MOST_NAMED = 50
 
 
 @own_command(
@@ -67,7 +70,8 @@ def lost(
 ) -> int | None:
     """Show objects that were deleted, changed or created between --from and --to, and the volumes of deleted claims.
 
-    A Terminating object counts as deleted. If --from is a repository and --to is `live`, the old state is the one before the latest
+    A Terminating object counts as deleted; one that controllers create, or a finished Job, only if you name it or its type. If
+    --from is a repository and --to is `live`, the old state is the one before the latest
     deletion of objects, or before the latest change of an object that you name. --at chooses another old state.
 
     The exit status is 3 if objects were deleted, changed, or created again
@@ -84,9 +88,10 @@ def lost(
     from backstay.kube.history.losses import Scope
 
     first = implied_source(kube.sources, call.reporting, "--from") if first is None else first
+    typed = kube
     counts: Counter[Change] = Counter()
     colours = wants_colours()
-    deleted: set[bytes] = set()
+    deleted: dict[bytes, Identity] = {}
     found: list[tuple[bytes, list[str], dict[str, Plain]]] = []
     if last == _LIVE and to_revision is None and find_repository(first, kube.sources.access) is not None:
         requests = requests_of(types)
@@ -100,25 +105,32 @@ def lost(
         kube.both(first, last, call.reporting, at_second=at_second) as (before, after),
     ):
         doubt = why_other_cluster(before, after) if last == _LIVE else ""
+        restore = StateRead(first, before, typed).restore
         resources, names = compared(types, before, after, namespace)
         answer = lost(before, after, resources=resources, namespace=namespace, names=names)
         for change in awaited(answer.changes, call.reporting, "comparing"):
             counts[change.change] += 1
             if change.change is Change.DELETED:
-                deleted.add(change.key)
+                deleted[change.key] = change.identity
             safe = secrets.change(change, only_fields=True)
             is_text = call.output is Format.TABLE
             lines = list(render.change_lines(safe, colours)) if is_text else []
             found.append((change.key, lines, {} if is_text else render.change_plain(safe)))
         with call.reporting.waiting("reading the history"):
-            times = deletions(after, deleted)
+            times = deletions(after, set(deleted))
         is_absent = not counts and warn_if_absent((before, after), resources, namespace, call.reporting)
     if call.output is Format.TABLE:
         for key, (title, *fields), _ in found:
             click.echo("\n".join([title + printable(_when(times.get(key))), *fields]), color=colours)
-        click.echo(_ending(answer, counts))
-        if counts[Change.DELETED] and not doubt:
-            click.echo(f"\nbring it back: {_restoring(first, _LIVE if to_revision else last, namespace, kube)}")
+        click.echo(_ending(answer, counts, restore))
+        if deleted and not doubt:
+            later = _LIVE if to_revision else last
+            click.echo(
+                "".join(
+                    f"\nbring it back: {line}"
+                    for line in _restoring(restore, later, namespace, types, deleted.values())
+                )
+            )
     else:
         call.show(
             {
@@ -129,6 +141,7 @@ def lost(
                 "at": kube.sources.at,
                 "restored": answer.restored,
                 "by_itself": answer.by_itself,
+                "not_listed": [_not_listed_plain(entry) for entry in answer.not_listed],
                 "volumes": [{**volume._asdict(), "fate": volume.fate.name.lower()} for volume in answer.volumes],
             },
             lambda: "",
@@ -148,7 +161,7 @@ def _when(deleted: Moments | None) -> str:
 
 
 def _before_loss(kube: KubeSettings, repository: str, scope: Scope, reporting: Reporting) -> KubeSettings:
-    from backstay.cli.commands.kube.state_choice import use_state
+    from backstay.cli.commands.kube.state_choice import use_state, warn_of_other_states
 
     with kube.state_search(repository, reporting) as search:
         if search is None:
@@ -162,22 +175,46 @@ def _before_loss(kube: KubeSettings, repository: str, scope: Scope, reporting: R
 
             with reporting.waiting("looking for the last accident"):
                 choice = search.choose(scope, present)
+    warn_of_other_states(choice, reporting)
     return use_state(kube, choice.likely, reporting)
 
 
-def _restoring(first: str, last: str, namespace: str | None, kube: KubeSettings) -> Command:
-    """The command that restores what was deleted between the two states."""
-    line = suggest(OWN, "backstay kube restore {}", first)
-    if kube.sources.at:
-        line = fragment("{} --at {}", line, kube.sources.at)
-    if kube.revision:
-        line = fragment("{} --revision {}", line, kube.revision)
-    if last != _LIVE:
-        line = fragment("{} --missing-in {}", line, last)
-    return line if namespace is None else fragment("{} -n {}", line, namespace)
+def _restoring(
+    restore: Command, last: str, namespace: str | None, types: Sequence[str], deleted: Iterable[Identity]
+) -> list[Command]:
+    """The commands that restore what was deleted between the two states, and nothing that the user has not asked about."""
+    line = fragment("{}{}", restore, options("--missing-in", [] if last == _LIVE else [last]))
+    if any("/" in word for word in types):
+        places: dict[str, list[Identity]] = {}
+        for identity in deleted:
+            places.setdefault(identity.namespace, []).append(identity)
+        return [_naming(line, identities) for identities in places.values()]
+    line = fragment("{} {}", line, arguments(types)) if types else line
+    return [fragment("{}{}", line, options("-n", [namespace] if namespace is not None else []))]
 
 
-def _ending(answer: Lost, counts: Counter[Change]) -> str:
+def _naming(restore: Command, identities: Sequence[Identity]) -> Command:
+    """The command that restores these objects of one namespace."""
+    names = arguments(f"{identity.group_resource}/{identity.name}" for identity in identities)
+    return fragment("{} {}{}", restore, names, options("-n", filter(None, [identities[0].namespace])))
+
+
+def _not_listed_plain(entry: NotListed) -> Plain:
+    identity = entry.identity
+    names = {"resource": identity.group_resource, "namespace": identity.namespace, "name": identity.name}
+    return {**names, "why": entry.why, "comes_back": entry.comes_back}
+
+
+def _gone_for_good(gone: Sequence[NotListed], restore: Command) -> Iterator[str]:
+    for why in dict.fromkeys(entry.why for entry in gone):
+        alike = [entry.identity for entry in gone if entry.why == why]
+        more = f" and {len(alike) - _MOST_NAMED} more (-o json lists them)" if len(alike) > _MOST_NAMED else ""
+        yield printable(f"deleted, but not counted, because {why}: {', '.join(map(str, alike[:_MOST_NAMED]))}{more}")
+    if gone:
+        yield f"  to restore one, name it: {_naming(restore, [gone[0].identity])}"
+
+
+def _ending(answer: Lost, counts: Counter[Change], restore: Command) -> str:
     from backstay.cli.output import object_changes as render
     from backstay.cli.output.tables import columns
 
@@ -188,8 +225,10 @@ def _ending(answer: Lost, counts: Counter[Change]) -> str:
     lines.append(render.summary(counts))
     if answer.restored:
         lines.append(f"{answer.restored} deleted and created again with the same content")
-    if answer.by_itself:
+    gone = [entry for entry in answer.not_listed if not entry.comes_back]
+    lines += _gone_for_good(gone, restore)
+    if others := answer.by_itself - len(gone):
         lines.append(
-            f"not listed: {counted(answer.by_itself, 'other object')} that Kubernetes creates by itself (`kube diff` lists them)"
+            f"not listed: {counted(others, 'other object')} that Kubernetes creates by itself (`kube diff` lists them)"
         )
     return "\n".join(lines)

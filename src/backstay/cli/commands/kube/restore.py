@@ -19,6 +19,7 @@ from backstay.cli.commands.kube.exclude_patch_options import (
 )
 from backstay.cli.commands.kube.options import KubeSettings, kube_options
 from backstay.cli.commands.kube.resource_arguments import chosen, replaced, requests_of, warn_if_absent
+from backstay.cli.commands.kube.state_read import StateRead
 from backstay.cli.context import Call, own_command
 from backstay.cli.options.backup_arguments import source_argument
 from backstay.cli.options.shared import Duration
@@ -26,7 +27,6 @@ from backstay.cli.output.line_wrap import wrapped_lines
 from backstay.cli.output.result import show_text
 from backstay.errors import ExitStatus
 from backstay.errors.suggest import OWN, Command, fragment, options, suggest
-from backstay.text.plural import counted
 from backstay.text.values import duration_seconds
 
 if TYPE_CHECKING:
@@ -48,6 +48,7 @@ _CLAIMS = "persistentvolumeclaims"
     backstay kube restore /mnt/backups -n shop --overwrite configmap/settings --prune
     backstay kube restore /mnt/backups -n shop --to-namespace shop-copy
     backstay kube restore monday.db -n shop --exclude cronjobs --patch no-replicas.yaml
+    backstay kube restore monday.db -n shop --into-other-cluster --with-volumes
     backstay kube restore live --revision 81234 -n shop
     backstay kube restore /mnt/backups@monday --missing-in /mnt/backups@tuesday
     """,
@@ -88,6 +89,11 @@ _CLAIMS = "persistentvolumeclaims"
     is_flag=True,
     help="Allow a restore into a cluster that the backup is not from; Service addresses and PersistentVolumes are left out.",
 )
+@click.option(
+    "--with-volumes",
+    is_flag=True,
+    help="With --into-other-cluster: bring the PersistentVolumes and snapshots along, with the policy Retain.",
+)
 @source_argument(before_type=True)
 @click.argument("words", metavar="[TYPE]... | TYPE/NAME...", nargs=-1)
 def command(
@@ -107,26 +113,35 @@ def command(
     context: str,
     wait: str,
     into_other_cluster: bool,
+    with_volumes: bool,
     kube: KubeSettings,
 ) -> int | None:
     """Restore deleted or changed objects from SOURCE into the running cluster, through its API server.
 
-    Objects keep their owners, Service addresses and field managers; custom objects also keep their status. Claims get their volumes
-    back if these still exist. The exit status is 0 only if all objects exist in the end, including those that controllers must
+    Objects keep their owners, Service addresses and field managers; custom objects also keep their status. Missing objects that
+    they need come back too. Claims get their volumes back if these still exist. The plan names what it leaves out, such as
+    finished Jobs. The exit status is 0 only if all other objects exist in the end, including those that controllers must
     create again. An existing object that differs from the backup is not replaced, and the exit status is 3; to replace it, name it
     with --overwrite. Objects that were added since are listed, also with the exit status 3; --prune deletes them. What is replaced
     or deleted is saved first, in the state directory.
 
     In a repository, the command reads the state before the latest deletion of objects that you ask for, or before the latest change
-    of those to overwrite. If that passes over newer backups because of objects that you did not name, it asks. --at chooses a
-    state. You can rerun an interrupted restore.
+    of those to overwrite. If that passes over newer backups because of objects that you did not name, or if an object was
+    deleted twice, it asks. --at chooses a state. You can rerun an interrupted restore.
 
     If the API server is down, use `backstay recover`; for keys without Kubernetes, `backstay restore-keys`.
     """
-    from backstay.cli.commands.kube.restore_report import plan_text, result_text, warnings_of
+    from backstay.cli.commands.kube.restore_report import (
+        needs_second_command,
+        plan_text,
+        question,
+        result_text,
+        warnings_of,
+    )
     from backstay.cli.commands.kube.state_choice import use_state
     from backstay.cli.output.tables import printable
-    from backstay.kube.api_server import ApiServer, Served, read_access
+    from backstay.kube.api_server import Served, read_access
+    from backstay.kube.api_server.watchdog import WatchedApiServer
     from backstay.kube.history.losses import Scope
     from backstay.kube.printers.label_selectors import read_label_selector
     from backstay.kube.restore.live_objects import Living
@@ -140,12 +155,18 @@ def command(
     except errors.FormatError as problem:
         raise errors.USAGE.error(problem.what, where="--selector", why=problem.why) from problem
     _refuse_contradictions(namespace, to_namespace, missing_in, prunes=prune, is_other_cluster=into_other_cluster)
+    if with_volumes and (not into_other_cluster or to_namespace is not None):
+        raise errors.USAGE.error(
+            "--with-volumes needs --into-other-cluster, and cannot be combined with --to-namespace"
+        )
     patches = patches_of(patch_files)
     access = read_access(call.environment, file=kubeconfig, context=context)
     with ExitStack() as opened:
-        api = opened.enter_context(ApiServer(access, call.environment))
+        api = opened.enter_context(WatchedApiServer(access, call.environment))
+        with call.reporting.waiting("asking the API server"):
+            api.require_answer()
         living = Living(api, Served(api), namespace)
-        earlier = None
+        typed, earlier = kube, None
         if missing_in is None:
             scope = Scope(
                 requests=requests_of(words),
@@ -160,6 +181,7 @@ def command(
             if found is not None:
                 kube, earlier = use_state(kube, found, call.reporting), found.earlier
         objects, later = opened.enter_context(kube.with_other(source, missing_in, call.reporting))
+        state = StateRead(source, objects, typed)
         heading = f"{source}, revision {objects.revision}  ->  {access.server} ({access.context})"
         head: dict[str, Plain] = {
             "revision": int(objects.revision),
@@ -190,11 +212,21 @@ def command(
             excluded=excluded,
             patches=patches,
             copied_from=copied_from,
+            not_copied=copy.left_out if copy is not None else (),
+            named_types=frozenset(
+                () if named.keys or "all" in words else (resource.group_resource for resource in named.resources)
+            ),
+            with_volumes=with_volumes,
         )
+        target = _cluster_options(kubeconfig, "--context", context)
+        if into_other_cluster:
+            target = fragment("{} --into-other-cluster", target)
+        reminding = opened.enter_context(ExitStack())
+        reminding.enter_context(state.named_in_advice())
         restore = Restore(
             api, objects, wanted, overwrite=single | whole_types, wait_seconds=duration_seconds(wait),
             is_other_cluster=into_other_cluster, prunes=prune, earlier=earlier,
-            helm_options=_cluster_options(kubeconfig, "--kube-context", context),
+            command=fragment("{}{}", state.restore, target), helm_options=_cluster_options(kubeconfig, "--kube-context", context),
         )  # fmt: skip
         if not call.dry_run:
             try:
@@ -211,6 +243,8 @@ def command(
                 "another backup of this cluster may have the missing objects: run the same command with that backup as SOURCE"
             )
             return ExitStatus.WARNINGS
+        if not plan.steps and not plan.added and labels is not None and later is None:
+            call.reporting.warn(printable(f"no selected object of the backup has the labels {selector}"))
         if named.keys and any(step.identity.group_resource == _CLAIMS for step in plan.of(Action.KEEP)):
             call.reporting.note(
                 "the PersistentVolumeClaim already exists. A backup of etcd does not contain the volume's files: restore them "
@@ -221,16 +255,16 @@ def command(
         for warning in warnings:
             call.reporting.warn(printable(warning))
         if call.dry_run:
+            reminder = f"\n\n{state.reminder}" if state.reminder and needs_second_command(plan) else ""
             call.show(
                 _plain(plan, head, is_verified=False),
-                lambda: wrapped_lines(f"{printable(heading)}\n\n{plan_text(plan)}"),
+                lambda: wrapped_lines(f"{printable(heading)}\n\n{plan_text(plan)}{reminder}"),
             )
             return None if plan.is_complete and not (prune and plan.unlisted) else ExitStatus.WARNINGS
         count = len(plan.attempted)
         if count or plan.pruned:
             show_text(lambda: wrapped_lines(f"{plan_text(plan)}\n\n{printable(heading)}"), err=True)
-            deletion = f", and delete {len(plan.pruned)}" if plan.pruned else ""
-            call.confirm(f"Restore {counted(count, 'object')}{deletion}?")
+            call.confirm(wrapped_lines(question(plan)))
         undo_file = kube.sources.access.state_directory / _UNDO / f"{call.clock.now():%Y%m%dT%H%M%S.%fZ}.db"
         restore.prepare(plan, undo_file)
         head["undo"] = undo = _undo_command(plan, undo_file, kubeconfig, context)
@@ -242,15 +276,16 @@ def command(
             with call.reporting.waiting(f"restoring {count} objects"):
                 whole = restore.run(plan)
         except KeyboardInterrupt:
-            state = f", with{options('--at', [kube.sources.at])}," if kube.sources.at else ""
             raise errors.INTERRUPTED.error(
                 "the restore was interrupted",
                 why="some objects are not restored yet",
-                next_step=f"run the same command again{state} to restore the others",
+                next_step="run the same command again to restore the others",
             ) from None
         way_back = f"\n\nTo put back what was replaced or deleted:\n  {undo}" if undo else ""
         call.show(_plain(plan, head, is_verified=True), lambda: wrapped_lines(result_text(plan, whole)) + way_back)
         restore.require_success(plan)
+        reminding.close()
+        restore.require_no_doubt(plan)
     return None
 
 
@@ -312,6 +347,7 @@ def _undo_command(plan: Plan, file: Path, kubeconfig: Path | None, context: str)
 
 
 def _plain(plan: Plan, head: dict[str, Plain], *, is_verified: bool) -> dict[str, Plain]:
-    from backstay.cli.commands.kube.restore_report import added_plain, plan_plain
+    from backstay.cli.commands.kube.restore_report import added_plain, lacks_plain, plan_plain
 
-    return {**head, "objects": plan_plain(plan, is_verified=is_verified), "added": added_plain(plan)}
+    objects = plan_plain(plan, is_verified=is_verified)
+    return {**head, "objects": objects, "added": added_plain(plan), "lacks": lacks_plain(plan)}

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 
 from backstay.cli.commands.kube.field_changes import field_lines, without_secrets
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.object_changes import value_text
 from backstay.cli.output.tables import printable
 from backstay.kube.compare import MISSING, FieldChange
+from backstay.kube.disks import claim_named_by
 from backstay.kube.export import Left
 from backstay.kube.export.creators import Creator
 from backstay.kube.gitops import gitops_tool
@@ -18,7 +19,7 @@ from backstay.kube.restore.additions import STORAGE
 from backstay.kube.restore.namespace_copy import NamespaceCopy
 from backstay.kube.restore.steps import Action, Addition, Cause, Outcome, Plan, Step
 from backstay.kube.restore.update_review import lost_by_deletion
-from backstay.kube.restore.volumes import Fate
+from backstay.kube.restore.volumes import Data, Fate
 from backstay.kube.safe_access import text
 from backstay.text.plural import counted, plural
 
@@ -32,7 +33,8 @@ _GROUPS = {
     **dict.fromkeys(("pods", "replicationcontrollers"), _WORKLOADS),
 }  # fmt: skip
 """Other types have the names that kubectl gives them."""
-_MOST_NAMED, _MOST_ADDED = 10, 50
+_MOST_NAMED, _MOST_LISTED = 10, 50
+_OLD_CLUSTER = "The old cluster must no longer use these disks: two clusters that write to one disk destroy its data."
 
 
 def plan_text(plan: Plan) -> str:
@@ -41,12 +43,16 @@ def plan_text(plan: Plan) -> str:
     lines = []
     if create:
         lines += [f"CREATE  {_counted(create)}", "        (--dry-run -o json lists them)"]
+    if needed := [_title(step) for step in create if step.is_dependency]:
+        lines.append(f"NEEDED  {_named(needed)}: not selected, but the selected objects need them")
     if finished := list(plan.of(Action.FINISH)):
         lines.append(f"FINISH  {_named(map(_title, finished))}")
     if overwritten := list(plan.of(Action.OVERWRITE)):
         lines += ["OVERWRITE  now -> afterwards", *(line for step in overwritten for line in _overwrite_lines(step))]
     if patched := [step for step in plan.attempted if step.patched_fields and step.may_be_created]:
         lines += ["PATCH   backup -> afterwards", *_patch_lines(patched)]
+    if spared := [_title(step) for step in plan.steps if step.is_spared]:
+        lines.append(f"NO PATCH  {_named(spared)}: a patch changes only objects that are created or named")
     if plan.pruned:
         lines += [
             "DELETE  added since the backup",
@@ -81,8 +87,12 @@ def plan_text(plan: Plan) -> str:
         lines += ["", "ADDED  since the backup; only --prune deletes such objects", *_addition_lines(staying)]
     if doubted := [_title(step) for step in plan.steps if step.is_in_doubt]:
         lines += ["", f"EARLIER  {_named(doubted)}: changed or added just before this state, which is not undone"]
-    if plan.volumes:
-        lines += ["", "VOLUMES", *_volumes(plan)]
+    if volumes := [*_volumes(plan.steps), *_reservations(plan)]:
+        lines += ["", "VOLUMES", *volumes]
+    if plan.takes_over_disks:
+        lines.append(f"  {_OLD_CLUSTER}")
+    if adapted := [step for step in create if step.adaptation]:
+        lines += ["", "ADAPTED", *_by_reason(adapted, lambda step: step.adaptation)]
     again = [_title(step) for step in create if step.identity.group_resource == "jobs.batch"]
     tokens = [_title(step) for step in create if text(step.stored, "type") == "kubernetes.io/service-account-token"]
     noted = [
@@ -105,30 +115,38 @@ def plan_text(plan: Plan) -> str:
     if stale:
         lines.append(f"OLD UID     {_named(stale)}: the server gives new uids, so change it afterwards")
     if missed:
-        lines += [
-            "NOT RESTORED",
-            *(f"  {_title(step)}  {printable(step.problem)}" for step in missed[:_MOST_NAMED]),
-            *_more(missed),
-        ]
-    return "\n".join(lines)
+        lines += ["NOT RESTORED", *_by_reason(missed, lambda step: step.problem)]
+    return "\n".join([*lines, *_omissions(plan)]).lstrip("\n")
+
+
+def question(plan: Plan) -> str:
+    """What a person must confirm."""
+    deletion = f", and delete {len(plan.pruned)}" if plan.pruned else ""
+    asked = f"Restore {counted(len(plan.attempted), 'object')}{deletion}?"
+    return f"The old cluster must no longer use the disks. {asked}" if plan.takes_over_disks else asked
+
+
+def needs_second_command(plan: Plan) -> bool:
+    """Whether the plan advises a person to do something, and then to repeat the command."""
+    return not plan.is_complete or any(step.fate is Fate.ELSEWHERE or step.remedy for step in plan.steps)
 
 
 def result_text(plan: Plan, whole: int) -> str:
     """The number of restored objects, then every object that is missing, does not work, differs or contains an old uid."""
     outcomes = Counter(step.outcome for step in plan.steps)
     added = _added_result(plan)
-    if not plan.writing and not outcomes[Outcome.FAILED] and not outcomes[Outcome.DIFFERENT]:
-        return "\n".join(["Nothing to restore.", *added])
     done = [written for written in plan.writing if written.is_done]
     lines = [f"{counted(len(done), 'object')} restored, {whole} of them as in the backup"]
+    if not plan.writing and outcomes.keys() <= {Outcome.PRESENT} and not any(step.fate for step in plan.steps):
+        lines = ["Nothing to restore."]
     if patched := sum(step.is_patched for step in done):
         lines[0] += f" ({patched} with patches)"
     if outcomes[Outcome.BY_CONTROLLER]:
         lines[0] += f"; controllers created {outcomes[Outcome.BY_CONTROLLER]} more"
-    if unneeded := [step for step in plan.steps if step.outcome is Outcome.NOT_NEEDED]:
-        lines += [
-            f"  left out: {count}, because {why}" for why, count in Counter(step.why for step in unneeded).items()
-        ]
+    if outcomes[Outcome.NOT_NEEDED]:
+        lines[0] += f"; {outcomes[Outcome.NOT_NEEDED]} left out"
+    lines += _volumes(step for step in plan.steps if step.fate and step.fate.data is not Data.OLD and not step.problem)
+    lines += _by_reason([step for step in done if step.adaptation], lambda step: step.adaptation)
     for step in plan.steps:
         if step.problem:
             lines.append(f"  {_title(step)}  {printable(step.problem.partition(chr(10))[0])}")
@@ -141,7 +159,7 @@ def result_text(plan: Plan, whole: int) -> str:
             for reference in step.former_uids
             if uids.get(reference)
         ]
-    return "\n".join([*lines, *added])
+    return "\n".join([*lines, *added, *_omissions(plan)])
 
 
 def warnings_of(plan: Plan, copy: NamespaceCopy | None) -> Iterator[str]:
@@ -161,7 +179,6 @@ def warnings_of(plan: Plan, copy: NamespaceCopy | None) -> Iterator[str]:
     if unread := sum(step.left is Left.NOT_READ and not step.problem for step in plan.steps):
         yield f"{counted(unread, 'object')} may differ from the backup, which cannot be decoded (try --encryption-config)"
     if copy is not None:
-        yield from (f"{reference} is not copied: {why}" for reference, why in copy.left_out.items())
         for step in plan.attempted:
             yield from (f"{_title(step)} {note}" for note in copy.notes_on(step.identity, step.stored))
         for reference, paths in copy.outside.items():
@@ -183,6 +200,21 @@ def added_plain(plan: Plan) -> list[Plain]:
     ]
 
 
+def lacks_plain(plan: Plan) -> list[Plain]:
+    """What the restored objects lack, as data."""
+    return [
+        {
+            "kind": lack.reference.kind,
+            "namespace": lack.reference.namespace,
+            "name": lack.reference.name,
+            "neededBy": str(lack.user),
+            "why": lack.why,
+            "remedy": lack.remedy,
+        }
+        for lack in plan.lacks
+    ]
+
+
 def plan_plain(plan: Plan, *, is_verified: bool) -> list[Plain]:
     """All steps as data. A plan that has not run has no outcomes."""
     return [
@@ -199,7 +231,12 @@ def plan_plain(plan: Plan, *, is_verified: bool) -> list[Plain]:
             "problem": step.problem,
             "outcome": step.outcome.value if is_verified else "",
             "held": step.held,
-            "volume": _fate(plan, step),
+            "volume": step.fate.name.lower() if step.fate is not None else "",
+            "data": step.fate.data.value if step.fate is not None else "",
+            "leftOut": step.is_left_out,
+            "needed": step.is_dependency,
+            "adaptation": step.adaptation,
+            "remedy": step.remedy,
             "formerUids": [str(uid) for uid in step.former_uids],
         }
         for step in plan.steps
@@ -208,13 +245,6 @@ def plan_plain(plan: Plan, *, is_verified: bool) -> list[Plain]:
 
 def _shown(step: Step, fields: Sequence[FieldChange]) -> Sequence[FieldChange]:
     return without_secrets(step.identity, fields, step.stored, step.living, step.unpatched)
-
-
-def _fate(plan: Plan, step: Step) -> str:
-    if step.identity.group_resource != "persistentvolumeclaims":
-        return ""
-    fate = plan.volumes.get(f"{step.identity.namespace}/{step.identity.name}")
-    return fate.name.lower() if fate is not None else ""
 
 
 def _field(field: FieldChange) -> Plain:
@@ -293,16 +323,61 @@ def _added_result(plan: Plan) -> list[str]:
 
 
 def _addition_lines(additions: Sequence[Addition]) -> Iterator[str]:
-    for addition in additions[:_MOST_ADDED]:
+    for addition in additions[:_MOST_LISTED]:
         yield f"  {_title(addition)}  {printable(addition.why)}".rstrip()
-    if len(additions) > _MOST_ADDED:
-        yield f"  and {len(additions) - _MOST_ADDED} more (-o json lists them)"
+    yield from _unlisted(additions)
 
 
-def _volumes(plan: Plan) -> Iterator[str]:
-    for fate in Fate:
-        if claims := [name for name, volume in plan.volumes.items() if volume is fate]:
-            yield f"  {_named(claims)}: {fate}"
+def _unlisted(items: Sequence[object]) -> Iterator[str]:
+    if len(items) > _MOST_LISTED:
+        yield f"  and {len(items) - _MOST_LISTED} more (-o json lists them)"
+
+
+def _omissions(plan: Plan) -> Iterator[str]:
+    """The objects that stay missing on purpose or may be missing, and those that the restored objects lack."""
+    if left := [step for step in reversed(plan.steps) if step.is_left_out]:  # owners first
+        yield from ("", "LEFT OUT", *_by_reason(left, lambda step: step.why))
+    if unseen := [_title(step) for step in plan.steps if step.is_unseen and not step.problem]:
+        yield from ("", f"UNKNOWN  {_named(unseen)}: not restored, and cannot be read in the cluster")
+    if plan.lacks:
+        yield from ("", "LACKING")
+    for lack in plan.lacks[:_MOST_LISTED]:
+        yield printable(f"  {lack.user} lacks {lack.reference}: {lack.why}")
+        yield from [printable(f"    {lack.remedy}")] if lack.remedy else []
+    yield from _unlisted(plan.lacks)
+
+
+def _by_reason(steps: Sequence[Step], reason: Callable[[Step], str]) -> Iterator[str]:
+    """The names of the objects with the same reason, that reason, and the remedy of the first."""
+    groups: dict[str, list[Step]] = {}
+    for step in steps:
+        groups.setdefault(reason(step), []).append(step)
+    for why, alike in groups.items():
+        yield f"  {', '.join(map(_title, alike[:_MOST_LISTED]))}  {printable(why)}"
+        yield from _unlisted(alike)
+        if remedy := alike[0].remedy:
+            yield printable(f"    {'for the first one: ' * any(step.remedy != remedy for step in alike)}{remedy}")
+
+
+def _volumes(steps: Iterable[Step]) -> Iterator[str]:
+    names: dict[Fate, list[str]] = {fate: [] for fate in Fate}
+    for step in steps:
+        if step.fate is not None and step.action is not Action.LEAVE:
+            kind = "snapshot " if step.fate is Fate.SNAPSHOT else ""
+            names[step.fate].append(printable(f"{kind}{step.identity.namespace}/{step.identity.name}"))
+    for fate, alike in names.items():
+        if alike:
+            yield f"  {', '.join(alike[:_MOST_LISTED])}: {fate}"
+            yield from _unlisted(alike)
+
+
+def _reservations(plan: Plan) -> Iterator[str]:
+    """The volumes that come from another cluster without their claims."""
+    bound = {step.volume for step in plan.steps}
+    for step in plan.of(Action.CREATE) if plan.takes_over_disks else ():
+        claim = claim_named_by(step.body)
+        if claim is not None and step.identity.name not in bound and not text(step.body, "spec", "claimRef", "uid"):
+            yield printable(f"  {_title(step)}: reserved for the claim {'/'.join(claim)}")
 
 
 def _title(step: Step | Addition) -> str:

@@ -157,9 +157,10 @@ def _objects(
 ) -> Iterator[KubernetesObject]:
     """The objects to search, without those that obviously do not contain `wanted`."""
     from backstay.kube.objects import Choice
-    from backstay.kube.search_prefilter import sieve_for
+    from backstay.kube.search_prefilter import may_be_default, sieve_for
 
-    sieve = sieve_for(wanted, objects.release, shows_secrets=show_secrets)
+    is_default = bool(wanted) and may_be_default(wanted, objects)
+    sieve = sieve_for(wanted, objects.release, shows_secrets=show_secrets, is_default=is_default)
     chosen = [Choice(objects.find(type_name), namespace) for type_name in types.split(",") if type_name]
     for choice in chosen or [Choice(None, namespace)]:
         if history:

@@ -15,8 +15,6 @@ from backstay.cli.output.tables import printable
 from backstay.errors.suggest import fragment
 from backstay.resolve.last_whole_state import StateChoice, WholeState
 
-_QUESTION = "the repository has several states that you may mean"
-
 
 def use_state(kube: KubeSettings, state: WholeState, reporting: Reporting) -> KubeSettings:
     """`kube` with --at set to `state`."""
@@ -24,24 +22,44 @@ def use_state(kube: KubeSettings, state: WholeState, reporting: Reporting) -> Ku
     return replace(kube, sources=replace(kube.sources, at=state.at))
 
 
+def warn_of_other_states(choice: StateChoice, reporting: Reporting) -> None:
+    """For a command that only reads, and so need not ask."""
+    _warn_if_unsearched(choice, reporting)
+    if choice.deleted_twice is not None:
+        lines = map(_describe, choice.alternatives)
+        reporting.warn("\n  ".join([f"{_question(choice)}; --at chooses one of these states:", *lines]))
+
+
 def ask_for_state(choice: StateChoice, call: Call) -> WholeState:
     """The state to restore. Raises `SourceUnclear` if nobody can answer; a dry run only warns."""
-    lines = [_describe(state) for state in choice.alternatives]
+    _warn_if_unsearched(choice, call.reporting)
+    lines, question = [_describe(state) for state in choice.alternatives], _question(choice)
     if not lines:
         return choice.likely
     if call.dry_run:
-        call.reporting.warn("\n  ".join([f"{_QUESTION}; without --at, the restore will ask:", *lines]))
+        call.reporting.warn("\n  ".join([f"{question}; without --at, the restore will ask:", *lines]))
         return choice.likely
     if call.yes or not sys.stdin.isatty():
         raise errors.SourceUnclear(
-            _QUESTION,
+            question,
             why="\n".join(lines),
             next_step="repeat the command with one of these --at options; --dry-run shows what it would change",
         )
     numbered = [f"  {number}. {line}" for number, line in enumerate(lines, 1)]
-    click.echo("\n".join([f"{_QUESTION.capitalize()}:", *numbered]), err=True)
+    click.echo("\n".join([f"{question[0].upper()}{question[1:]}:", *numbered]), err=True)
     number: int = click.prompt("Which one", type=click.IntRange(1, len(lines)), err=True)
     return choice.alternatives[number - 1]
+
+
+def _question(choice: StateChoice) -> str:
+    if choice.deleted_twice is None:
+        return "the repository has several states that you may mean"
+    return printable(f"the object {choice.deleted_twice} was deleted more than once, and its versions differ")
+
+
+def _warn_if_unsearched(choice: StateChoice, reporting: Reporting) -> None:
+    if choice.unsearched:
+        reporting.warn(f"older backups could not be searched for other versions of these objects: {choice.unsearched}")
 
 
 def _describe(state: WholeState) -> str:

@@ -1,0 +1,100 @@
+"""Notices within seconds that a cluster does not answer.
+
+Without its etcd, an API server still accepts requests, and lets each one wait for a minute. A large list or a slow webhook may
+take as long. So a late request is not given up by the clock: a small read on another connection shows which case it is.
+"""
+
+from __future__ import annotations
+
+import http.client
+import socket
+import ssl
+import threading
+from collections.abc import Iterator, Mapping
+from contextlib import closing, contextmanager, suppress
+
+from backstay import errors
+from backstay.errors.suggest import advice
+from backstay.https.connection import HTTP_FAILURES
+from backstay.kube.api_server.client import Answer, ApiServer
+from backstay.kube.api_server.kubeconfig import Access
+
+_LATE_SECONDS = 8.0
+_PROBE_SECONDS = 12.0
+_READS_ETCD = "/api/v1/namespaces/kube-system"
+_READINESS = "/readyz?verbose"
+"""Every user may read it. Its answer has a line for each check."""
+
+
+class _Probe(ApiServer):
+    seconds = _PROBE_SECONDS
+    repeats_after_timeout = False
+
+
+class WatchedApiServer(ApiServer):
+    """An API server whose requests all raise `ApiUnreachable`, once the cluster has not answered a probe."""
+
+    def __init__(self, access: Access, environment: Mapping[str, str]) -> None:
+        super().__init__(access, environment)
+        self._why_silent = ""
+
+    def require_answer(self) -> None:
+        """Raise `ApiUnreachable` unless the API server can read from its etcd."""
+        self._probe()
+        self._require_not_silent()
+
+    def _exchange(
+        self, method: str, path: str, content: bytes | None, headers: Mapping[str, str], number: int,
+        context: ssl.SSLContext | None,
+    ) -> tuple[Answer, float]:  # fmt: skip
+        self._require_not_silent()
+        try:
+            with self._watching(self._connection(number, context)):
+                return super()._exchange(method, path, content, headers, number, context)
+        except HTTP_FAILURES:
+            self._require_not_silent()
+            raise
+
+    @contextmanager
+    def _watching(self, connection: http.client.HTTPConnection) -> Iterator[None]:
+        """End the request of this block if it is late, and the cluster does not answer."""
+        has_ended = threading.Event()
+
+        def watch() -> None:
+            while not has_ended.wait(_LATE_SECONDS):
+                with suppress(errors.BackstayError):  # the late request reports a refused connection itself
+                    self._probe()
+                if self._why_silent and (opened := connection.sock) is not None:
+                    with suppress(OSError):
+                        socket.socket.shutdown(opened, socket.SHUT_RDWR)  # below TLS, which the other thread uses
+                    return
+
+        threading.Thread(target=watch, daemon=True).start()
+        try:
+            yield
+        finally:
+            has_ended.set()
+
+    def _probe(self) -> None:
+        if self._why_silent:
+            return
+        with closing(_Probe(self.access, login=self._login)) as probe:
+            try:
+                answer = probe.call("GET", _READS_ETCD)
+                if answer.status == 403 and "[-]etcd " in probe.call("GET", _READINESS).text:
+                    self._why_silent = "the API server cannot reach its etcd"
+                elif answer.status >= 500:
+                    self._why_silent = f"the API server cannot read a namespace: {answer.message}"
+            except errors.ApiUnreachable as failure:
+                if not isinstance(failure.__cause__, TimeoutError):
+                    raise
+                self._why_silent = f"the API server has not answered a small read in {_PROBE_SECONDS:.0f} seconds"
+
+    def _require_not_silent(self) -> None:
+        if self._why_silent:
+            raise errors.ApiUnreachable(
+                "the cluster does not answer",
+                where=f"{self.access.server}, context {self.access.context}",
+                why=self._why_silent,
+                next_step=advice("its etcd may be down: run `sudo backstay doctor` on a control-plane node"),
+            )

@@ -1,0 +1,99 @@
+"""Says for each claim of a finished plan which data it will have: its old disk, an empty one, or an unknown one.
+
+A claim that names no volume does not always get an empty disk. Kubernetes first looks for a volume that is reserved for the claim,
+then for a free one of its class, and only then provisions a new one, which a `dataSource` fills.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from backstay.kube.disks import claim_named_by, is_on_a_node, is_same_disk, loses_data
+from backstay.kube.export.references import data_source_of
+from backstay.kube.finalizers import is_terminating
+from backstay.kube.restore.steps import Action, Plan, Step
+from backstay.kube.restore.volumes import Data, Fate, Volumes
+from backstay.kube.safe_access import mapping, text
+from backstay.kube.values import JsonObject
+
+
+class Claims:
+    """The claims of `plan`, among the volumes that the cluster has and gets."""
+
+    def __init__(self, plan: Plan, volumes: Volumes, *, is_copy: bool) -> None:
+        self._plan, self._volumes, self._is_copy = plan, volumes, is_copy
+        self._coming = {
+            step.identity.name: step.body
+            for step in plan.of(Action.CREATE)
+            if step.identity.group_resource == "persistentvolumes"
+        }
+
+    def settle(self) -> None:
+        """Set `fate` and `volume` of the claims that are created, and of those that exist without their old disks."""
+        for step in self._plan.of(Action.CREATE, Action.KEEP, Action.CONFLICT):
+            old = text(step.unpatched or step.stored, "spec", "volumeName")
+            if step.identity.group_resource != "persistentvolumeclaims":
+                continue
+            if step.action is Action.CREATE and (old or self._is_copy):
+                step.fate, step.volume = self._of_new(step, old)
+            elif step.action is Action.KEEP and old and not step.is_patched:
+                step.fate, step.volume = self._of_existing(step, old)
+            elif step.action is Action.CONFLICT and old:
+                step.prospect = self._after_deletion(step, old)
+        gets_old_disk = any(step.volume and step.fate is not Fate.REDIRECTED for step in self._plan.steps)
+        self._plan.takes_over_disks = self._volumes.is_other_cluster and (gets_old_disk or bool(self._coming))
+        self._plan.warnings += self._volumes_on_nodes()
+
+    def _of_new(self, claim: Step, old: str) -> tuple[Fate, str]:
+        place = claim.identity.namespace, claim.identity.name
+        if named := text(claim.body, "spec", "volumeName"):
+            is_old = named == self._volumes.name_for(old, *place) and self._has_disk_of(named, old)
+            return self._volumes.fate(old, *place) if is_old else Fate.REDIRECTED, named
+        if self._is_copy:
+            return self._without_volume(claim, old, Fate.COPY)
+        is_separated = text(claim.stored, "spec", "volumeName") != old
+        return self._without_volume(claim, old, Fate.PATCHED if is_separated else self._volumes.fate(old, *place))
+
+    def _of_existing(self, claim: Step, old: str) -> tuple[Fate | None, str]:
+        fate = self._volumes.fate(old, claim.identity.namespace, claim.identity.name)
+        present = text(claim.living, "spec", "volumeName")
+        if not present:
+            return (fate, old) if fate.data is Data.OLD else self._without_volume(claim, old, fate)
+        is_old = present == text(self._volumes.with_disk_of(old), "metadata", "name") or present in self._coming
+        return None if is_old or not self._volumes.is_other_cluster else Fate.OTHER_VOLUME, ""
+
+    def _after_deletion(self, claim: Step, old: str) -> Fate:
+        fate = self._volumes.fate(old, claim.identity.namespace, claim.identity.name)
+        return fate if fate.data is Data.OLD else self._without_volume(claim, old, fate)[0]
+
+    def _has_disk_of(self, name: str, old: str) -> bool:
+        return name not in self._coming or is_same_disk(self._coming[name], self._volumes.stored(old))
+
+    def _without_volume(self, claim: Step, old: str, otherwise: Fate) -> tuple[Fate, str]:
+        """The fate of a claim for which Kubernetes chooses the volume."""
+        living = (volume for volume in self._volumes.listed or () if not is_terminating(volume))
+        unbound = [
+            volume for volume in (*living, *self._coming.values()) if not text(volume, "spec", "claimRef", "uid")
+        ]
+        place, stored = (claim.identity.namespace, claim.identity.name), self._volumes.stored(old) if old else None
+        if reserved := next((volume for volume in unbound if claim_named_by(volume) == place), None):
+            if stored is None or not is_same_disk(reserved, stored):
+                return Fate.ANY_VOLUME, ""
+            is_doubtful = loses_data(stored) and not self._volumes.is_other_cluster
+            return Fate.DOUBTFUL if is_doubtful else Fate.KEPT, text(reserved, "metadata", "name")
+        if self._volumes.listed is None or any(_may_bind(claim.body, volume) for volume in unbound):
+            return Fate.ANY_VOLUME, ""
+        return Fate.FILLED if data_source_of(claim.body) else otherwise, ""
+
+    def _volumes_on_nodes(self) -> Iterator[str]:
+        for name, volume in self._coming.items() if self._volumes.is_other_cluster else ():
+            if is_on_a_node(volume):
+                yield f"the disk of PersistentVolume {name} is a path on a node: this cluster has the data only if it has that node"
+
+
+def _may_bind(claim: JsonObject, volume: JsonObject) -> bool:
+    """Whether the volume is free, and may fit. A claim without a class gets the cluster's default, which may be any."""
+    wanted, offered = mapping(claim, "spec"), mapping(volume, "spec")
+    own_class = text(offered, "storageClassName")
+    has_modes = all(mode in (offered.get("accessModes") or ()) for mode in wanted.get("accessModes") or ())
+    return claim_named_by(volume) is None and has_modes and wanted.get("storageClassName", own_class) == own_class

@@ -1,0 +1,149 @@
+"""The objects that a restore adds because selected ones need them, and those that the restored objects will still lack."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+
+from backstay.kube.export.creators import Creator
+from backstay.kube.export.references import (
+    CONTAINERS,
+    IN_EVERY_NAMESPACE,
+    Reference,
+    account_of,
+    claims_of_replicas,
+    data_source_of,
+    needs,
+    pod_of,
+    pull_secrets,
+    uses,
+)
+from backstay.kube.finalizers import is_gone
+from backstay.kube.objects.cluster import Choice, Objects
+from backstay.kube.restore.live_objects import Living
+from backstay.kube.restore.remedies import Remedies
+from backstay.kube.restore.selection import Wanted
+from backstay.kube.restore.steps import Action, Lack, Plan, Step
+from backstay.kube.safe_access import is_true, mapping, mappings, text
+from backstay.kube.values import JsonObject, KubernetesObject
+
+_DEFAULT_CLASS = "kubernetes.io/is-default-class"
+"""How the annotation of a default StorageClass, IngressClass or VolumeSnapshotClass ends."""
+_AGGREGATION = "aggregate-to-"
+_NOWHERE = "neither the cluster nor the backup has it"
+_NOT_DEFAULT = "it is only needed, so it does not become the default of the whole cluster"
+_NOT_AGGREGATED = "it is only needed, so its rules are not added to other roles"
+
+
+def confined(kind: str, obj: JsonObject) -> tuple[JsonObject, str]:
+    """A needed object without the marks by which it acts on objects that do not name it, and the reason for that change."""
+    if kind == "PriorityClass" and is_true(obj, "globalDefault"):
+        return {name: value for name, value in obj.items() if name != "globalDefault"}, _NOT_DEFAULT
+    if kind == "ClusterRole":
+        return _without_marks(obj, "labels", lambda name, _: _AGGREGATION in name, _NOT_AGGREGATED)
+    return _without_marks(
+        obj, "annotations", lambda name, value: name.endswith(_DEFAULT_CLASS) and value == "true", _NOT_DEFAULT
+    )
+
+
+def _without_marks(obj: JsonObject, part: str, is_mark: Callable[[str, str], bool], why: str) -> tuple[JsonObject, str]:
+    marks = mapping(obj, "metadata", part)
+    kept = {name: value for name, value in marks.items() if not is_mark(name, value)}
+    if kept == marks:
+        return obj, ""
+    metadata = {name: value for name, value in mapping(obj, "metadata").items() if name != part}
+    return {**obj, "metadata": {**metadata, **({part: kept} if kept else {})}}, why
+
+
+class Lacks:
+    """Finds what the written objects of a finished plan refer to, and will not have. The planner warns of excluded objects."""
+
+    def __init__(
+        self,
+        plan: Plan,
+        objects: Objects,
+        stored: Callable[[Reference], KubernetesObject | None],
+        living: Living,
+        wanted: Wanted,
+        remedies: Remedies,
+    ) -> None:
+        self._steps = {step.reference: step for step in plan.steps}
+        self._objects, self._stored, self._living = objects, stored, living
+        self._wanted, self._remedies = wanted, remedies
+
+    def find(self) -> list[Lack]:
+        """Each missing object once, with the first object that needs it."""
+        written = [
+            step
+            for step in self._steps.values()
+            if (step.may_be_created or step.action is Action.OVERWRITE) and step.creator is not Creator.HISTORY
+        ]
+        found = [lack for step in written for lack in (*self._referred(step), *self._pull_secrets(step))]
+        found += self._bindings(written)
+        return list({lack.reference: lack for lack in reversed(found)}.values())[::-1]
+
+    def _referred(self, step: Step) -> Iterator[Lack]:
+        identity, has_volume = step.identity, self._needs_no_new_volume(step)
+        source = data_source_of(step.body) if identity.kind == "PersistentVolumeClaim" and not has_volume else None
+        for reference in (*needs(identity, step.stored), *uses(identity, step.stored, with_optional=False), source):
+            if (
+                reference is None
+                or reference.kind in CONTAINERS
+                or (reference.kind, reference.name) in IN_EVERY_NAMESPACE
+            ):
+                continue
+            if reference.kind == "StorageClass" and has_volume:
+                continue  # only a new volume needs the object of its class
+            planned = self._steps.get(reference)
+            if planned is not None and planned.was_missing and not planned.is_expected:
+                yield Lack(reference, step.reference, "it is not restored", planned.remedy)
+            elif planned is None and self._stored(reference) is None and self._is_missing(reference):
+                yield Lack(reference, step.reference, _NOWHERE, "")
+
+    def _needs_no_new_volume(self, step: Step) -> bool:
+        """The claims of a StatefulSet that are restored or exist have their own answer."""
+        if step.identity.group_resource == "statefulsets.apps":
+            claims = claims_of_replicas(step.identity, step.stored)
+            return all(claim in self._steps or not self._is_missing(claim) for claim in claims)
+        return bool(step.volume) or step.identity.group_resource == "persistentvolumes"
+
+    def _pull_secrets(self, step: Step) -> Iterator[Lack]:
+        """An account that exists is not changed for one workload: all Pods of that account would get the change."""
+        pod, namespace = pod_of(step.identity, step.stored), step.identity.namespace
+        reference = account_of(namespace, pod)
+        planned = self._steps.get(reference)
+        if not pod or pull_secrets(namespace, pod) or (planned is not None and planned.action.writes):
+            return
+        account = self._stored(reference)
+        if account is None or not (former := pull_secrets(namespace, account.json)):
+            return
+        living = self._living.referred(reference)
+        for secret in former if living else ():
+            if secret not in pull_secrets(namespace, living):
+                why = f"{reference} no longer names it as a pull secret"
+                yield Lack(secret, step.reference, why, self._remedies.by_overwriting(account.identity))
+            elif self._stored(secret) is None and self._is_missing(secret):
+                yield Lack(secret, step.reference, _NOWHERE, "")
+
+    def _bindings(self, written: list[Step]) -> Iterator[Lack]:
+        """A binding is not restored for one account: it may give rights to others too."""
+        users = {
+            account_of(step.identity.namespace, pod): step.reference
+            for step in written
+            if (pod := pod_of(step.identity, step.stored))
+        }
+        places = sorted({account.namespace for account in users})
+        choices = [Choice(self._objects.find("rolebindings"), place) for place in places]
+        choices += [Choice(self._objects.find("clusterrolebindings"))] if users else []
+        for binding in (obj for choice in choices for obj in self._objects.objects(choice)):
+            reference = Reference.to(binding.identity)
+            if reference in self._steps or self._wanted.excluded.has(binding.identity):
+                continue
+            for subject in mappings(binding.json, "subjects"):
+                namespace = text(subject, "namespace") or reference.namespace
+                account = Reference("", text(subject, "kind"), namespace, text(subject, "name"))
+                if account in users and self._is_missing(reference):
+                    why = f"it gave rights to {account}, and is not selected"
+                    yield Lack(reference, users[account], why, self._remedies.by_naming(binding.identity))
+
+    def _is_missing(self, reference: Reference) -> bool:
+        return is_gone(self._living.referred(reference))

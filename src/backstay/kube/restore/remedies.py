@@ -1,0 +1,66 @@
+"""The way to get each object that a plan leaves out, as a command that reads the same state of the same source."""
+
+from __future__ import annotations
+
+from backstay.errors.suggest import Command, advice, fragment, options
+from backstay.kube.export import Left
+from backstay.kube.export.creators import Creator
+from backstay.kube.restore.selection import Wanted
+from backstay.kube.restore.steps import Plan, Step
+from backstay.kube.values import Identity
+
+
+class Remedies:
+    """`restore` is the user's command with its source, state and cluster, and without its selection."""
+
+    def __init__(self, restore: Command, wanted: Wanted) -> None:
+        self._restore, self._wanted = restore, wanted
+
+    def of_namespace(self, namespace: str) -> Command:
+        """The command that restores a whole namespace."""
+        return fragment("{}{}", self._restore, self._place(namespace))
+
+    def by_naming(self, identity: Identity) -> str:
+        """For an object that the cluster lacks."""
+        return advice("to restore it, run `{}`", self._naming(identity))
+
+    def by_overwriting(self, identity: Identity) -> str:
+        """For an object that the cluster has in another form."""
+        command = fragment("{} --overwrite {}", self._naming(identity), name_of(identity))
+        return advice("to get {} as in the backup, run `{}`", name_of(identity), command)
+
+    def account_for(self, plan: Plan) -> None:
+        """Give a remedy to each object that is left out or adapted. One that the user has asked for becomes a problem."""
+        for step in plan.steps:
+            if step.is_confined:
+                step.remedy = self.by_overwriting(step.identity)
+            elif step.is_left_out or (step.problem and step.left in (Left.DATA, Left.MADE) and step.cause is None):
+                step.remedy = step.remedy or self._of_left_out(step)
+            if step.is_left_out and self._is_asked_for(step):
+                step.problem = step.why
+
+    def _of_left_out(self, step: Step) -> str:
+        is_pod_of_job = step.left is Left.OWNED and step.identity.group_resource == "pods"
+        if is_pod_of_job or step.creator in (Creator.HISTORY, Creator.ONLY_CONTROLLER):
+            return "it comes back with its owner, as that was in the backup"
+        if step.left is Left.DATA:
+            return advice("if the storage still has its disk, {}", self.by_naming(step.identity))
+        return self.by_naming(step.identity)
+
+    def _is_asked_for(self, step: Step) -> bool:
+        """Naming a type does not ask for the objects that controllers have replaced by others."""
+        is_replaced = step.creator not in (Creator.NOBODY, Creator.NOT_NEEDED)
+        return step.is_named or (step.identity.group_resource in self._wanted.named_types and not is_replaced)
+
+    def _naming(self, identity: Identity) -> Command:
+        return fragment("{} {}{}", self._restore, name_of(identity), self._place(identity.namespace))
+
+    def _place(self, namespace: str) -> Command:
+        if self._wanted.copied_from:
+            return fragment(" -n {} --to-namespace {}", self._wanted.copied_from, self._wanted.namespace or "")
+        return options("-n", [namespace] if namespace else [])
+
+
+def name_of(identity: Identity) -> str:
+    """An object as the command line names it: `deployments.apps/web`."""
+    return f"{identity.group_resource}/{identity.name}"

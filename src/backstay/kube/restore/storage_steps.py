@@ -1,0 +1,197 @@
+"""The steps of a plan whose objects stand for data on a storage: claims and their volumes, snapshots and their contents.
+
+Such an object is created only in a form that gives it its old data, or that does not pretend to.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Set
+from contextlib import suppress
+
+from backstay import errors
+from backstay.errors.suggest import advice
+from backstay.kube.api_server import Served
+from backstay.kube.api_server.client import TypeUnavailable
+from backstay.kube.disks import is_same_disk
+from backstay.kube.export.references import Reference, content_reference, data_source_of
+from backstay.kube.finalizers import is_gone
+from backstay.kube.restore.live_objects import Living
+from backstay.kube.restore.remedies import Remedies
+from backstay.kube.restore.selection import Wanted
+from backstay.kube.restore.snapshots import NEVER_TAKEN, NOT_RETAINED, bind
+from backstay.kube.restore.steps import Action, Step
+from backstay.kube.restore.volumes import Fate, Volumes, with_policy_retain
+from backstay.kube.safe_access import mapping, text
+from backstay.kube.values import JsonObject, KubernetesObject
+from backstay.kube.volume_snapshots import (
+    CONTENTS,
+    OF_GROUPS,
+    SNAPSHOTS,
+    content_name,
+    handle_of,
+    is_retained,
+    snapshot_named_by,
+)
+
+_VOLUMES = "persistentvolumes"
+_TRY_LATER_BACKUP = "restore it from a later backup, or leave it out with --exclude"
+_BIND_BY_HAND = (
+    "if the storage still has it, create a VolumeSnapshotContent with its handle; or leave it out with --exclude"
+)
+
+
+class StorageSteps:
+    """`stored` gives an object of the source. `require` adds it to the plan, and gives its step unless it is excluded."""
+
+    def __init__(
+        self,
+        living: Living,
+        served: Served,
+        wanted: Wanted,
+        remedies: Remedies,
+        *,
+        stored: Callable[[Reference], KubernetesObject | None],
+        require: Callable[[Reference], Step | None],
+        named: Set[Reference],
+        is_other_cluster: bool,
+    ) -> None:
+        self._living, self._served, self._wanted, self._remedies = living, served, wanted, remedies
+        self._stored, self._require, self._named, self._is_other_cluster = stored, require, named, is_other_cluster
+        self.second_contents: list[Step] = []
+        """The steps for contents that the source does not have. They have no body yet."""
+        self.volumes = Volumes(
+            self._living_volume,
+            self._stored_volume,
+            self._living_volumes,
+            is_other_cluster=is_other_cluster,
+            with_volumes=wanted.with_volumes,
+            named={reference.name for reference in named if reference.kind == "PersistentVolume"},
+            excluded=self._is_excluded,
+        )
+
+    def is_foreign(self, step: Step) -> bool:
+        """Whether the object is a volume or a content of another cluster."""
+        return self._is_other_cluster and step.identity.group_resource in (_VOLUMES, CONTENTS)
+
+    def is_brought(self, reference: Reference) -> bool:
+        """Whether the user wants this volume or content, even if it is foreign."""
+        return self._wanted.with_volumes or reference in self._named
+
+    def retain(self, step: Step) -> None:
+        """Give a foreign object the policy Retain."""
+        if (retained := with_policy_retain(step.stored)) != step.stored:
+            step.stored = retained
+            step.adaptation = "it gets the policy Retain, because the other cluster has an object for the same data"
+
+    def leave_foreign(self, step: Step) -> None:
+        """Plan a foreign object that is not brought."""
+        step.leave_out("its data belongs to another cluster", self._living.referred(step.reference))
+        step.was_missing |= (
+            bool(step.living) and step.identity.resource == _VOLUMES and not is_same_disk(step.stored, step.living)
+        )
+        naming = self._remedies.by_naming(step.identity)
+        step.remedy = advice("that cluster must no longer use it. Then --with-volumes brings all along; {}", naming)
+
+    def restored_volume(self, name: str) -> KubernetesObject | None:
+        """The volume of the source, if a restore may create it."""
+        is_withheld = self._is_other_cluster and not self.is_brought(_volume(name))
+        return None if is_withheld or self._is_excluded(name) else self._stored(_volume(name))
+
+    def needs_of_claim(self, claim: Step) -> Iterator[Reference]:
+        """Its volume, or else what fills its new one. A claim that only waits for its old volume is no conflict."""
+        old, present = text(claim.body, "spec", "volumeName"), text(claim.living, "spec", "volumeName")
+        if (
+            not claim.was_missing
+            and old
+            and not present
+            and [field.path for field in claim.fields] == ["spec.volumeName"]
+        ):
+            living = self.volumes.with_disk_of(old)
+            if living is None or mapping(living, "spec", "claimRef").keys() & {"name", "uid"} == {"name"}:
+                claim.action, claim.why, claim.fields = Action.KEEP, "", ()  # Kubernetes binds it to a reserved volume
+                present = old
+        if volume := old if claim.was_missing else present:
+            yield _volume(volume)
+        elif claim.was_missing and (source := data_source_of(claim.body)):
+            yield source
+
+    def why_without_data(self, step: Step) -> str:
+        """Why a missing volume, snapshot or content would not stand for its old data; empty if it would, and for other objects."""
+        resource = step.identity.group_resource
+        if resource == _VOLUMES and not step.held and (other := self.volumes.with_disk_of(step.identity.name)):
+            step.remedy = "use that volume: a disk with two volumes could be mounted twice"
+            return f"the cluster has its disk as the volume {text(other, 'metadata', 'name')}"
+        if resource in OF_GROUPS:
+            step.remedy = "bind it to its content by hand, as a pre-provisioned group snapshot"
+            step.problem = "a restored group snapshot would be taken anew"
+        elif resource == CONTENTS:
+            step.problem = self._check_content(step)
+        elif resource == SNAPSHOTS:
+            return self._bind(step)
+        return step.problem
+
+    def _check_content(self, step: Step) -> str:
+        """Why a missing content is not restored. While its snapshot exists, nobody has told the storage to delete the data."""
+        stored = step.unpatched or step.stored
+        snapshot = self._living.referred(Reference(step.identity.group, "VolumeSnapshot", *snapshot_named_by(stored)))
+        uid = text(stored, "spec", "volumeSnapshotRef", "uid")
+        if not handle_of(stored):
+            step.remedy = _TRY_LATER_BACKUP
+            return NEVER_TAKEN
+        if uid and not is_gone(snapshot) and text(snapshot, "metadata", "uid") == uid:
+            step.body["spec"] = step.stored["spec"]  # the snapshot is still bound to it, in this form
+        elif not is_retained(stored) and not step.is_named:
+            step.remedy = advice("if the storage still has it, {}", self._remedies.by_naming(step.identity))
+            return NOT_RETAINED
+        return ""
+
+    def _bind(self, step: Step) -> str:
+        """Make a missing snapshot name the content with its old data. Returns why it is not restored."""
+        reference = content_reference(content_name(step.stored))
+        stored = self._stored(reference) if reference.name else None
+        binding = bind(step.stored, stored.json if stored is not None else None, self._living.referred)
+        if binding.why:
+            step.remedy = _TRY_LATER_BACKUP if binding.why == NEVER_TAKEN else _BIND_BY_HAND
+            step.problem = binding.why
+            return binding.why
+        if binding.is_missing and (content := self._require(reference)) and content.action is Action.LEAVE:
+            step.problem, step.remedy = content.problem, content.remedy
+            return content.why
+        if binding.second is not None:
+            identity = step.identity._replace(
+                resource="volumesnapshotcontents", kind=reference.kind, namespace="", name=binding.content
+            )
+            second = Step(identity, Action.CREATE, stored=binding.second, was_missing=True, is_dependency=True)
+            second.adaptation = f"it has the handle of {reference.name}, which no new VolumeSnapshot can use"
+            self.second_contents.append(second)
+        step.body["spec"] = {**mapping(step.body, "spec"), "source": {"volumeSnapshotContentName": binding.content}}
+        step.fate = Fate.SNAPSHOT
+        return ""
+
+    def _is_excluded(self, name: str) -> bool:
+        found = self._stored(_volume(name))
+        return found is not None and self._wanted.excluded.has(found.identity)
+
+    def _stored_volume(self, name: str) -> JsonObject | None:
+        """The volume without patches: the policy that it had has decided what happened to its data."""
+        found = self._stored(_volume(name))
+        return None if found is None else found.json
+
+    def _living_volumes(self) -> list[JsonObject] | None:
+        endpoint = self._served.find("v1", "PersistentVolume")
+        with suppress(errors.ApiForbidden, TypeUnavailable):
+            return list(self._living.all(endpoint, "PersistentVolume")) if endpoint is not None else []
+        return None
+
+    def _living_volume(self, name: str) -> JsonObject | None:
+        endpoint = self._served.find("v1", "PersistentVolume")
+        try:
+            return self._living.find(endpoint, "PersistentVolume", "", name) if endpoint is not None else None
+        except errors.ApiForbidden:
+            if self._is_other_cluster and not self._wanted.with_volumes:
+                return None  # `Claims` then calls the data unknown, because it cannot list the volumes either
+            raise
+
+
+def _volume(name: str) -> Reference:
+    return Reference("", "PersistentVolume", "", name)
