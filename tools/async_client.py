@@ -1,10 +1,10 @@
-"""Write the asynchronous client from the synchronous one: `etcd/asynchronous/` from `etcd/`, and `client/async_keys.py`.
+"""Write the asynchronous client from the synchronous one: `etcd/asynchronous/` from `etcd/`, and `client/async_*.py`.
 
     python -m tools.async_client
 
 Edit only the synchronous client. This module adds `async` and `await`, and gives each class a twin: `AsyncWatcher` for `Watcher`. A
 method becomes `async` if it waits for something. A statement whose first line ends with `# synchronous only` is left out. What
-really differs is written by hand: connections, locks, and the renewal of leases. A test compares the committed files with the
+really differs is written by hand: connections, tasks, and `keep_alive`. A test compares the committed files with the
 synchronous client.
 """
 
@@ -19,16 +19,21 @@ from typing import Any
 
 PRODUCT = Path(__file__).resolve().parent.parent / "src" / "backstay"
 SOURCES = (
-    "client/keys.py", "etcd/client.py", "etcd/services/auth.py", "etcd/services/cluster.py", "etcd/services/kv.py",
-    "etcd/services/lease_calls.py", "etcd/services/maintenance.py", "etcd/services/snapshot_stream.py",
-    "etcd/services/watch.py", "etcd/transport/calls.py",
+    "client/changes.py", "client/keys.py", "client/locks.py", "client/sync_client.py", "etcd/client.py",
+    "etcd/recipes/lock_and_election.py", "etcd/recipes/session.py", "etcd/services/auth.py", "etcd/services/cluster.py",
+    "etcd/services/kv.py", "etcd/services/lease_calls.py", "etcd/services/maintenance.py",
+    "etcd/services/snapshot_stream.py", "etcd/services/watch.py", "etcd/transport/calls.py",
 )  # fmt: skip
 TWINS = (
-    "Auth", "Caller", "Client", "Closing", "Cluster", "Connection", "KV", "Keys", "Lease", "LeaseCalls", "Link", "Maintenance",
-    "RunningCall", "SnapshotStream", "Stream", "Watcher",
+    "Auth", "Caller", "Candidate", "Changes", "Client", "Closing", "Cluster", "Connection", "Etcd", "KV", "Keys", "Leaders",
+    "Leadership", "Lease", "LeaseCalls", "Link", "Lock", "Maintenance", "RunningCall", "Session", "SnapshotStream", "Stream",
+    "Watcher",
 )  # fmt: skip
 """The classes that have a twin, with `Async` before their name."""
-AWAITED = {"arrived", "begin", "connected", "dial", "log_in", "next", "read", "renew_token", "stream", "unary", "wait"}
+AWAITED = {
+    "arrived", "begin", "call_back", "connected", "dial", "enter", "grant", "log_in", "next", "pause", "poll", "proclaim",
+    "read", "renew", "renew_if_late", "revoke", "self.raw.close", "stream", "take", "unary", "wait", "wait_lost",
+}  # fmt: skip
 """The functions, and the methods of other objects, that wait."""
 RELEASED_AS_ASYNC = {"Client.close", "Watcher.request_progress"}
 """Methods that programs await, although they do not wait for anything."""
@@ -39,12 +44,14 @@ HOMES = {
     "backstay.etcd.transport.calls": "backstay.etcd.asynchronous.calls",
     "backstay.etcd.transport.connection": "backstay.etcd.asynchronous.connection",
     "backstay.etcd.transport.dialer": "backstay.etcd.asynchronous.connection",
-    "threading": "backstay.etcd.asynchronous.locks",
+    "backstay.etcd.threads": "backstay.etcd.asynchronous.tasks",
+    **{f"backstay.client.{name}": f"backstay.client.async_{name}" for name in ("changes", "keys", "locks")},
 }
 """The modules from which a twin imports instead."""
 WORDS = {
     "Iterator": "AsyncIterator", "StopIteration": "StopAsyncIteration", "next": "anext", "__next__": "__anext__",
-    "__enter__": "__aenter__", "__exit__": "__aexit__", **{name: f"Async{name}" for name in TWINS},
+    "__enter__": "__aenter__", "__exit__": "__aexit__", "contextmanager": "asynccontextmanager", "Generator": "AsyncGenerator",
+    **{name: f"Async{name}" for name in TWINS},
 }  # fmt: skip
 IN_TEXT = {"thread": "task", "threads": "tasks", "a `with`": "an `async with`"}
 OMITTED = "# synchronous only"
@@ -53,7 +60,9 @@ OMITTED = "# synchronous only"
 def twin_of(source: str) -> Path:
     """The file of the twin."""
     name = Path(source).name
-    return PRODUCT / (f"etcd/asynchronous/{name}" if source.startswith("etcd/") else f"client/async_{name}")
+    return PRODUCT / (
+        f"etcd/asynchronous/{name}" if source.startswith("etcd/") else f"client/async_{name.removeprefix('sync_')}"
+    )
 
 
 def text(source: str) -> str:
@@ -99,8 +108,16 @@ def _parts(tree: ast.Module) -> tuple[list[ast.stmt], set[str]]:
             elif others[name] not in helpers:
                 helpers.append(others[name])
                 waiting.append(others[name])
-    imports = [node for node in tree.body if isinstance(node, ast.Import | ast.ImportFrom)]
+    imports = [part for node in tree.body if isinstance(node, ast.Import | ast.ImportFrom) for part in _apart(node)]
     return [*imports, *(node for node in tree.body if node in helpers or node in kept)], shared
+
+
+def _apart(node: ast.Import | ast.ImportFrom) -> list[ast.stmt]:
+    """An import of a recipe as one statement for each name, because only the classes with a twin come from the twin's module."""
+    if isinstance(node, ast.Import) or ".recipes." not in (node.module or ""):
+        return [node]
+    twin = (node.module or "").replace(".recipes.", ".asynchronous.")
+    return [ast.ImportFrom(twin if each.name in TWINS else node.module, [each], 0) for each in node.names]
 
 
 def _defined(node: ast.stmt) -> set[str]:
@@ -121,6 +138,11 @@ class _Names(ast.NodeTransformer):
     def visit_Name(self, node: ast.Name) -> ast.Name:
         node.id = WORDS.get(node.id, node.id)
         return node
+
+    def visit_Subscript(self, node: ast.Subscript) -> ast.AST:
+        if ast.unparse(node.value) == "Generator" and isinstance(node.slice, ast.Tuple):
+            node.slice.elts.pop()  # an asynchronous generator returns nothing
+        return self.generic_visit(node)
 
     def visit_ImportFrom(self, node: ast.ImportFrom) -> ast.ImportFrom:
         for old, new in HOMES.items():
@@ -146,16 +168,16 @@ class _Twin(_Names):
     def _waits(self, node: ast.AST) -> bool:
         """Whether `node` is a call, a loop or a block that waits."""
         if isinstance(node, ast.With):
-            return ast.unparse(node.items[0].context_expr).endswith("lock")
+            return ast.unparse(node.items[0].context_expr).endswith(("lock", "self.lease(seconds=seconds)"))
         if isinstance(node, ast.For | ast.comprehension):
-            return ast.unparse(node.iter) in ("pages", "stream")
+            return ast.unparse(node.iter) in ("leaders", "pages", "stream")
         if not isinstance(node, ast.Call):
             return False
         if isinstance(node.func, ast.Attribute):
             owner, name = ast.unparse(node.func.value), node.func.attr
             if owner.endswith(".kv"):
                 return name != "range_pages"
-            return name in (self._waiting if owner == "self" else AWAITED)
+            return name in (self._waiting if owner == "self" else AWAITED) or f"{owner}.{name}" in AWAITED
         return ast.unparse(node.func) in AWAITED
 
     def visit_ClassDef(self, node: ast.ClassDef) -> ast.AST:

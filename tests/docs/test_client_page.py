@@ -29,4 +29,4 @@ def test_every_block_of_the_page_runs(address: str, capsys: pytest.CaptureFixtur
     said = capsys.readouterr().out.splitlines()
     assert said[0].startswith("blue ")
     assert said[1:4] == ["shop/apples 5", "shop/pears 7", "2 deleted"]
-    assert said[4:] == ["shop/apples b'4' before: None", "b'red'", "blue"]
+    assert said[4:] == ["shop/apples b'4' before: None", "the leader is host-1:8080", "b'red'", "blue"]

@@ -10,6 +10,7 @@ from pathlib import Path
 
 from backstay.client.async_client import AsyncEtcd
 from backstay.client.sync_client import Etcd
+from backstay.etcd import timeouts
 from backstay.etcd.connection_options import ConnectionOptions
 from backstay.resolve.clusters import host_root, reach
 from backstay.resolve.connection_options import password_required, resolve
@@ -51,4 +52,13 @@ def _options(
         flags["command_timeout"] = (f"{timeout}s",)
     settings = password_required(resolve(flags, os.environ))
     # A watch reconnects as long as the program iterates.
-    return replace(reach(settings, root=host_root(os.environ)).options, watch_resume_seconds=math.inf)
+    options = replace(
+        reach(settings, root=host_root(os.environ)).options, watch_resume_seconds=math.inf, waits_for_ready=True
+    )
+    if len(options.endpoints) == 1:
+        return options
+    return replace(
+        options,
+        keepalive_interval_seconds=timeouts.LEAST_KEEPALIVE_INTERVAL,
+        keepalive_timeout_seconds=min(options.keepalive_timeout_seconds, timeouts.FAILOVER_KEEPALIVE_TIMEOUT),
+    )

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import overload
 
-from backstay.client.transactions import Condition, Leased, bounds
+from backstay.client.transactions import Leased, bounds
 from backstay.client.values import Outcome, Text, Value, as_bytes, name_of, outcome_of
 from backstay.etcd.client import Client
-from backstay.etcd.messages.transactions import Operation
+from backstay.etcd.messages.transactions import Compare, Operation
 
 
 class Keys:
@@ -38,10 +38,18 @@ class Keys:
             name_of(item.key, is_text=isinstance(prefix, str)): Value.of(item) for page in pages for item in page.items
         }
 
-    def put(self, name: Text, value: Text, *, lease: Leased | None = None) -> int:
-        """Write a key, and return the revision of the change. With `lease`, etcd deletes the key when the lease ends."""
-        lease_id = lease.lease_id if lease is not None else 0
-        return self.raw.kv.put(as_bytes(name, "key"), as_bytes(value, "value"), lease=lease_id).header.revision
+    def put(self, name: Text, value: Text, *, lease: Leased | None = None, ttl: int | None = None) -> int:
+        """Write a key, and return the revision of the change.
+
+        With `lease`, etcd deletes the key when the lease ends. With `ttl`, it deletes the key after so many seconds.
+        """
+        key, encoded = as_bytes(name, "key"), as_bytes(value, "value")
+        if ttl is not None and lease is not None:
+            raise TypeError("give either lease= or ttl=, and not both")
+        if ttl is not None and (not isinstance(ttl, int) or ttl < 1):
+            raise TypeError(f"ttl is {ttl!r:.60}; give a whole number of seconds, at least 1")
+        held = lease if ttl is None else self.raw.lease.grant(ttl)
+        return self.raw.kv.put(key, encoded, lease=held.lease_id if held is not None else 0).header.revision
 
     def delete(self, name: Text | None = None, *, prefix: Text | None = None) -> int:
         """Delete a key, or all keys that begin with `prefix`. Returns the number of deleted keys."""
@@ -49,7 +57,7 @@ class Keys:
         return self.raw.kv.delete_range(first, range_end=end).deleted
 
     def transact(  # used by: programs
-        self, *, when: Sequence[Condition] = (), then: Sequence[Operation] = (), otherwise: Sequence[Operation] = ()
+        self, *, when: Sequence[Compare] = (), then: Sequence[Operation] = (), otherwise: Sequence[Operation] = ()
     ) -> Outcome:
         """Do all of `then` at once if all conditions in `when` are true, else all of `otherwise` (see `transactions`)."""
         return outcome_of(self.raw.kv.txn(tuple(when), tuple(then), tuple(otherwise)))

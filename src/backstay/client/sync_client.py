@@ -1,55 +1,24 @@
 """A simple client of etcd, with text or bytes for keys and values.
 
-Thread-safe. Raises the errors of `backstay.errors`, and `TypeError` for a wrong argument.
+Thread-safe, and a forked child may go on using it. Raises the errors of `backstay.errors`, and `TypeError` for a wrong argument.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Generator, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
-from typing import Any, AnyStr, Generic, overload
+from typing import Any, AnyStr, overload
 
+from backstay.client.changes import Changes
 from backstay.client.keys import Keys
-from backstay.client.transactions import Condition, bounds
-from backstay.client.values import Change, Text, as_bytes, change_of
+from backstay.client.locks import Leadership, Lock
+from backstay.client.transactions import bounds
+from backstay.client.values import Text, Value, as_bytes
 from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions
-from backstay.etcd.messages.transactions import Compare
-from backstay.etcd.messages.watch import Event
-from backstay.etcd.recipes.lock_and_election import DEFAULT_TTL_SECONDS, Mutex, Session
-from backstay.etcd.services.watch import Watcher
+from backstay.etcd.recipes.lock_and_election import Candidate, Leaders
+from backstay.etcd.recipes.session import DEFAULT_TTL_SECONDS, Session
 from backstay.runtime.closeable import Closing
-
-
-@dataclass(frozen=True, slots=True)
-class Lock:
-    """A lock that this program holds. With `is_held()` as a condition, a transaction fails if the lock was lost."""
-
-    key: bytes
-    revision: int
-    lease_id: int
-
-    def is_held(self) -> Condition:
-        """The condition that this program still holds the lock."""
-        return Compare.create_revision(self.key, "=", self.revision)
-
-
-class Changes(Closing, Generic[AnyStr], Iterator[Change[AnyStr]]):
-    """The changes of a watch, without a gap, also after a restart of the server. The iteration ends only after `close`."""
-
-    def __init__(self, watcher: Watcher, *, is_text: bool) -> None:
-        self._watcher, self._is_text = watcher, is_text
-        self._waiting: list[Event] = []
-
-    def __next__(self) -> Change[AnyStr]:
-        while not self._waiting:
-            self._waiting = list(reversed(next(self._watcher).events))
-        return change_of(self._waiting.pop(), is_text=self._is_text)
-
-    def close(self) -> None:
-        """End the watch; may be called from another thread."""
-        self._watcher.cancel()
 
 
 class Etcd(Keys, Closing):
@@ -59,37 +28,63 @@ class Etcd(Keys, Closing):
         self.raw = Client(options)
 
     @overload
-    def watch(self, name: AnyStr, *, since: int = 0) -> Changes[AnyStr]: ...
+    def watch(self, name: AnyStr, *, since: int = 0, timeout: float | None = None) -> Changes[AnyStr]: ...
     @overload
-    def watch(self, *, prefix: AnyStr, since: int = 0) -> Changes[AnyStr]: ...
-    def watch(self, name: Text | None = None, *, prefix: Text | None = None, since: int = 0) -> Any:
-        """Every change from now on, or from revision `since` on.
+    def watch(self, *, prefix: AnyStr, since: int = 0, timeout: float | None = None) -> Changes[AnyStr]: ...
+    def watch(
+        self, name: Text | None = None, *, prefix: Text | None = None, since: int = 0, timeout: float | None = None
+    ) -> Any:
+        """Every change from now on, or from revision `since` on. `timeout` limits the wait for each change, in seconds.
 
-        The watch has started when this call returns, so it misses no later change.
+        The synchronous watch has started when this call returns; the asynchronous one starts with its block or its iteration.
         """
-        first, end = bounds(name, prefix)
-        start = since or self.raw.kv.range(first, count_only=True).header.revision + 1
-        watcher = self.raw.watch(first, range_end=end, start_revision=start, previous=True)
-        return Changes(watcher, is_text=isinstance(name if prefix is None else prefix, str))
+        is_text = isinstance(name if prefix is None else prefix, str)
+        changes = Changes[Any](self.raw, bounds(name, prefix), since=since, timeout=timeout, is_text=is_text)
+        changes.begin()  # synchronous only
+        return changes
 
-    @contextmanager
-    def lease(self, *, seconds: int = DEFAULT_TTL_SECONDS) -> Iterator[Session]:
-        """A lease for the `with` block. Its keys are deleted after the block, or within `seconds` if the process dies."""
-        with Session(self.raw, ttl_seconds=seconds) as session:
-            yield session
+    def lease(self, *, seconds: int = DEFAULT_TTL_SECONDS) -> Session:
+        """A lease for a `with` block. Its keys are deleted after the block, or within `seconds` if the process dies."""
+        return Session(self.raw, ttl_seconds=seconds)
 
     @contextmanager
     def lock(self, name: Text, *, seconds: int = DEFAULT_TTL_SECONDS, wait: float | None = None) -> Iterator[Lock]:
         """Hold the lock `name` in the block.
 
         No other client can hold the lock at the same time, not even with `etcdctl lock`. If this program crashes, etcd releases
-        the lock within `seconds`. Waits for the lock for at most `wait` seconds, then raises `DEADLINE_EXCEEDED`.
+        the lock within `seconds`. Waits for the lock for at most `wait` seconds, then raises `WaitTimeout`. Raises
+        `SESSION_ENDED` if the lease of this client ends during the wait.
         """
-        with (
-            Session(self.raw, ttl_seconds=seconds) as session,
-            Mutex(session, as_bytes(name, "key"), wait_seconds=wait) as held,
-        ):
-            yield Lock(held.key, held.revision, session.lease_id)
+        encoded = as_bytes(name, "key")
+        with self.lease(seconds=seconds) as session:
+            candidate = Candidate(session, encoded)
+            candidate.enter(wait_seconds=wait)
+            yield Lock(candidate)
+
+    @contextmanager
+    def campaign(  # used by: programs
+        self, election: Text, value: Text, *, seconds: int = DEFAULT_TTL_SECONDS, wait: float | None = None
+    ) -> Iterator[Leadership]:
+        """Lead `election` in the block, as with `etcdctl elect`. Others see `value`. The rest is as for `lock`."""
+        name, encoded = as_bytes(election, "key"), as_bytes(value, "value")
+        with self.lease(seconds=seconds) as session:
+            candidate = Candidate(session, name)
+            candidate.enter(encoded, wait_seconds=wait)
+            yield Leadership(candidate)
+
+    def leader(self, election: Text) -> Value | None:
+        """The value of the leader of `election`; None if it has no candidate."""
+        _, item = next(Leaders(self.raw, as_bytes(election, "key")))
+        return None if item is None else Value.of(item)
+
+    def observe(self, election: Text) -> Generator[Value | None, None, None]:  # used by: programs
+        """`leader` now, and again whenever it changes."""
+        leaders = Leaders(self.raw, as_bytes(election, "key"))
+        try:
+            for _, item in leaders:
+                yield None if item is None else Value.of(item)
+        finally:
+            leaders.cancel()
 
     def close(self) -> None:
         """Close the connections."""

@@ -9,12 +9,48 @@ etcd.transact(
 
 from __future__ import annotations
 
-from typing import Protocol
+import inspect
+import warnings
+from collections.abc import Awaitable, Callable, Generator
+from dataclasses import dataclass
+from typing import Any, Protocol
 
 from backstay.client.values import Text, Value, as_bytes
 from backstay.etcd.messages.transactions import Compare, Operation, prefix_end
 
-Condition = Compare
+
+class Condition(Compare):
+    """A condition for `when`. etcd checks it inside the transaction, so a program cannot read its result."""
+
+    __slots__ = ()
+
+    def __bool__(self) -> bool:
+        warnings.warn(
+            "a condition counts as false in an `if`, whatever the key is: only etcd can check it, in `transact(when=[...])`. To "
+            "test whether a variable has a condition, write `is not None`",
+            RuntimeWarning,
+            stacklevel=2,
+        )
+        return False
+
+
+@dataclass(frozen=True, slots=True)
+class Held(Compare):
+    """The condition that a lock is held. Unlike other conditions, it also has an answer in an `if`.
+
+    The synchronous client asks etcd for it. An `if` cannot await, so the asynchronous client answers with what etcd has reported
+    so far; `await` asks etcd.
+    """
+
+    _ask: Callable[[], bool | Awaitable[bool]]
+    _is_gone: Callable[[], bool]
+
+    def __bool__(self) -> bool:
+        return not self._is_gone() and (inspect.iscoroutinefunction(self._ask) or bool(self._ask()))
+
+    def __await__(self) -> Generator[Any, None, bool]:
+        answer = self._ask()
+        return answer if isinstance(answer, bool) else (yield from answer.__await__())
 
 
 class Leased(Protocol):
@@ -34,27 +70,29 @@ class key:  # in lower case, because a condition reads like a sentence: key("col
 
     def equals(self, value: Text) -> Condition:
         """The key exists and has this value."""
-        return Compare.value(self._key, "=", as_bytes(value, "value"))
+        return Condition.value(self._key, "=", as_bytes(value, "value"))
 
     def exists(self) -> Condition:
         """The key exists, with any value."""
-        return Compare.version(self._key, ">", 0)
+        return Condition.version(self._key, ">", 0)
 
     def is_missing(self) -> Condition:
         """The key does not exist."""
-        return Compare.version(self._key, "=", 0)
+        return Condition.version(self._key, "=", 0)
 
     def is_still(self, value: Value | None) -> Condition:  # used by: programs
         """Nobody has written the key since `value` was read, not even with the same value.
 
         If `value` is None, the key did not exist then, and does not exist now.
         """
-        return self.is_missing() if value is None else Compare.mod_revision(self._key, "=", value.revision)
+        return self.is_missing() if value is None else Condition.mod_revision(self._key, "=", value.revision)
 
 
 def put(name: Text, value: Text, *, lease: Leased | None = None) -> Operation:
     """Write a key."""
-    return Operation.put(as_bytes(name, "key"), as_bytes(value, "value"), lease=lease.lease_id if lease else 0)
+    return Operation.put(
+        as_bytes(name, "key"), as_bytes(value, "value"), lease=lease.lease_id if lease is not None else 0
+    )
 
 
 def get(name: Text) -> Operation:

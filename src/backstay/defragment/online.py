@@ -19,7 +19,7 @@ from backstay.etcd.connection_options import ConnectionOptions
 from backstay.etcd.member_addresses import locate_members
 from backstay.etcd.messages.results import AlarmType, Member
 from backstay.etcd.messages.transactions import Compare, Operation
-from backstay.etcd.recipes.lock_and_election import Session
+from backstay.etcd.recipes.session import Session
 from backstay.runtime.clock import Clock
 from backstay.runtime.wait import poll, retry
 

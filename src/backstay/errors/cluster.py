@@ -152,7 +152,7 @@ class SessionEnded(BackstayError):
         code="session-ended",
         exit_status=ExitStatus.ERROR,
         side=Side.CLUSTER,
-        meaning="The etcd lease of this client expired while the client waited for a lock or an election.",
+        meaning="The etcd lease of this client has ended, so the client has lost its place in the queue of a lock or an election.",
         next_step="try again; if the connection is slow, use a lease with a longer time to live (for a lock, with --ttl)",
         retryable=True,
     )

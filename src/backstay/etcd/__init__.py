@@ -7,7 +7,8 @@
     grpc_errors.py  what a failed call means
     messages/       etcd's calls, and the conversion between our values and its messages
     pb/             the messages, generated from `proto/`; `protobuf_loader.py` makes their classes
-    recipes/        what programs build on a client: locks, elections, mirrors, load
+    recipes/        what programs build on a client: sessions, locks, elections, mirrors, load
+    threads.py      waiting and background work; `asynchronous/tasks.py` is its twin
 
 Users' own programs may use this package too. It does not decode Kubernetes objects, and stores no data. Names are imported
 on first use, so the value types load only what they need.

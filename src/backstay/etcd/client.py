@@ -44,11 +44,13 @@ class Client(Closing):
         no_put: bool = False,
         no_delete: bool = False,
         sealed: bool = False,
+        follows_progress: bool = False,
     ) -> Watcher:
         """Watch a key or a range; see `WatchRequest` for the arguments and `Watcher` for the errors."""
         request = WatchRequest(
-            key, range_end, Revision(start_revision), previous, progress_notify, fragment, no_put, no_delete, sealed
-        )
+            key, range_end, Revision(start_revision), previous, progress_notify, fragment, no_put, no_delete, sealed,
+            follows_progress,
+        )  # fmt: skip
         return Watcher(self._caller, request)
 
     def exchange(

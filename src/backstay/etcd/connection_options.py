@@ -209,6 +209,8 @@ class ConnectionOptions:
     keepalive_timeout_seconds: float = timeouts.KEEPALIVE_TIMEOUT
     requires_leader: bool = False
     """Whether a member without a leader refuses calls and ends watches, instead of waiting for a leader."""
+    waits_for_ready: bool = False
+    """Whether calls wait until their deadline for a member that has answered before, also if it is the only one."""
 
     def __post_init__(self) -> None:
         if not self.endpoints:

@@ -42,6 +42,15 @@ _TOKEN_REFUSALS = (
 )
 """If etcd answers with one of these texts, a new token may help; etcd's own client does the same."""
 
+MOST_LOGINS = 3
+"""For one call. A new token can be refused too, if it is short-lived or if users and roles are being changed."""
+
+NO_LEADER = "etcdserver: no leader"
+_NOT_PROPOSED = (NO_LEADER, "raft proposal dropped")
+"""etcd answers with these texts before a request has reached raft's log, so the request has had no effect."""
+_ABANDONED = "context canceled"
+"""A member that stops gives up its running requests with this text. They may still be applied."""
+
 _KIND_BY_TEXT: tuple[tuple[str, errors.ErrorKind], ...] = (
     ("required revision has been compacted", errors.REVISION_COMPACTED),
     ("required revision is a future revision", errors.REVISION_FUTURE),
@@ -63,9 +72,14 @@ class CallFailed(Exception):
 
     def __init__(self, code: StatusCode, text: str, *, is_unsent: bool = False) -> None:
         super().__init__(text)
-        self.code = code
+        self.code = StatusCode.UNAVAILABLE if text in (*_NOT_PROPOSED, _ABANDONED) else code
         self.text = text
-        self.is_unsent = is_unsent
+        self.is_unsent = is_unsent or text in _NOT_PROPOSED
+
+    @property
+    def is_about_member(self) -> bool:
+        """Whether the member is at fault, and not the request, so that another member may do better."""
+        return self.code in (StatusCode.UNAVAILABLE, StatusCode.DEADLINE_EXCEEDED) or "deadline exceeded" in self.text
 
     @property
     def is_about_connection(self) -> bool:
@@ -84,7 +98,7 @@ class CallFailed(Exception):
 
 
 def _is_from_etcd(text: str) -> bool:
-    return text.startswith(("etcdserver:", "auth:", "raft:", "mvcc:", "context deadline exceeded"))
+    return text.startswith(("etcdserver:", "auth:", "raft", "mvcc:", "context deadline exceeded"))
 
 
 def translate(problem: CallFailed, endpoint: Endpoint, *, doing: str = "the request") -> errors.BackstayError:

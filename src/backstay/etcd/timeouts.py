@@ -28,8 +28,14 @@ KEEPALIVE_INTERVAL = 30.0
 KEEPALIVE_TIMEOUT = 10.0
 """If a ping gets no answer within this time, the connection counts as dead."""
 
-LEAST_KEEPALIVE_INTERVAL = 10.0
+LEAST_KEEPALIVE_INTERVAL = 6.0
 """The shortest time between pings. It replaces any shorter setting, because etcd closes connections that ping too often."""
+
+FAILOVER_KEEPALIVE_TIMEOUT = 3.0
+"""With several endpoints, a program's client pings as often as it may, and leaves a member that is silent for this long."""
+
+PROGRESS_INTERVAL = 1.0
+"""A quiet watch that follows the progress asks for a report this often."""
 
 PROBE = 1.0
 """The limit for each step that diagnoses a failed connection."""

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import math
 import time
+from collections.abc import Iterator
 from datetime import UTC, datetime
 from functools import cache
 from pathlib import Path
 from typing import Protocol
 
 _BOOT = Path("/proc/sys/kernel/random/boot_id")
+_SLICE_SECONDS = 0.25
 
 
 class Clock(Protocol):
@@ -37,7 +40,20 @@ class SystemClock:
         return time.monotonic()
 
     def sleep(self, seconds: float) -> None:
-        time.sleep(seconds)
+        for part in slices(seconds):
+            time.sleep(part)
+
+
+def slices(seconds: float | None) -> Iterator[float]:
+    """The time limits for the parts of a wait of `seconds`, or without end for None. There is at least one part.
+
+    Python runs a signal's handler only when the main thread wakes. A signal does not wake it if another thread gets the signal, or
+    if the signal comes just before the wait. So nothing may wait long in one piece.
+    """
+    ends = math.inf if seconds is None else time.monotonic() + seconds
+    while (left := ends - time.monotonic()) > _SLICE_SECONDS:
+        yield _SLICE_SECONDS
+    yield max(left, 0.0)
 
 
 @cache

@@ -7,7 +7,7 @@ import asyncio
 
 import pytest
 
-from backstay.etcd.asynchronous.locks import Event
+from backstay.etcd.asynchronous.tasks import Event
 from tools import async_client
 
 

@@ -2,7 +2,7 @@
 
 It is for users' own programs, and for load from many clients at once. One client belongs to one event loop. If a task is cancelled
 while it waits for a watch, no event is lost. `tools/async_client.py` generates most modules from the synchronous client. Only
-`connection`, `locks` and `lease` are written by hand.
+`connection`, `tasks` and `lease` are written by hand.
 
     async with AsyncClient(options) as client:
         async with client.watch(b"/registry/", range_end=prefix_end(b"/registry/")) as watcher:

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import logging
+import os
+import time
 from collections import deque
 from collections.abc import AsyncIterator
 from dataclasses import dataclass, field
@@ -11,9 +13,9 @@ from typing import Generic
 from backstay import errors
 from backstay.etcd import grpc_errors
 from backstay.etcd.asynchronous.connection import AsyncConnection, AsyncRunningCall, dial
-from backstay.etcd.asynchronous.locks import Lock
+from backstay.etcd.asynchronous.tasks import Mutex, pause
 from backstay.etcd.connection_options import ConnectionOptions, Endpoint
-from backstay.etcd.grpc_errors import CallFailed, StatusCode
+from backstay.etcd.grpc_errors import MOST_LOGINS, NO_LEADER, CallFailed, StatusCode
 from backstay.etcd.messages import methods
 from backstay.etcd.messages.methods import CallShape, Method, Request, Response
 from backstay.etcd.pb import rpc_pb2 as rpc
@@ -22,6 +24,7 @@ from backstay.runtime.clock import Clock, SystemClock
 from backstay.telemetry.log import log_request
 
 _log = logging.getLogger(__name__)
+_ROUND_PAUSE_SECONDS = 0.1
 
 
 @dataclass(slots=True)
@@ -31,12 +34,19 @@ class AsyncLink:
     endpoint: Endpoint
     connection: AsyncConnection | None = None
     was_connected: bool = False
-    lock: Lock = field(default_factory=Lock)
+    failure: errors.BackstayError | None = None
+    "Why the last attempt to connect has failed."
+    process: int = field(default_factory=os.getpid)
+    lock: Mutex = field(default_factory=Mutex)
+    login_lock: Mutex = field(default_factory=Mutex)
+    "It belongs to the endpoint, so that a login at a frozen member does not delay one at another."
 
-    def open(self, method: Method[Request, Response], *, seconds: float | None, token: str) -> AsyncRunningCall:
+    def open(
+        self, method: Method[Request, Response], seconds: float | None, token: str, *, requires_leader: bool
+    ) -> AsyncRunningCall:
         """Begin a call on the connection."""
         assert self.connection is not None, "`Caller.link` connects"
-        return self.connection.open(method.path, seconds=seconds, token=token)
+        return self.connection.open(method.path, seconds=seconds, token=token, requires_leader=requires_leader)
 
 
 class AsyncStream(AsyncIterator[Response], Generic[Request, Response]):
@@ -53,6 +63,10 @@ class AsyncStream(AsyncIterator[Response], Generic[Request, Response]):
         if not self._messages:
             self._messages += await self.arrived()
         return self._method.parse(self._messages.popleft())
+
+    async def wait(self, seconds: float) -> bool:
+        """Wait until the next answer or the end has arrived, for at most `seconds`. Returns whether it has."""
+        return bool(self._messages) or await self._call.wait(seconds)
 
     async def arrived(self, patience_seconds: float | None = None) -> list[bytes]:
         """All messages that have arrived, unparsed; it waits for the first one. Raises `StopAsyncIteration` at the end."""
@@ -78,9 +92,8 @@ class AsyncCaller:
         self.clock: Clock = clock or SystemClock()
         self._links: dict[Endpoint, AsyncLink] = {}
         self._preferred = 0
-        self._token = options.credentials.token
-        self._has_asked = False
-        self._token_lock = Lock()
+        self._token = None if options.credentials.user else options.credentials.token
+        "None until the next login."
         self._is_closed = False
 
     def close(self) -> None:
@@ -105,31 +118,34 @@ class AsyncCaller:
         `NO_HEALTHY_ENDPOINT` if several endpoints failed in different ways.
         """
         seconds = timeout_seconds or self.options.seconds(method.deadline)
+        ends = time.monotonic() + seconds
         waiting = deque(self._candidates(endpoint))
-        problems: list[errors.BackstayError] = []
-        has_repeated = len(waiting) > 1
+        has_choice = len(waiting) > 1
+        may_reconnect = not has_choice
+        problems: dict[Endpoint, errors.BackstayError] = {}
         while waiting:
             candidate = waiting.popleft()
             try:
-                link = await self.link(candidate)
+                link = await self.link(candidate, has_choice=has_choice)
+                response = await self._send(link, method, request, seconds, has_choice=has_choice)
             except PASSED_OVER as problem:
-                problems.append(problem)
-                continue
-            try:
-                response = await self._send(link, method, request, seconds)
+                problems[candidate] = problem
             except CallFailed as problem:
-                error = grpc_errors.translate(problem, link.endpoint, doing=method.name)
-                if problem.code is not StatusCode.UNAVAILABLE or not (method.repeatable or problem.is_unsent):
+                problems[candidate] = error = grpc_errors.translate(problem, candidate, doing=method.name)
+                if not problem.is_about_member:
                     raise error from problem
-                if not has_repeated and problem.is_about_connection:
-                    has_repeated = True
+                if not problem.is_unsent and (not (method.repeatable and problem.code is StatusCode.UNAVAILABLE)):
+                    self.pass_over(candidate)
+                    raise error from problem
+                if may_reconnect and problem.is_about_connection:
+                    may_reconnect = False
                     waiting.append(candidate)
-                else:
-                    problems.append(error)
-                continue
-            self._prefer(candidate)
-            return response
-        raise together(problems)
+            else:
+                return response
+            self.pass_over(candidate)
+            if not waiting and await self._goes_round_again(endpoint, ends):
+                waiting += self._candidates(endpoint)
+        raise self._failure(problems, method.name)
 
     async def stream(
         self,
@@ -138,124 +154,188 @@ class AsyncCaller:
         *,
         endpoint: Endpoint | None = None,
         timeout_seconds: float | None = None,
+        avoids_leaderless: bool = False,
     ) -> AsyncStream[Request, Response]:
         """Start a streaming call on `endpoint`, or on the first endpoint with a connection, and send its first request.
 
-        `timeout_seconds` limits the whole stream; None for streams that have an idle timeout of their own.
+        `timeout_seconds` limits the whole stream; None for streams that have an idle timeout of their own. With
+        `avoids_leaderless`, a member without a leader ends the stream, if there are other endpoints.
         """
         link, token = await self.connected(endpoint)
         _log.debug("%s at %s: opening a stream", method.name, link.endpoint)
-        call = link.open(method, seconds=timeout_seconds, token=token)
+        requires_leader = self.options.requires_leader or (avoids_leaderless and len(self._candidates(endpoint)) > 1)
+        call = link.open(method, timeout_seconds, token, requires_leader=requires_leader)
         call.write(method.serialize(request), is_last=method.kind is CallShape.SERVER_STREAM)
         return AsyncStream(link, call, method, token)
 
     async def connected(self, endpoint: Endpoint | None) -> tuple[AsyncLink, str]:
         """The link to `endpoint`, or to the first endpoint with a connection, and the token to send there."""
-        problems: list[errors.BackstayError] = []
-        for candidate in self._candidates(endpoint):
+        seconds = self.options.command_timeout_seconds
+        ends = time.monotonic() + seconds
+        waiting = deque(self._candidates(endpoint))
+        has_choice = len(waiting) > 1
+        problems: dict[Endpoint, errors.BackstayError] = {}
+        while waiting:
+            candidate = waiting.popleft()
             try:
-                link = await self.link(candidate)
-                token = await self.token(link)
+                link = await self.link(candidate, has_choice=has_choice)
+                return (link, await self._token_for(link, seconds, has_choice=has_choice))
             except PASSED_OVER as problem:
-                problems.append(problem)
-                continue
-            self._prefer(candidate)
-            return (link, token)
-        raise together(problems)
+                problems[candidate] = problem
+            except CallFailed as problem:
+                problems[candidate] = grpc_errors.translate(problem, candidate, doing=methods.AUTHENTICATE.name)
+            self.pass_over(candidate)
+            if not waiting and await self._goes_round_again(endpoint, ends):
+                waiting += self._candidates(endpoint)
+        raise self._failure(problems, methods.AUTHENTICATE.name)
 
-    async def link(self, endpoint: Endpoint) -> AsyncLink:
-        """A connected link to `endpoint`.
+    async def link(self, endpoint: Endpoint, *, has_choice: bool = False) -> AsyncLink:
+        """A connected link to `endpoint`. If the call has no choice, and the endpoint has ever answered, a refusal is retried.
 
         Raises `ENDPOINT_UNREACHABLE`, `ENDPOINT_TLS`, `CREDENTIALS_UNREADABLE` or `CREDENTIALS_INVALID`, at the latest after
         the dial timeout and the time for a diagnosis.
         """
         self._refuse_if_closed()
-        link = self._links.setdefault(endpoint, AsyncLink(endpoint))
+        link = self._own_link(endpoint)
+        known_failure = link.failure
         async with link.lock:
             if link.connection is None or not link.connection.is_usable:
-                with log_request(_log, f"connecting to {endpoint}"):
-                    dialed = await dial(endpoint, self.options, self.clock, patient=link.was_connected)
+                if link.failure is not None and link.failure is not known_failure:
+                    raise link.failure
+                try:
+                    with log_request(_log, f"connecting to {endpoint}"):
+                        dialed = await dial(
+                            endpoint, self.options, self.clock, patient=link.was_connected and (not has_choice)
+                        )
+                except PASSED_OVER as problem:
+                    link.failure = problem
+                    raise
                 link.connection = AsyncConnection(dialed, self.options)
         if self._is_closed:
             link.connection.close()
         self._refuse_if_closed()
         return link
 
-    def _refuse_if_closed(self) -> None:
-        if self._is_closed:
-            raise errors.USAGE.error("the client is closed", next_step="create a new client")
-
-    async def _send(
-        self, link: AsyncLink, method: Method[Request, Response], request: Request, seconds: float
-    ) -> Response:
-        token = await self.token(link)
-        try:
-            return await self._send_with(link, method, request, seconds, token)
-        except CallFailed as problem:
-            if not await self.renew_token(problem, link, token):
-                raise
-        return await self._send_with(link, method, request, seconds, await self.token(link))
-
-    async def _send_with(
-        self, link: AsyncLink, method: Method[Request, Response], request: Request, seconds: float, token: str
-    ) -> Response:
-        if not _log.isEnabledFor(logging.INFO):
-            return await self._exchange(link, method, request, seconds, token)
-        with log_request(_log, f"{method.name} at {link.endpoint}", quoted=(CallFailed,)):
-            return await self._exchange(link, method, request, seconds, token)
-
-    async def _exchange(
-        self, link: AsyncLink, method: Method[Request, Response], request: Request, seconds: float, token: str
-    ) -> Response:
-        call = link.open(method, seconds=seconds, token=token)
-        try:
-            call.write(method.serialize(request), is_last=True)
-            messages = await call.read()
-            if messages:
-                await call.read()
-        except BaseException:
-            call.cancel()
-            raise
-        if len(messages) != 1:
-            raise CallFailed(StatusCode.INTERNAL, f"the server sent {len(messages)} answers to one request")
-        link.was_connected = True
-        return method.parse(messages[0])
+    def pass_over(self, endpoint: Endpoint) -> None:
+        """Note that `endpoint` has failed, so that later calls begin at the next one."""
+        endpoints = self.options.endpoints
+        if endpoints[self._preferred] == endpoint:
+            self._preferred = (self._preferred + 1) % len(endpoints)
 
     async def log_in(self) -> None:
         """Get a token now from the first endpoint with a connection. Raises the same errors as `unary`."""
         if self.options.credentials.user:
             await self.connected(None)
 
-    async def token(self, link: AsyncLink) -> str:
-        """The token to send; empty for none. If there is a user but no token yet, it logs in."""
-        if not self.options.credentials.user:
-            return self._token
-        async with self._token_lock:
-            if not self._has_asked:
-                self._token = await self._authenticate(link)
-                self._has_asked = True
-            return self._token
+    def forget_token(self, used: str) -> bool:
+        """Make the next call log in again, unless the token `used` is already replaced. Returns whether there is a user."""
+        if self.options.credentials.user and self._token == used:
+            self._token = None
+        return bool(self.options.credentials.user)
 
-    async def renew_token(self, problem: CallFailed, link: AsyncLink, used: str) -> bool:
-        """Log in again if `problem` is about the token `used`. Returns whether to repeat the call."""
-        if not self.options.credentials.user or not problem.wants_new_token:
+    def _own_link(self, endpoint: Endpoint) -> AsyncLink:
+        """The link of this process. That of a parent has its connection, and locks that a task of the parent may have held."""
+        link = self._links.get(endpoint) or self._links.setdefault(endpoint, AsyncLink(endpoint))
+        if link.process == os.getpid():
+            return link
+        if link.connection is not None:
+            link.connection.close()
+        own = self._links[endpoint] = AsyncLink(endpoint, was_connected=link.was_connected)
+        return own
+
+    def _refuse_if_closed(self) -> None:
+        if self._is_closed:
+            raise errors.USAGE.error("the client is closed", next_step="create a new client")
+
+    async def _goes_round_again(self, endpoint: Endpoint | None, ends: float) -> bool:
+        """Whether a call tries its endpoints again after all have failed; if so, this returns after a pause."""
+        options = self.options
+        is_patient = options.waits_for_ready or (len(self._candidates(endpoint)) > 1 and (not options.requires_leader))
+        has_answered = any(link.was_connected for link in list(self._links.values()))
+        if not is_patient or not has_answered or time.monotonic() + _ROUND_PAUSE_SECONDS >= ends:
             return False
-        async with self._token_lock:
-            if self._token == used:
-                self._token = await self._authenticate(link)
+        await pause(_ROUND_PAUSE_SECONDS)
         return True
 
-    async def _authenticate(self, link: AsyncLink) -> str:
-        credentials = self.options.credentials
-        request = rpc.AuthenticateRequest(name=credentials.user, password=credentials.password)
-        method = methods.AUTHENTICATE
-        seconds = self.options.seconds(method.deadline)
+    def _failure(self, problems: dict[Endpoint, errors.BackstayError], name: str) -> errors.BackstayError:
+        """The error of a call that has failed everywhere. Waiting for a leader in vain is a timeout, as on a single endpoint."""
+        leaderless = [str(endpoint) for endpoint, problem in problems.items() if problem.why == NO_LEADER]
+        if len(problems) == 1 or not leaderless or self.options.requires_leader:
+            return together(list(problems.values()))
+        return errors.DEADLINE_EXCEEDED.error(
+            f"etcd did not complete the request {name} in time",
+            where=", ".join(leaderless),
+            why="no member that answers has a leader; the request had no effect",
+        )
+
+    async def _send(
+        self, link: AsyncLink, method: Method[Request, Response], request: Request, seconds: float, *, has_choice: bool
+    ) -> Response:
+        requires_leader = self.options.requires_leader or (has_choice and method.needs_leader(request))
+        logins = 0
+        while True:
+            token = await self._token_for(link, seconds, has_choice=has_choice)
+            try:
+                return await self._logged(
+                    link, method, request, link.open(method, seconds, token, requires_leader=requires_leader)
+                )
+            except CallFailed as problem:
+                logins += 1
+                if logins > MOST_LOGINS or not problem.wants_new_token or (not self.forget_token(token)):
+                    raise
+
+    async def _logged(
+        self, link: AsyncLink, method: Method[Request, Response], request: Request, call: AsyncRunningCall
+    ) -> Response:
+        if not _log.isEnabledFor(logging.INFO):
+            return await self._exchange(link, method, request, call)
+        with log_request(_log, f"{method.name} at {link.endpoint}", quoted=(CallFailed,)):
+            return await self._exchange(link, method, request, call)
+
+    async def _exchange(
+        self, link: AsyncLink, method: Method[Request, Response], request: Request, call: AsyncRunningCall
+    ) -> Response:
+        """Send one request, and read one answer. A call that could stream more is cancelled afterwards."""
+        is_unary = method.kind is CallShape.UNARY
         try:
-            return (await self._send_with(link, method, request, seconds, "")).token
+            call.write(method.serialize(request), is_last=is_unary)
+            messages = await call.read()
+            if messages and is_unary:
+                await call.read()
+        except BaseException as problem:
+            call.cancel()
+            link.was_connected |= isinstance(problem, CallFailed) and problem.text == NO_LEADER
+            raise
+        if not is_unary:
+            call.cancel()
+            if not messages:
+                raise CallFailed(StatusCode.UNAVAILABLE, "the server ended the stream without an answer")
+        if len(messages) != 1:
+            raise CallFailed(StatusCode.INTERNAL, f"the server sent {len(messages)} answers to one request")
+        link.was_connected = True
+        return method.parse(messages[0])
+
+    async def _token_for(self, link: AsyncLink, seconds: float, *, has_choice: bool) -> str:
+        """The token to send; empty for none. Logs in if necessary, and raises `CallFailed` if this member cannot do that now."""
+        if (token := self._token) is not None:
+            return token
+        async with link.login_lock:
+            if (token := self._token) is None:
+                token = self._token = await self._authenticate(link, seconds, has_choice=has_choice)
+            return token
+
+    async def _authenticate(self, link: AsyncLink, seconds: float, *, has_choice: bool) -> str:
+        credentials, method = (self.options.credentials, methods.AUTHENTICATE)
+        request = rpc.AuthenticateRequest(name=credentials.user, password=credentials.password)
+        call = link.open(method, seconds, "", requires_leader=self.options.requires_leader or has_choice)
+        try:
+            return (await self._logged(link, method, request, call)).token
         except CallFailed as problem:
             if "authentication is not enabled" in problem.text:
                 link.was_connected = True
                 return ""
+            if problem.is_about_member:
+                raise CallFailed(problem.code, problem.text, is_unsent=True) from problem
             raise grpc_errors.translate(problem, link.endpoint, doing=method.name) from problem
 
     def _candidates(self, endpoint: Endpoint | None) -> list[Endpoint]:
@@ -263,7 +343,3 @@ class AsyncCaller:
             return [endpoint]
         endpoints, first = (self.options.endpoints, self._preferred)
         return [*endpoints[first:], *endpoints[:first]]
-
-    def _prefer(self, endpoint: Endpoint) -> None:
-        if endpoint in self.options.endpoints:
-            self._preferred = self.options.endpoints.index(endpoint)

@@ -41,10 +41,20 @@ class AsyncClient(AsyncClosing):
         no_put: bool = False,
         no_delete: bool = False,
         sealed: bool = False,
+        follows_progress: bool = False,
     ) -> AsyncWatcher:
         """Watch a key or a range; see `WatchRequest` for the arguments and `AsyncWatcher` for the errors."""
         request = WatchRequest(
-            key, range_end, Revision(start_revision), previous, progress_notify, fragment, no_put, no_delete, sealed
+            key,
+            range_end,
+            Revision(start_revision),
+            previous,
+            progress_notify,
+            fragment,
+            no_put,
+            no_delete,
+            sealed,
+            follows_progress,
         )
         return AsyncWatcher(self._caller, request)
 

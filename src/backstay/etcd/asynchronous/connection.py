@@ -4,7 +4,10 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import os
+from collections import deque
 
+from backstay.etcd.asynchronous.tasks import Event
 from backstay.etcd.connection_options import ConnectionOptions, Endpoint
 from backstay.etcd.grpc_errors import CallFailed, StatusCode
 from backstay.etcd.http2.frames import ProtocolError
@@ -12,7 +15,7 @@ from backstay.etcd.http2.headers import request_headers
 from backstay.etcd.http2.session import Call
 from backstay.etcd.timeouts import LEAST_KEEPALIVE_INTERVAL
 from backstay.etcd.transport import dialer
-from backstay.etcd.transport.connection import reason_of
+from backstay.etcd.transport.connection import FORKED, reason_of
 from backstay.etcd.transport.dialer import Dialed
 from backstay.runtime.clock import Clock
 
@@ -30,7 +33,7 @@ class AsyncConnection:
     def __init__(self, dialed: Dialed, options: ConnectionOptions) -> None:
         self._wire, self._session, self._authority = dialed
         self._interval_seconds = max(options.keepalive_interval_seconds, LEAST_KEEPALIVE_INTERVAL)
-        self._requires_leader = options.requires_leader
+        self._process = os.getpid()
         self._patience_seconds = options.keepalive_timeout_seconds
         self._loop = asyncio.get_running_loop()
         self._unsent = b""
@@ -46,7 +49,12 @@ class AsyncConnection:
         """Whether the connection accepts new calls."""
         return not self._session.farewell
 
-    def open(self, path: str, *, seconds: float | None, token: str) -> AsyncRunningCall:
+    @property
+    def is_inherited(self) -> bool:
+        """Whether this process is a forked child of the one that has made the connection."""
+        return self._process != os.getpid()
+
+    def open(self, path: str, *, seconds: float | None, token: str, requires_leader: bool = False) -> AsyncRunningCall:
         """Begin a call that must end within `seconds`."""
         headers = request_headers(
             path,
@@ -54,7 +62,7 @@ class AsyncConnection:
             is_tls=self._wire.is_tls,
             seconds=seconds,
             token=token,
-            requires_leader=self._requires_leader,
+            requires_leader=requires_leader,
         )
         call = AsyncRunningCall(self, headers, seconds)
         self._session.begin(call)
@@ -77,6 +85,9 @@ class AsyncConnection:
 
     def close(self, why: str = "the client is closed") -> None:
         """End the connection and its calls. It may be called twice."""
+        if self.is_inherited:
+            self._wire.socket.close()  # the loop's selector is the parent's too, so it must not change
+            return
         self._session.lose(why)
         self._check.cancel()
         if self._wire.socket.fileno() >= 0:
@@ -86,13 +97,13 @@ class AsyncConnection:
 
     def _flush_soon(self) -> None:
         """Send after the present step of the loop, so that the messages of many tasks are sent together."""
-        if self._session.out and not self._is_flushing:
+        if self._session.out and not self._is_flushing and not self._loop.is_closed():
             self._is_flushing = True
             self._loop.call_soon(self._flush)
 
     def _flush(self) -> None:
         self._is_flushing = False
-        if self._wire.socket.fileno() < 0:
+        if self._wire.socket.fileno() < 0 or self.is_inherited:
             return
         if self._session.out:
             data, self._session.out = bytes(self._session.out), bytearray()
@@ -111,6 +122,8 @@ class AsyncConnection:
                 self._loop.remove_writer(self._wire.socket)
 
     def _receive(self) -> None:
+        if self.is_inherited:
+            return
         self._heard = self._loop.time()
         try:
             data = self._wire.socket.recv(_READ_BYTES)
@@ -144,18 +157,30 @@ class AsyncRunningCall(Call):
     """A call on a connection. Only one task may read its messages. If a `read` is cancelled, no message is lost."""
 
     def __init__(self, connection: AsyncConnection, headers: bytes, seconds: float | None) -> None:
-        super().__init__(headers)
+        super().__init__(headers, has_deadline=seconds is not None)
         self._connection = connection
         self._seconds = seconds
         self._ends = None if seconds is None else asyncio.get_running_loop().time() + seconds
-        self._arrived: asyncio.Queue[list[bytes] | CallFailed | None] = asyncio.Queue()
+        self._arrived: deque[list[bytes] | CallFailed | None] = deque()
+        self._bell = Event()
         self._end: list[CallFailed | None] = []
 
     def deliver(self, messages: list[bytes]) -> None:
-        self._arrived.put_nowait(messages)
+        self._arrived.append(messages)
+        self._bell.set()
 
     def finish(self, problem: CallFailed | None) -> None:
-        self._arrived.put_nowait(problem)
+        self._arrived.append(problem)
+        self._bell.set()
+
+    async def wait(self, seconds: float | None) -> bool:
+        """Wait until `read` has something to report, for at most `seconds`. Returns whether it has."""
+        if self._connection.is_inherited:
+            self._end.append(CallFailed(StatusCode.UNAVAILABLE, FORKED))
+        if self._arrived or self._end:
+            return True
+        self._bell.clear()
+        return await self._bell.wait(seconds)
 
     def write(self, message: bytes, *, is_last: bool = False) -> None:
         """Send a message. If the call has ended, `read` reports it, not this method."""
@@ -166,17 +191,14 @@ class AsyncRunningCall(Call):
 
         If the call has no deadline, `patience_seconds` limits the time to wait for the next messages.
         """
-        if self._end:
-            return self._at_end()
         now = asyncio.get_running_loop().time()
-        ends = now + patience_seconds if self._ends is None and patience_seconds is not None else self._ends
-        try:
-            async with asyncio.timeout_at(ends):
-                arrived = await self._arrived.get()
-        except TimeoutError:
+        if not await self.wait(patience_seconds if self._ends is None else self._ends - now):
             self.cancel()
             seconds = self._seconds or patience_seconds or 0
-            raise CallFailed(StatusCode.DEADLINE_EXCEEDED, f"no answer within {seconds:g} s") from None
+            raise CallFailed(StatusCode.DEADLINE_EXCEEDED, f"no answer within {seconds:g} s")
+        if self._end:
+            return self._at_end()
+        arrived = self._arrived.popleft()
         if isinstance(arrived, list):
             self._connection.taken(self, sum(map(len, arrived)))
             return arrived

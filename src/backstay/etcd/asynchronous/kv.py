@@ -56,7 +56,7 @@ class AsyncKV:
             async for piece in stream:
                 whole.MergeFrom(piece.range_response)
         except CallFailed as problem:
-            if may_renew_token and await self._caller.renew_token(problem, stream.link, stream.token):
+            if may_renew_token and problem.wants_new_token and self._caller.forget_token(stream.token):
                 return await self._stream_range(request, may_renew_token=False)
             raise grpc_errors.translate(problem, stream.link.endpoint, doing=method.name) from problem
         finally:

@@ -54,14 +54,14 @@ class AsyncSnapshotStream(AsyncIterator[SnapshotChunk]):
                     raise _broken(stream.link.endpoint, "etcd closed the stream before it had sent all bytes") from None
                 raise
             except CallFailed as problem:
-                await self._after(problem, stream)
+                self._after(problem, stream)
             else:
                 stream.link.was_connected = True
         chunk = self._chunks.popleft()
         self._remaining = chunk.remaining_bytes
         return chunk
 
-    async def _after(self, problem: CallFailed, stream: AsyncStream[rpc.SnapshotRequest, bytes]) -> None:
+    def _after(self, problem: CallFailed, stream: AsyncStream[rpc.SnapshotRequest, bytes]) -> None:
         """Begin again with a new token if that may help; otherwise raise the error."""
         endpoint = stream.link.endpoint
         if self._is_cancelled:
@@ -75,7 +75,7 @@ class AsyncSnapshotStream(AsyncIterator[SnapshotChunk]):
             ) from problem
         if self._remaining is None and self._may_renew_token:
             self._may_renew_token = False
-            if await self._caller.renew_token(problem, stream.link, stream.token):
+            if problem.wants_new_token and self._caller.forget_token(stream.token):
                 self._wanted, self._stream = (endpoint, None)
                 return
         if self._remaining is not None and problem.is_about_connection:

@@ -2,21 +2,29 @@
 
 from __future__ import annotations
 
+import math
+import time
 from collections.abc import AsyncIterator
 from types import TracebackType
 
 from backstay import errors
 from backstay.etcd.asynchronous.calls import AsyncCaller, AsyncStream
-from backstay.etcd.asynchronous.locks import Event
-from backstay.etcd.grpc_errors import CallFailed, translate
+from backstay.etcd.asynchronous.tasks import Event
+from backstay.etcd.grpc_errors import MOST_LOGINS, NO_LEADER, CallFailed, StatusCode, translate
 from backstay.etcd.messages import methods
-from backstay.etcd.messages.watch import PROGRESS_REQUEST, WatchBatch, WatchPosition, WatchRequest
+from backstay.etcd.messages.watch import (
+    PROGRESS_REQUEST,
+    WatchBatch,
+    WatchPosition,
+    WatchRequest,
+    reports_progress_in_order,
+)
 from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.etcd.services.watch import RETRY_SECONDS
+from backstay.etcd.timeouts import PROGRESS_INTERVAL
 from backstay.runtime.clock import Clock
 
 _Stream = AsyncStream[rpc.WatchRequest, rpc.WatchResponse]
-_NO_LEADER = "etcdserver: no leader"
 
 
 class AsyncWatcher(AsyncIterator[WatchBatch]):
@@ -31,16 +39,29 @@ class AsyncWatcher(AsyncIterator[WatchBatch]):
         self._clock: Clock = caller.clock
         self._position = WatchPosition(request)
         self._is_cancelled = Event()
-        self._may_renew_token = True
+        self._follows_progress = request.follows_progress
+        self._refused_tokens = 0
         self._stream: _Stream | None = None
         self._broken_since: float | None = None
         self._attempt = 0
 
+    @property
+    def is_cancelled(self) -> bool:
+        """Whether the watch has ended."""
+        return self._is_cancelled.is_set()
+
     async def __anext__(self) -> WatchBatch:
-        while not self._is_cancelled.is_set():
+        while (batch := (await self.poll(math.inf))) is None:
+            pass
+        return batch
+
+    async def poll(self, seconds: float) -> WatchBatch | None:
+        """The next batch. None after `seconds`, or earlier if etcd has only confirmed the watch. Raises `StopAsyncIteration`."""
+        ends = time.monotonic() + seconds
+        while not self.is_cancelled:
             try:
                 stream = self._stream or await self._open()
-                response = await anext(stream)
+                response = await self._receive(stream, ends)
             except StopAsyncIteration:
                 await self._pause(errors.STREAM_BROKEN.error("etcd closed the stream of a watch"))
             except CallFailed as problem:
@@ -50,15 +71,12 @@ class AsyncWatcher(AsyncIterator[WatchBatch]):
                     raise
                 await self._pause(problem)
             else:
-                self._broken_since, self._attempt, self._may_renew_token = (None, 0, True)
-                stream.link.was_connected = True
-                try:
-                    batch = self._position.accept(response, stream.link.endpoint)
-                except errors.BackstayError:
-                    self.cancel()
-                    raise
-                if batch is not None:
-                    return batch
+                if response is None:
+                    return None
+                if not (response.canceled and self._logs_in_again(response.cancel_reason, stream)):
+                    return self._accept(response, stream)
+            if time.monotonic() >= ends:
+                return None
         raise StopAsyncIteration
 
     async def request_progress(self) -> None:
@@ -85,11 +103,56 @@ class AsyncWatcher(AsyncIterator[WatchBatch]):
 
     async def _open(self) -> _Stream:
         self._position.begin_again()
-        stream = await self._caller.stream(methods.WATCH, self._position.request().message())
+        avoids_leaderless = self._follows_progress or self._caller.options.waits_for_ready
+        stream = await self._caller.stream(
+            methods.WATCH, self._position.request().message(), avoids_leaderless=avoids_leaderless
+        )
         self._stream = stream
         if self._is_cancelled.is_set():
             self._close_stream()
         return stream
+
+    async def _receive(self, stream: _Stream, ends: float) -> rpc.WatchResponse | None:
+        """The next response; None if none has come by the time `ends`."""
+        quiet_seconds = PROGRESS_INTERVAL if self._follows_progress else math.inf
+        while not await stream.wait(min(quiet_seconds, ends - time.monotonic())):
+            if time.monotonic() >= ends:
+                return None
+            if self._position.trusts_reports is None:
+                self._position.trusts_reports = await self._reports_in_order(stream)
+            if self._position.trusts_reports:
+                stream.write(PROGRESS_REQUEST)
+        return await anext(stream)
+
+    async def _reports_in_order(self, stream: _Stream) -> bool:
+        try:
+            status = await self._caller.unary(methods.STATUS, rpc.StatusRequest(), endpoint=stream.link.endpoint)
+        except errors.PermissionDenied:
+            return True
+        except errors.RequestRefused:
+            return False
+        return reports_progress_in_order(status.version)
+
+    def _accept(self, response: rpc.WatchResponse, stream: _Stream) -> WatchBatch | None:
+        self._broken_since, self._attempt, self._refused_tokens = (None, 0, 0)
+        stream.link.was_connected = True
+        try:
+            return self._position.accept(response, stream.link.endpoint)
+        except errors.BackstayError:
+            self.cancel()
+            raise
+
+    def _logs_in_again(self, reason: str, stream: _Stream) -> bool:
+        """Whether etcd's refusal may be about the token; if so, the next stream gets a new one.
+
+        etcd 3.4 calls an expired token a denied permission.
+        """
+        is_about_token = CallFailed(StatusCode.UNKNOWN, reason).wants_new_token or "permission denied" in reason
+        if not is_about_token or self._refused_tokens >= MOST_LOGINS or (not self._caller.forget_token(stream.token)):
+            return False
+        self._refused_tokens += 1
+        self._close_stream()
+        return True
 
     def _close_stream(self) -> None:
         stream, self._stream = (self._stream, None)
@@ -100,17 +163,17 @@ class AsyncWatcher(AsyncIterator[WatchBatch]):
         stream = self._stream
         if self._is_cancelled.is_set() or stream is None:
             return
-        if self._may_renew_token and await self._caller.renew_token(problem, stream.link, stream.token):
-            self._may_renew_token = False
-            self._close_stream()
+        if self._logs_in_again(problem.text, stream):
             return
         error = translate(problem, stream.link.endpoint, doing=methods.WATCH.name)
-        if not problem.is_worth_resuming or (self._caller.options.requires_leader and problem.text == _NO_LEADER):
+        if not problem.is_worth_resuming or (self._caller.options.requires_leader and problem.text == NO_LEADER):
             self._close_stream()
             raise error from problem
         await self._pause(error)
 
     async def _pause(self, problem: errors.BackstayError) -> None:
+        if self._stream is not None:
+            self._caller.pass_over(self._stream.link.endpoint)
         self._close_stream()
         now = self._clock.monotonic()
         if self._broken_since is None:

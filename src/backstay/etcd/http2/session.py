@@ -43,8 +43,9 @@ _HTTP_STATUSES = {
 class Call:
     """One call. A connection overrides `deliver` and `finish`, which must not block."""
 
-    def __init__(self, headers: bytes) -> None:
+    def __init__(self, headers: bytes, *, has_deadline: bool = False) -> None:
         self.headers = headers
+        self.has_deadline = has_deadline
         self.stream = 0
         """The number of its stream; 0 until it has one."""
         self.unsent = bytearray()
@@ -244,6 +245,10 @@ class Session:
             call.has_ended = True  # the server has ended the call, so it needs no END_STREAM
             text = f"the server reset the call with HTTP/2 error code {code}"
             status = _RESET_STATUSES.get(code, StatusCode.INTERNAL)
+            if (
+                status is StatusCode.CANCELLED and call.has_deadline
+            ):  # that is how a server ends a call whose time is over
+                status, text = StatusCode.DEADLINE_EXCEEDED, "the server gave up the call at its deadline"
             self._end(call, CallFailed(status, text, is_unsent=code == _REFUSED_STREAM))
 
     def _agree(self, payload: memoryview) -> None:

@@ -45,6 +45,17 @@ class Method(Generic[Request, Response]):
         """The method without its package, for error messages: `KV/Range`."""
         return self.path.rpartition(".")[2]
 
+    def needs_leader(self, request: Request) -> bool:
+        """Whether a member can answer `request` only while it has a leader."""
+        if isinstance(request, rpc.TxnRequest):
+            operations = (*request.success, *request.failure)
+            return not all(operation.request_range.serializable for operation in operations)
+        if isinstance(request, rpc.RangeRequest):
+            return not request.serializable
+        if isinstance(request, rpc.MemberListRequest):
+            return request.linearizable
+        return not self.name.startswith(("Maintenance/", "Lease/LeaseLeases"))
+
     def serialize(self, request: Request) -> bytes:
         """The request's bytes."""
         return request.SerializeToString()

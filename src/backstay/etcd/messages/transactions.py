@@ -5,7 +5,7 @@ Callers of `kv.txn` create them; only this module converts them to etcd's messag
 
 from __future__ import annotations
 
-from typing import Unpack
+from typing import Self, Unpack
 
 from backstay.etcd.messages.requests import FROM_KEY as FROM_KEY
 from backstay.etcd.messages.requests import PutOptions, RangeOptions, delete_request, put_request, range_request
@@ -31,27 +31,27 @@ class Compare:
     message: rpc.Compare
 
     @classmethod
-    def value(cls, key: bytes, sign: str, value: bytes, *, range_end: bytes = b"") -> Compare:
+    def value(cls, key: bytes, sign: str, value: bytes, *, range_end: bytes = b"") -> Self:
         """Compare the key's value."""
         return cls(_compare(rpc.Compare.VALUE, key, sign, range_end, value=value))
 
     @classmethod
-    def version(cls, key: bytes, sign: str, version: int, *, range_end: bytes = b"") -> Compare:
+    def version(cls, key: bytes, sign: str, version: int, *, range_end: bytes = b"") -> Self:
         """Compare the key's version; 0 means that the key does not exist."""
         return cls(_compare(rpc.Compare.VERSION, key, sign, range_end, version=version))
 
     @classmethod
-    def create_revision(cls, key: bytes, sign: str, revision: Revision | int, *, range_end: bytes = b"") -> Compare:
+    def create_revision(cls, key: bytes, sign: str, revision: Revision | int, *, range_end: bytes = b"") -> Self:
         """Compare the revision that created the key; 0 means that the key does not exist."""
         return cls(_compare(rpc.Compare.CREATE, key, sign, range_end, create_revision=revision))
 
     @classmethod
-    def mod_revision(cls, key: bytes, sign: str, revision: Revision | int, *, range_end: bytes = b"") -> Compare:
+    def mod_revision(cls, key: bytes, sign: str, revision: Revision | int, *, range_end: bytes = b"") -> Self:
         """Compare the revision of the key's last change; 0 means that the key does not exist."""
         return cls(_compare(rpc.Compare.MOD, key, sign, range_end, mod_revision=revision))
 
     @classmethod
-    def lease(cls, key: bytes, sign: str, lease: LeaseId | int, *, range_end: bytes = b"") -> Compare:
+    def lease(cls, key: bytes, sign: str, lease: LeaseId | int, *, range_end: bytes = b"") -> Self:
         """Compare the key's lease; 0 means that the key has no lease."""
         return cls(_compare(rpc.Compare.LEASE, key, sign, range_end, lease=lease))
 

@@ -6,6 +6,7 @@ come before those of the next.
 
 from __future__ import annotations
 
+import re
 from dataclasses import replace
 from enum import IntEnum
 from typing import NamedTuple, cast
@@ -74,6 +75,9 @@ class WatchRequest:
 
     With `sealed`, a `backstay serve` that encrypts its values sends them as they are stored. Then the events end when its keys
     change, and up to version 0.2 at the newest revision. Other servers ignore this.
+
+    `follows_progress` is for a watch that stands for long. While it is quiet, the client asks for progress reports, so that it
+    can resume although older revisions were compacted. It also leaves a member that has lost its leader.
     """
 
     key: bytes
@@ -85,6 +89,7 @@ class WatchRequest:
     no_put: bool = False
     no_delete: bool = False
     sealed: bool = False
+    follows_progress: bool = False
 
     def message(self) -> rpc.WatchRequest:
         """The request that creates this watch."""
@@ -95,7 +100,7 @@ class WatchRequest:
                 key=self.key,
                 range_end=self.range_end,
                 start_revision=self.start_revision,
-                progress_notify=self.progress_notify,
+                progress_notify=self.progress_notify or self.follows_progress,
                 filters=filters,
                 prev_kv=self.previous,
                 fragment=self.fragment,
@@ -106,11 +111,17 @@ class WatchRequest:
 PROGRESS_REQUEST = rpc.WatchRequest(progress_request=rpc.WatchProgressRequest())
 
 
+def reports_progress_in_order(version: str) -> bool:
+    """Whether a release answers a progress request only after all earlier events. Older ones answer at once."""
+    numbers = tuple(int(part) for part in re.findall(r"\d+", version)[:3])
+    return numbers >= (3, 5, 13) or (3, 4, 31) <= numbers < (3, 5)
+
+
 class WatchPosition:
     """The position of a watch, from which it can be created again after a broken connection.
 
-    The periodic progress report of a watch moves the position. The answer to an explicit progress request does not, because
-    releases before 3.4.31 and 3.5.0 to 3.5.12 send that answer too early.
+    The periodic progress report of a watch moves the position. The answer to an explicit progress request does so only if
+    `trusts_reports` is set; see `reports_progress_in_order`.
     """
 
     def __init__(self, request: WatchRequest) -> None:
@@ -119,6 +130,8 @@ class WatchPosition:
         self._next = request.start_revision
         self._delivered_of_next = 0
         self._to_skip = 0
+        self.trusts_reports: bool | None = None
+        """For the present stream; None while its member's release is unknown."""
 
     def request(self) -> WatchRequest:
         """The request for creating the watch now."""
@@ -139,7 +152,7 @@ class WatchPosition:
             return None
         header = header_of(response.header)
         if not response.events:
-            if response.watch_id == self._watch_id and header.revision >= self._next:
+            if (response.watch_id == self._watch_id or self.trusts_reports) and header.revision >= self._next:
                 self._next, self._delivered_of_next = Revision(header.revision + 1), 0
             return WatchBatch(header, ())
         events = self._undelivered(response)
@@ -157,7 +170,8 @@ class WatchPosition:
 
         If only some fragments of a revision were delivered, etcd sends that revision again from its first event.
         """
-        self._to_skip = self._delivered_of_next
+        self.trusts_reports = None
+        self._to_skip += self._delivered_of_next
         self._delivered_of_next = 0
 
     def _undelivered(self, response: rpc.WatchResponse) -> list[Event]:

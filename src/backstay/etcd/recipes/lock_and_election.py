@@ -1,195 +1,223 @@
-"""Sessions (leases that are kept alive while their owner runs), and the locks and elections of etcd's own clients.
-
-`ctl lock` and `ctl elect` use this module, and users' programs may use it too. It writes the same keys as etcd's own clients, so
-both can compete for the same lock.
+"""The locks and elections of etcd's own clients. They write the same keys, so both can compete for the same lock.
 
 Every candidate writes a key of its own below a prefix, and attaches the key to its lease. The candidate whose key has the lowest
 create revision has the lock or is the leader. The others wait until all older keys are deleted.
 
     with Session(client, ttl_seconds=10) as session:
-        with Mutex(session, b"migration") as lock:
-            ...                     lock.key and lock.revision identify the lock
+        lock = Candidate(session, b"migration")
+        lock.enter()
+        ...                     the end of the session deletes lock.key, which releases the lock
 """
 
 from __future__ import annotations
 
-import contextlib
-import threading
+import math
 import time
+from collections import deque
 from collections.abc import Iterator
-from contextlib import ExitStack
-from types import TracebackType
+from operator import attrgetter
 
 from backstay import errors
 from backstay.etcd.client import Client
 from backstay.etcd.messages.results import Header, KeyValue, RangeResult
 from backstay.etcd.messages.transactions import Compare, Operation, SortOrder, SortTarget, prefix_end
-from backstay.etcd.messages.watch import EventType
-from backstay.runtime.closeable import Closing
-from backstay.text.values import LeaseId, Revision
+from backstay.etcd.messages.watch import EventType, WatchBatch, WatchCompacted
+from backstay.etcd.recipes.session import RETRY_SECONDS, Session
+from backstay.etcd.services.watch import Watcher
+from backstay.etcd.threads import Worker, pause
+from backstay.text.values import Revision
 
-DEFAULT_TTL_SECONDS = 60
+Leader = tuple[Header, KeyValue | None]
+"""The key of the leader at some revision; None if there is no candidate."""
+
+_NO_LEASE = "requested lease not found"
 
 
-class Session(Closing):
-    """A lease of `ttl_seconds` that a thread renews. `ended` is set when the lease no longer exists."""
-
-    def __init__(self, client: Client, *, ttl_seconds: int = DEFAULT_TTL_SECONDS) -> None:
-        self.client = client
-        granted = client.lease.grant(ttl_seconds)
-        self.lease_id: LeaseId = granted.lease_id
-        self.ended = threading.Event()
-        self._is_closing = threading.Event()
-        self._interval_seconds = granted.ttl_seconds / 3
-        self._renewer = threading.Thread(target=self._renew, name="backstay-session", daemon=True)
-        self._renewer.start()
-
-    def close(self) -> None:
-        """Revoke the lease; this deletes every key of this session."""
-        self._is_closing.set()
-        self._renewer.join()
-        with contextlib.suppress(errors.BackstayError):  # the lease expires by itself
-            self.client.lease.revoke(self.lease_id)
-
-    def _renew(self) -> None:
-        while not self._is_closing.wait(self._interval_seconds):
-            try:
-                is_alive = self.client.lease.keep_alive(self.lease_id) > 0
-            except errors.BackstayError as problem:
-                is_alive = problem.kind.retryable  # the next renewal may succeed as long as the lease has not expired
-            if not is_alive:
-                self.ended.set()
-                return
+class WaitTimeout(errors.DeadlineExceeded, TimeoutError):
+    """The time that a program wanted to wait is over: for a lock, for an election, or for the next change of a watch."""
 
 
 class Candidate:
-    """A place in the queue below a prefix. Before `enter` and after `leave`, `key` is empty and `revision` is 0.
+    """A place in the queue below a prefix. It needs a session of its own. `revision` is 0 until its key is written."""
 
-    With `wait_seconds`, `enter` raises `DEADLINE_EXCEEDED` after that time.
-    """
-
-    def __init__(self, session: Session, name: bytes, *, wait_seconds: float | None = None) -> None:
+    def __init__(self, session: Session, name: bytes) -> None:
         self.session = session
-        self._wait_seconds = wait_seconds
         self.prefix = name + b"/"
-        self.key = b""
+        self.key = self.prefix + f"{session.lease_id & 0xFFFFFFFFFFFFFFFF:x}".encode()
         self.revision = Revision(0)
+        self._name = name.decode("utf-8", "replace")
 
-    def enter(self, value: bytes = b"") -> Header:
-        """Write this candidate's key and wait until it is the oldest; returns the response header from that moment."""
-        kv = self.session.client.kv
-        self.key = self.prefix + f"{self.session.lease_id & 0xFFFFFFFFFFFFFFFF:x}".encode()
-        answer = kv.txn(
+    @property
+    def is_there(self) -> Compare:
+        """The condition that this candidate's key still exists. After `enter`, it then has the lock or is the leader."""
+        return Compare.create_revision(self.key, "=", self.revision)
+
+    def enter(self, value: bytes = b"", *, wait_seconds: float | None = None) -> Header:
+        """Write this candidate's key and wait until it is the oldest; returns the response header from that moment.
+
+        Each step can be repeated safely, so the wait outlives failures of members. From then on, the session ends if the key is
+        deleted. Raises `WaitTimeout` after `wait_seconds`, `SESSION_ENDED`, and the errors of the client that cannot pass.
+        """
+        ends = math.inf if wait_seconds is None else time.monotonic() + wait_seconds
+        while not self.session.is_over:
+            try:
+                if (header := self._advance(value, ends)) is not None:
+                    Worker(self._guard, "backstay-lock")
+                    return header
+                why = "another client holds it"
+            except errors.BackstayError as problem:
+                if _NO_LEASE in problem.why:
+                    break
+                if not _may_pass(problem):
+                    raise
+                why = str(problem)
+                pause(RETRY_SECONDS)
+            if time.monotonic() >= ends:
+                raise WaitTimeout(
+                    f"the lock or leadership `{self._name}` was not acquired within {wait_seconds:g} s",
+                    why=why, next_step="try again later, or wait longer with `wait=`",
+                )  # fmt: skip
+        raise self._ended("while the client waited for the lock or the election")
+
+    def proclaim(self, value: bytes) -> None:
+        """Change the value of the leader without a new election. Raises `SESSION_ENDED` if it is no longer the leader."""
+        put = Operation.put(self.key, value, lease=self.session.lease_id)
+        if not self.session.client.kv.txn((self.is_there,), (put,)).succeeded:
+            self.session.end()
+            raise self._ended("and it is no longer the leader")
+
+    def check(self) -> bool:
+        """Whether this candidate's key exists, and the session is not lost. Asks etcd, and raises the errors of the client."""
+        try:
+            if not self.session.is_lost and not self.session.client.kv.txn((self.is_there,), ()).succeeded:
+                self.session.end()
+                return False
+        except errors.BackstayError:
+            if not self.session.is_lost:
+                raise
+        return not self.session.is_lost
+
+    def _advance(self, value: bytes, ends: float) -> Header | None:
+        """The header if this candidate is the oldest. Otherwise wait for the one before it, at most until the time `ends`."""
+        self.revision = self.revision or self._write_key(value)
+        before = Operation.range(
+            self.prefix, range_end=prefix_end(self.prefix), limit=1, sort_order=SortOrder.DESCEND,
+            sort_target=SortTarget.CREATE, max_create_revision=self.revision - 1,
+        )  # fmt: skip
+        answer = self.session.client.kv.txn((self.is_there,), (before,))
+        if not answer.succeeded:
+            self.session.end()
+            return None
+        (older,) = answer.responses
+        assert isinstance(older, RangeResult)
+        if older.items:
+            self._wait_for_deletion(older.items[0].key, answer.header.revision, ends)
+            return None
+        self.session.renew_if_late()
+        return None if self.session.is_lost else answer.header
+
+    def _write_key(self, value: bytes) -> Revision:
+        """Write the key, unless an attempt whose answer was lost has written it. Returns its create revision."""
+        answer = self.session.client.kv.txn(
             (Compare.create_revision(self.key, "=", 0),),
             (Operation.put(self.key, value, lease=self.session.lease_id),),
             (Operation.range(self.key),),
         )
-        self.revision = answer.header.revision
-        if not answer.succeeded:  # this session is already in the queue
-            (present,) = answer.responses
-            assert isinstance(present, RangeResult)
-            self.revision = present.items[0].create_revision
-        header = answer.header
-        ends = None if self._wait_seconds is None else time.monotonic() + self._wait_seconds
-        while (older := self._newest_before()) is not None:
-            self._wait_for_deletion(older, ends)
-        own = kv.range(self.key)
-        if not own.items:
-            raise errors.SESSION_ENDED.error(
-                "the lease of this client expired while the client waited for the lock or the election",
-                where=self.key.decode("utf-8", "replace"),
-            )
-        return own.header if self.revision != header.revision else header
+        (present,) = answer.responses
+        return present.items[0].create_revision if isinstance(present, RangeResult) else answer.header.revision
 
-    def leave(self) -> None:
-        """Delete this candidate's key, unless the key was deleted and created again in the meantime."""
-        if not self.key:
-            return
-        condition = Compare.create_revision(self.key, "=", self.revision)
-        self.session.client.kv.txn((condition,), (Operation.delete_range(self.key),))
-        self.key, self.revision = b"", Revision(0)
-
-    def _newest_before(self) -> RangeResult | None:
-        found = self.session.client.kv.range(
-            self.prefix,
-            range_end=prefix_end(self.prefix),
-            limit=1,
-            sort_order=SortOrder.DESCEND,
-            sort_target=SortTarget.CREATE,
-            max_create_revision=self.revision - 1,
-        )
-        return found if found.items else None
-
-    def _wait_for_deletion(self, older: RangeResult, ends: float | None) -> None:
-        """Wait until the older key is deleted. Raises `DEADLINE_EXCEEDED` at the time `ends`."""
-        with ExitStack() as opened:
-            watcher = opened.enter_context(
-                self.session.client.watch(older.items[0].key, start_revision=older.header.revision)
-            )
-            if ends is not None:
-                timer = threading.Timer(max(0.0, ends - time.monotonic()), watcher.cancel)
-                opened.callback(timer.cancel)
-                timer.start()
-            for batch in watcher:
-                if any(event.type is EventType.DELETE for event in batch.events):
-                    return
-        raise errors.DEADLINE_EXCEEDED.error(
-            f"another client still holds the lock `{self.prefix[:-1].decode('utf-8', 'replace')}`",
-            next_step="try again later, or wait longer: `lock(NAME, wait=...)`",
-        )
-
-
-class Mutex(Candidate):
-    """A named lock, which is held inside a `with` block."""
-
-    def __enter__(self) -> Mutex:
+    def _wait_for_deletion(self, key: bytes, revision: int, ends: float) -> None:
+        """Wait until `key` is deleted after `revision`, the session is over, or the time `ends` has come."""
+        watcher = self.session.watch(key, revision)
         try:
-            self.enter()
-        except BaseException:
-            self.leave()
-            raise
-        return self
-
-    def __exit__(
-        self, kind: type[BaseException] | None, problem: BaseException | None, traceback: TracebackType | None
-    ) -> None:
-        self.leave()
-
-
-def leaders(client: Client, name: bytes) -> Iterator[tuple[Header, KeyValue]]:
-    """Every leader of an election with each of its proclamations, as they happen; waits if there is no leader."""
-    prefix = name + b"/"
-    while True:
-        found = client.kv.range(
-            prefix,
-            range_end=prefix_end(prefix),
-            limit=1,
-            sort_order=SortOrder.ASCEND,
-            sort_target=SortTarget.CREATE,
-        )
-        header, leader = (
-            (found.header, found.items[0]) if found.items else _next_candidate(client, prefix, found.header)
-        )
-        yield header, leader
-        yield from _proclamations(client, leader.key, Revision(header.revision + 1))
-
-
-def _next_candidate(client: Client, prefix: bytes, seen: Header) -> tuple[Header, KeyValue]:
-    with client.watch(prefix, range_end=prefix_end(prefix), start_revision=seen.revision) as watcher:
-        for batch in watcher:
-            for event in batch.events:
-                if event.type is EventType.PUT:
-                    return batch.header._replace(revision=event.item.mod_revision), event.item
-    raise errors.STREAM_BROKEN.error(
-        f"etcd closed the watch of the election `{prefix[:-1].decode('utf-8', 'replace')}`"
-    )
-
-
-def _proclamations(client: Client, key: bytes, start: Revision) -> Iterator[tuple[Header, KeyValue]]:
-    """The values that the leader writes, until its key is deleted."""
-    with client.watch(key, start_revision=start) as watcher:
-        for batch in watcher:
-            for event in batch.events:
-                if event.type is EventType.DELETE:
+            while (left := ends - time.monotonic()) > 0:
+                if (batch := watcher.poll(left)) is not None and batch.events:
                     return
-                yield batch.header, event.item
+        except StopIteration:
+            return
+        finally:
+            watcher.cancel()
+
+    def _guard(self) -> None:
+        """End the session as soon as the key is deleted, for example by an administrator."""
+        while not self.session.is_over:
+            try:
+                answer = self.session.client.kv.txn((self.is_there,), ())
+                if answer.succeeded:
+                    self._wait_for_deletion(self.key, answer.header.revision, math.inf)
+                else:
+                    self.session.end()
+            except errors.BackstayError as problem:
+                if not _may_pass(problem):
+                    return  # the renewals still notice the end of the lease
+                pause(RETRY_SECONDS)
+
+    def _ended(self, when: str) -> errors.BackstayError:
+        return errors.SESSION_ENDED.error(
+            f"the lease or the key of this client has ended {when}", where=self.key.decode("utf-8", "replace")
+        )
+
+
+class Leaders(Iterator[Leader]):
+    """The leader of an election now, and again whenever the leader or its value changes. The iteration ends after `cancel()`.
+
+    If etcd has compacted changes that were not read yet, the iteration continues with the present leader.
+    """
+
+    def __init__(self, client: Client, name: bytes) -> None:
+        self._client, self._prefix = client, name + b"/"
+        self._candidates: dict[bytes, KeyValue] = {}
+        self._waiting: deque[Leader] = deque()
+        self._last: Leader | None = None
+        self._watcher: Watcher | None = None
+        self._is_cancelled = False
+
+    def __next__(self) -> Leader:
+        while not self._waiting:
+            try:
+                self._read()
+            except errors.BackstayError as problem:
+                if self._last is None or not _may_pass(problem):
+                    raise
+                self._watcher = None
+                pause(RETRY_SECONDS)
+        return self._waiting.popleft()
+
+    def cancel(self) -> None:
+        """End the iteration. Another thread may call it."""
+        self._is_cancelled = True
+        if self._watcher is not None:
+            self._watcher.cancel()
+
+    def _read(self) -> None:
+        if self._is_cancelled:
+            raise StopIteration
+        if self._watcher is not None:
+            self._apply(next(self._watcher))
+            return
+        end = prefix_end(self._prefix)
+        found = self._client.kv.range(self._prefix, range_end=end)
+        self._candidates = {item.key: item for item in found.items}
+        self._note(found.header)
+        self._watcher = self._client.watch(
+            self._prefix, range_end=end, start_revision=found.header.revision + 1, follows_progress=True
+        )
+
+    def _apply(self, batch: WatchBatch) -> None:
+        for kind, item, _ in batch.events:
+            if kind is EventType.DELETE:
+                self._candidates.pop(item.key, None)
+            else:
+                self._candidates[item.key] = item
+            self._note(batch.header._replace(revision=item.mod_revision))
+
+    def _note(self, header: Header) -> None:
+        leader = min(self._candidates.values(), key=attrgetter("create_revision"), default=None)
+        if self._last is None or leader != self._last[1]:
+            self._last = header, leader
+            self._waiting.append(self._last)
+
+
+def _may_pass(problem: errors.BackstayError) -> bool:
+    """Whether reading again can help after this error."""
+    return problem.kind.retryable or isinstance(problem, WatchCompacted)

@@ -47,7 +47,7 @@ class Mirror:
         Raises `REVISION_COMPACTED` if a compaction has deleted some of these changes; then a new copy is needed.
         """
         key, range_end = self.prefix or b"\x00", prefix_end(self.prefix) if self.prefix else FROM_KEY
-        with self.source.watch(key, range_end=range_end, start_revision=since) as watcher:
+        with self.source.watch(key, range_end=range_end, start_revision=since, follows_progress=True) as watcher:
             for batch in watcher:
                 yield from map(self._write, _by_revision(batch.events, self.max_operations))
 

@@ -161,7 +161,7 @@ class SnapshotStream(Iterator[SnapshotChunk]):
             ) from problem
         if self._remaining is None and self._may_renew_token:
             self._may_renew_token = False
-            if self._caller.renew_token(problem, stream.link, stream.token):
+            if problem.wants_new_token and self._caller.forget_token(stream.token):
                 self._wanted, self._stream = endpoint, None
                 return
         if self._remaining is not None and problem.is_about_connection:

@@ -5,21 +5,29 @@ Available as `client.watch(...)`. Each watch has a stream of its own.
 
 from __future__ import annotations
 
+import math
+import time
 from collections.abc import Iterator
-from threading import Event
 from types import TracebackType
 
 from backstay import errors
-from backstay.etcd.grpc_errors import CallFailed, translate
+from backstay.etcd.grpc_errors import MOST_LOGINS, NO_LEADER, CallFailed, StatusCode, translate
 from backstay.etcd.messages import methods
-from backstay.etcd.messages.watch import PROGRESS_REQUEST, WatchBatch, WatchPosition, WatchRequest
+from backstay.etcd.messages.watch import (
+    PROGRESS_REQUEST,
+    WatchBatch,
+    WatchPosition,
+    WatchRequest,
+    reports_progress_in_order,
+)
 from backstay.etcd.pb import rpc_pb2 as rpc
+from backstay.etcd.threads import Event
+from backstay.etcd.timeouts import PROGRESS_INTERVAL
 from backstay.etcd.transport.calls import Caller, Stream
 from backstay.runtime.clock import Clock
 
 _Stream = Stream[rpc.WatchRequest, rpc.WatchResponse]
 
-_NO_LEADER = "etcdserver: no leader"
 RETRY_SECONDS = (0.05, 0.1, 0.2, 0.5, 1.0)
 """The pauses between attempts to reconnect a broken watch; the last one repeats."""
 
@@ -36,16 +44,29 @@ class Watcher(Iterator[WatchBatch]):
         self._clock: Clock = caller.clock
         self._position = WatchPosition(request)
         self._is_cancelled = Event()
-        self._may_renew_token = True
+        self._follows_progress = request.follows_progress
+        self._refused_tokens = 0
         self._stream: _Stream | None = None
         self._broken_since: float | None = None
         self._attempt = 0
 
+    @property
+    def is_cancelled(self) -> bool:
+        """Whether the watch has ended."""
+        return self._is_cancelled.is_set()
+
     def __next__(self) -> WatchBatch:
-        while not self._is_cancelled.is_set():
+        while (batch := self.poll(math.inf)) is None:
+            pass
+        return batch
+
+    def poll(self, seconds: float) -> WatchBatch | None:
+        """The next batch. None after `seconds`, or earlier if etcd has only confirmed the watch. Raises `StopIteration`."""
+        ends = time.monotonic() + seconds
+        while not self.is_cancelled:
             try:
                 stream = self._stream or self._open()
-                response = next(stream)
+                response = self._receive(stream, ends)
             except StopIteration:
                 self._pause(errors.STREAM_BROKEN.error("etcd closed the stream of a watch"))
             except CallFailed as problem:
@@ -55,15 +76,12 @@ class Watcher(Iterator[WatchBatch]):
                     raise
                 self._pause(problem)
             else:
-                self._broken_since, self._attempt, self._may_renew_token = None, 0, True
-                stream.link.was_connected = True
-                try:
-                    batch = self._position.accept(response, stream.link.endpoint)
-                except errors.BackstayError:
-                    self.cancel()
-                    raise
-                if batch is not None:
-                    return batch
+                if response is None:
+                    return None
+                if not (response.canceled and self._logs_in_again(response.cancel_reason, stream)):
+                    return self._accept(response, stream)
+            if time.monotonic() >= ends:
+                return None
         raise StopIteration
 
     def request_progress(self) -> None:
@@ -90,11 +108,56 @@ class Watcher(Iterator[WatchBatch]):
 
     def _open(self) -> _Stream:
         self._position.begin_again()
-        stream = self._caller.stream(methods.WATCH, self._position.request().message())
+        avoids_leaderless = self._follows_progress or self._caller.options.waits_for_ready
+        stream = self._caller.stream(
+            methods.WATCH, self._position.request().message(), avoids_leaderless=avoids_leaderless
+        )
         self._stream = stream
         if self._is_cancelled.is_set():  # `cancel` may have been called before there was a stream
             self._close_stream()
         return stream
+
+    def _receive(self, stream: _Stream, ends: float) -> rpc.WatchResponse | None:
+        """The next response; None if none has come by the time `ends`."""
+        quiet_seconds = PROGRESS_INTERVAL if self._follows_progress else math.inf
+        while not stream.wait(min(quiet_seconds, ends - time.monotonic())):
+            if time.monotonic() >= ends:
+                return None
+            if self._position.trusts_reports is None:
+                self._position.trusts_reports = self._reports_in_order(stream)
+            if self._position.trusts_reports:
+                stream.write(PROGRESS_REQUEST)
+        return next(stream)
+
+    def _reports_in_order(self, stream: _Stream) -> bool:
+        try:
+            status = self._caller.unary(methods.STATUS, rpc.StatusRequest(), endpoint=stream.link.endpoint)
+        except errors.PermissionDenied:
+            return True  # only releases that are new enough keep their status from ordinary users
+        except errors.RequestRefused:
+            return False
+        return reports_progress_in_order(status.version)
+
+    def _accept(self, response: rpc.WatchResponse, stream: _Stream) -> WatchBatch | None:
+        self._broken_since, self._attempt, self._refused_tokens = None, 0, 0
+        stream.link.was_connected = True
+        try:
+            return self._position.accept(response, stream.link.endpoint)
+        except errors.BackstayError:
+            self.cancel()
+            raise
+
+    def _logs_in_again(self, reason: str, stream: _Stream) -> bool:
+        """Whether etcd's refusal may be about the token; if so, the next stream gets a new one.
+
+        etcd 3.4 calls an expired token a denied permission.
+        """
+        is_about_token = CallFailed(StatusCode.UNKNOWN, reason).wants_new_token or "permission denied" in reason
+        if not is_about_token or self._refused_tokens >= MOST_LOGINS or not self._caller.forget_token(stream.token):
+            return False
+        self._refused_tokens += 1
+        self._close_stream()
+        return True
 
     def _close_stream(self) -> None:
         stream, self._stream = self._stream, None
@@ -105,17 +168,17 @@ class Watcher(Iterator[WatchBatch]):
         stream = self._stream
         if self._is_cancelled.is_set() or stream is None:
             return
-        if self._may_renew_token and self._caller.renew_token(problem, stream.link, stream.token):
-            self._may_renew_token = False
-            self._close_stream()
+        if self._logs_in_again(problem.text, stream):
             return
         error = translate(problem, stream.link.endpoint, doing=methods.WATCH.name)
-        if not problem.is_worth_resuming or (self._caller.options.requires_leader and problem.text == _NO_LEADER):
+        if not problem.is_worth_resuming or (self._caller.options.requires_leader and problem.text == NO_LEADER):
             self._close_stream()
             raise error from problem
         self._pause(error)
 
     def _pause(self, problem: errors.BackstayError) -> None:
+        if self._stream is not None:
+            self._caller.pass_over(self._stream.link.endpoint)
         self._close_stream()
         now = self._clock.monotonic()
         if self._broken_since is None:

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import contextlib
-import select
+import os
+import selectors
 import socket
 import ssl
 import threading
 import time
-from queue import Empty, SimpleQueue
+from collections import deque
 
 from backstay.etcd.connection_options import ConnectionOptions
 from backstay.etcd.grpc_errors import CallFailed, StatusCode
@@ -17,8 +18,11 @@ from backstay.etcd.http2.headers import request_headers
 from backstay.etcd.http2.session import Call
 from backstay.etcd.timeouts import LEAST_KEEPALIVE_INTERVAL
 from backstay.etcd.transport.dialer import Dialed
+from backstay.etcd.transport.handshake import new_selector
+from backstay.runtime.clock import slices
 
 _READ_BYTES = 256 << 10
+FORKED = "the process has forked, and the connection belongs to its parent"
 
 
 class Connection:
@@ -26,12 +30,14 @@ class Connection:
 
     If calls are running and the server is silent for the keepalive interval, the client sends a ping. If the server stays
     silent for the keepalive timeout, the connection is lost.
+
+    A forked child shares the socket with its parent, whose thread reads all answers. So the child must not touch the connection.
     """
 
     def __init__(self, dialed: Dialed, options: ConnectionOptions) -> None:
         self._wire, self._session, self._authority = dialed
         self._interval_seconds = max(options.keepalive_interval_seconds, LEAST_KEEPALIVE_INTERVAL)
-        self._requires_leader = options.requires_leader
+        self._process = os.getpid()
         self._patience_seconds = options.keepalive_timeout_seconds
         self._lock = threading.Lock()
         self._sending = threading.Lock()
@@ -44,7 +50,12 @@ class Connection:
         """Whether the connection accepts new calls."""
         return not self._session.farewell
 
-    def open(self, path: str, *, seconds: float | None, token: str) -> RunningCall:
+    @property
+    def is_inherited(self) -> bool:
+        """Whether this process is a forked child of the one that has made the connection."""
+        return self._process != os.getpid()
+
+    def open(self, path: str, *, seconds: float | None, token: str, requires_leader: bool = False) -> RunningCall:
         """Begin a call that must end within `seconds`."""
         headers = request_headers(
             path,
@@ -52,7 +63,7 @@ class Connection:
             is_tls=self._wire.is_tls,
             seconds=seconds,
             token=token,
-            requires_leader=self._requires_leader,
+            requires_leader=requires_leader,
         )
         call = RunningCall(self, headers, seconds)
         with self._lock:
@@ -61,6 +72,8 @@ class Connection:
 
     def send(self, call: RunningCall, message: bytes | None, *, is_last: bool) -> None:
         """Send a message of a call."""
+        if self.is_inherited:
+            return
         with self._lock:
             self._session.send(call, message, is_last=is_last)
         self._flush()
@@ -73,12 +86,17 @@ class Connection:
 
     def cancel(self, call: RunningCall) -> None:
         """End a call."""
+        if self.is_inherited:
+            return
         with self._lock:
             self._session.cancel(call)
         self._flush()
 
     def close(self) -> None:
         """End the connection and its calls. It may be called twice."""
+        if self.is_inherited:
+            self._wire.socket.close()  # without a shutdown, so the parent keeps its connection
+            return
         with self._lock:
             self._session.lose("the client is closed")
         with contextlib.suppress(OSError):
@@ -102,12 +120,12 @@ class Connection:
 
     def _read(self) -> None:
         why = "the server closed the connection"
-        poll = select.poll()
-        poll.register(self._wire.socket, select.POLLIN)
+        selector = new_selector()
+        selector.register(self._wire.socket, selectors.EVENT_READ)
         try:
             while True:
                 has_pinged = self._session.has_silent_ping
-                if not poll.poll(1000 * (self._patience_seconds if has_pinged else self._interval_seconds)):
+                if not selector.select(self._patience_seconds if has_pinged else self._interval_seconds):
                     if has_pinged:
                         why = f"the server did not answer a ping within {self._patience_seconds:g} s"
                         break
@@ -141,18 +159,39 @@ class RunningCall(Call):
     """A call on a connection. One thread reads its messages; other threads may send messages and cancel the call."""
 
     def __init__(self, connection: Connection, headers: bytes, seconds: float | None) -> None:
-        super().__init__(headers)
+        super().__init__(headers, has_deadline=seconds is not None)
         self._connection = connection
         self._ends = None if seconds is None else time.monotonic() + seconds
         self._seconds = seconds
-        self._arrived: SimpleQueue[list[bytes] | CallFailed | None] = SimpleQueue()
+        self._arrived: deque[list[bytes] | CallFailed | None] = deque()
+        self._bell = threading.Lock()
+        """Released when something has arrived. A lock is several times cheaper than an event."""
+        self._bell.acquire()
         self._end: list[CallFailed | None] = []
 
     def deliver(self, messages: list[bytes]) -> None:
-        self._arrived.put(messages)
+        self._ring(messages)
 
     def finish(self, problem: CallFailed | None) -> None:
-        self._arrived.put(problem)
+        self._ring(problem)
+
+    def _ring(self, arrived: list[bytes] | CallFailed | None) -> None:
+        self._arrived.append(arrived)
+        if self._bell.locked():  # only this method releases it, under the lock of the connection
+            self._bell.release()
+
+    def wait(self, seconds: float | None) -> bool:
+        """Wait until `read` has something to report, for at most `seconds`. Returns whether it has."""
+        if self._connection.is_inherited:
+            self._end.append(CallFailed(StatusCode.UNAVAILABLE, FORKED))
+        if self._arrived or self._end:
+            return True
+        for part in slices(seconds):
+            while not self._arrived and self._bell.acquire(timeout=part):
+                pass
+            if self._arrived:
+                return True
+        return False
 
     def write(self, message: bytes, *, is_last: bool = False) -> None:
         """Send a message. If the call has ended, `read` reports it, not this method."""
@@ -163,15 +202,13 @@ class RunningCall(Call):
 
         If the call has no time limit of its own, `patience_seconds` limits the wait for these messages.
         """
-        if self._end:
-            return self._at_end()
-        left = patience_seconds if self._ends is None else max(0.0, self._ends - time.monotonic())
-        try:
-            arrived = self._arrived.get(timeout=left)
-        except Empty:
+        if not self.wait(patience_seconds if self._ends is None else self._ends - time.monotonic()):
             self.cancel()
             seconds = self._seconds or patience_seconds or 0
-            raise CallFailed(StatusCode.DEADLINE_EXCEEDED, f"no answer within {seconds:g} s") from None
+            raise CallFailed(StatusCode.DEADLINE_EXCEEDED, f"no answer within {seconds:g} s")
+        if self._end:
+            return self._at_end()
+        arrived = self._arrived.popleft()
         if isinstance(arrived, list):
             self._connection.taken(self, sum(map(len, arrived)))
             return arrived

@@ -12,7 +12,7 @@ import errno
 import ipaddress
 import os
 import queue
-import select
+import selectors
 import socket
 import ssl
 import sys
@@ -156,7 +156,7 @@ def _first_to_accept(addresses: Sequence[_Address], ends: float) -> socket.socke
     """The first connection that succeeds. If an address fails or does not answer soon, the next address is tried too."""
     untried, trying = list(reversed(addresses)), dict[int, socket.socket]()
     problem: OSError = TimeoutError("timed out")
-    poll = select.poll()
+    selector = new_selector()
     try:
         while (left := ends - time.monotonic()) > 0 and (untried or trying):
             if untried:
@@ -166,10 +166,10 @@ def _first_to_accept(addresses: Sequence[_Address], ends: float) -> socket.socke
                     problem = failure
                     continue
                 trying[plain.fileno()] = plain
-                poll.register(plain, select.POLLOUT)
-            for descriptor, _event in poll.poll(1000 * (min(left, NEXT_ADDRESS_SECONDS) if untried else left)):
-                plain = trying.pop(descriptor)
-                poll.unregister(descriptor)
+                selector.register(plain, selectors.EVENT_WRITE)
+            for ready, _event in selector.select(min(left, NEXT_ADDRESS_SECONDS) if untried else left):
+                plain = trying.pop(ready.fd)
+                selector.unregister(plain)
                 code = plain.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR)
                 if not code:
                     return plain
@@ -179,6 +179,12 @@ def _first_to_accept(addresses: Sequence[_Address], ends: float) -> socket.socke
     finally:
         for plain in trying.values():
             plain.close()
+
+
+def new_selector() -> selectors.BaseSelector:
+    """A selector that needs no descriptor of its own, and so no closing. eventlet removes `poll`, and patches `select`."""
+    kind: type[selectors.BaseSelector] = getattr(selectors, "PollSelector", selectors.SelectSelector)
+    return kind()
 
 
 def _begin(address: _Address) -> socket.socket:

@@ -6,7 +6,6 @@ Ids are written in hex.
 from __future__ import annotations
 
 import contextlib
-import time
 from collections.abc import Iterator
 
 from backstay import errors
@@ -23,7 +22,7 @@ from backstay.cli.commands.ctl.decorator import (
     say,
 )
 from backstay.cli.commands.ctl.kv import hex_argument
-from backstay.cli.commands.ctl.signals import interruptible, terminable
+from backstay.cli.commands.ctl.signals import interruptible, terminable, uninterrupted
 from backstay.cli.commands.ctl.watch import run_program
 from backstay.cli.error_handler import EtcdctlFailure
 from backstay.cli.options.shared import EtcdFormat
@@ -38,9 +37,14 @@ from backstay.cli.output.etcdctl.kv import (
 )
 from backstay.etcd.client import Client
 from backstay.etcd.messages import methods
+from backstay.etcd.messages.results import Header
 from backstay.etcd.pb import kv_pb2 as kv
 from backstay.etcd.pb import rpc_pb2 as rpc
-from backstay.etcd.recipes.lock_and_election import DEFAULT_TTL_SECONDS, Candidate, Session, leaders
+from backstay.etcd.recipes.lock_and_election import Candidate, Leaders
+from backstay.etcd.recipes.session import DEFAULT_TTL_SECONDS, RETRY_SECONDS, Session
+from backstay.etcd.threads import pause
+from backstay.runtime.clock import SystemClock
+from backstay.runtime.wait import poll
 
 _BAD_ID = "bad lease ID arg"
 NOT_FOUND = "etcdserver: requested lease not found"
@@ -115,18 +119,28 @@ def keep_alive(*, ctl: Ctl, words: tuple[str, ...], once: bool) -> None:
         bad_arguments("lease keep-alive command needs lease ID as argument")
     lease = hex_argument(words[0], _BAD_ID)
     with interruptible(), ctl.client() as client:
-        while True:
-            response = client.lease.renew(lease)
-            if response.TTL <= 0:
-                break
+        response = client.lease.renew(lease)
+        while response.TTL > 0:
             ctl.show(keep_alive_answer(response, is_hex=ctl.is_hex))
             if once:
                 return
-            time.sleep(response.TTL / 3)
+            response = _renew_later(client, response)
     if once:
         raise EtcdctlFailure(NOT_FOUND, BAD_CONNECTION)
     if ctl.form is EtcdFormat.SIMPLE:
         say(f"lease {lease & 0xFFFFFFFFFFFFFFFF:016x} expired or revoked.")
+
+
+def _renew_later(client: Client, last: rpc.LeaseKeepAliveResponse) -> rpc.LeaseKeepAliveResponse:
+    """Renew a lease after a third of its time. Failures of members are retried until the lease may have expired."""
+    pause(last.TTL / 3)
+    for _ in poll(SystemClock(), timeout=last.TTL * 2 / 3, interval=RETRY_SECONDS):
+        try:
+            return client.lease.renew(last.ID, timeout_seconds=last.TTL / 3)
+        except errors.BackstayError as problem:
+            if not problem.kind.retryable:
+                raise
+    return client.lease.renew(last.ID)
 
 
 @contextlib.contextmanager
@@ -156,23 +170,25 @@ def lock(*, ctl: Ctl, words: tuple[str, ...], ttl: int) -> int:
     """Hold the lock NAME until interrupted, or while PROGRAM runs.
 
     PROGRAM gets ETCD_LOCK_KEY and ETCD_LOCK_REV in its environment. The exit status is that of PROGRAM.
+    As with etcdctl, a signal to this command does not stop PROGRAM, and the lock is held until PROGRAM has ended. A signal
+    that comes while the command still waits for the lock ends it with status 1.
     """
     if not words:
         bad_arguments("lock takes a lock name argument and an optional command to execute")
     name, *program = words
-    with ctl.client() as client, terminable(), Session(client, ttl_seconds=ttl) as session:
-        candidate = Candidate(session, golang.bytes_of(name))
-        try:
-            header = candidate.enter()
-            if program:
-                variables = {"ETCD_LOCK_KEY": golang.text_of(candidate.key), "ETCD_LOCK_REV": str(header.revision)}
-                return _status_of(run_program(tuple(program), variables))
-            _show_own(ctl, client, candidate)
-            _hold(session, "session expired")
-        except KeyboardInterrupt:
+    with ctl.client() as client, _elected(client, name, b"", ttl) as (candidate, header):
+        if not program:
+            _hold(ctl, candidate, "session expired")
             return 0
-        finally:
-            candidate.leave()
+        candidate.session.on_lost(
+            lambda: say(f"warning: the lock {name} is lost, but the program still runs", err=True)
+        )
+        variables = {"ETCD_LOCK_KEY": golang.text_of(candidate.key), "ETCD_LOCK_REV": str(header.revision)}
+        with uninterrupted():
+            failure = run_program(tuple(program), variables)
+            candidate.session.close()
+    if failure is not None:
+        raise EtcdctlFailure(failure.why, failure.status)
     return 0
 
 
@@ -192,48 +208,42 @@ def elect(*, ctl: Ctl, words: tuple[str, ...], listen: bool) -> int:
         bad_arguments("no proposal argument but -l not set")
     if len(words) == 2 and listen:
         bad_arguments("proposal given but -l is set")
-    name = golang.bytes_of(words[0])
-    with ctl.client() as client, terminable():
-        try:
-            if listen:
-                for header, leader in leaders(client, name):
-                    response = rpc.RangeResponse(kvs=[kv.KeyValue(**leader._asdict())])
-                    response.header.MergeFrom(rpc.ResponseHeader(**header._asdict()))
-                    ctl.show(range_answer(response, is_hex=ctl.is_hex))
-            else:
-                _lead(ctl, client, name, golang.bytes_of(words[1]))
-        except KeyboardInterrupt:
+    with ctl.client() as client:
+        if listen:
+            _listen(ctl, client, words[0])
             return 0
+        with _elected(client, words[0], golang.bytes_of(words[1]), DEFAULT_TTL_SECONDS) as (candidate, _):
+            _hold(ctl, candidate, "elect: session expired")
     return 0
 
 
-def _lead(ctl: Ctl, client: Client, name: bytes, proposal: bytes) -> None:
-    with Session(client, ttl_seconds=DEFAULT_TTL_SECONDS) as session:
-        candidate = Candidate(session, name)
+def _listen(ctl: Ctl, client: Client, election: str) -> None:
+    with contextlib.suppress(KeyboardInterrupt), terminable():
+        for header, leader in Leaders(client, golang.bytes_of(election)):
+            if leader is not None:
+                response = rpc.RangeResponse(kvs=[kv.KeyValue(**leader._asdict())])
+                response.header.MergeFrom(rpc.ResponseHeader(**header._asdict()))
+                ctl.show(range_answer(response, is_hex=ctl.is_hex))
+
+
+@contextlib.contextmanager
+def _elected(client: Client, name: str, value: bytes, ttl_seconds: int) -> Iterator[tuple[Candidate, Header]]:
+    """Hold a lock or a leadership in the block. A signal before that is a failure: status 0 would say that it was held."""
+    with terminable(), Session(client, ttl_seconds=ttl_seconds) as session:
+        candidate = Candidate(session, golang.bytes_of(name))
         try:
-            candidate.enter(proposal)
-            _show_own(ctl, client, candidate)
-            _hold(session, "elect: session expired")
-        finally:
-            candidate.leave()
+            header = candidate.enter(value)
+        except KeyboardInterrupt:
+            raise EtcdctlFailure("context canceled", 1) from None
+        yield candidate, header
 
 
-def _show_own(ctl: Ctl, client: Client, candidate: Candidate) -> None:
-    response = client.exchange(methods.RANGE, rpc.RangeRequest(key=candidate.key))
-    if not response.kvs:
-        raise EtcdctlFailure("lock lost on init", 1)
-    ctl.show(range_answer(response, is_hex=ctl.is_hex))
-
-
-def _hold(session: Session, lost: str) -> None:
-    """Wait for an interruption, or for the loss of the session."""
-    session.ended.wait()
-    raise EtcdctlFailure(lost, 1)
-
-
-def _status_of(why: str) -> int:
-    """The exit status of a program that ran with the lock. Errors are printed like in etcdctl."""
-    if not why:
-        return 0
-    _, is_status, number = why.partition("exit status ")
-    raise EtcdctlFailure(why, int(number) if is_status else 1)
+def _hold(ctl: Ctl, candidate: Candidate, lost: str) -> None:
+    """Print the candidate's key, and wait for a signal. Raises the error `lost` if the session is lost before."""
+    with contextlib.suppress(KeyboardInterrupt):
+        response = candidate.session.client.exchange(methods.RANGE, rpc.RangeRequest(key=candidate.key))
+        if not response.kvs:
+            raise EtcdctlFailure("lock lost on init", 1)
+        ctl.show(range_answer(response, is_hex=ctl.is_hex))
+        candidate.session.wait_lost()
+        raise EtcdctlFailure(lost, 1)

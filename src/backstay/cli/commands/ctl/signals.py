@@ -7,7 +7,6 @@ import os
 import signal
 import threading
 from collections.abc import Callable, Iterator
-from types import FrameType
 
 from backstay.errors import ExitStatus
 
@@ -18,7 +17,17 @@ LEAVE_SECONDS = 2.0
 @contextlib.contextmanager
 def terminable() -> Iterator[None]:
     """SIGTERM ends the block like Ctrl-C."""
-    with _handling(signal.SIGTERM, lambda: None):
+    with _handling(signal.SIGTERM, _interrupt):
+        yield
+
+
+@contextlib.contextmanager
+def uninterrupted() -> Iterator[None]:
+    """No signal that asks this process to end interrupts the block. A program that the block starts still gets its signals."""
+    with contextlib.ExitStack() as handlers:
+        for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+            if signal.getsignal(number) is not signal.SIG_IGN:  # the program must inherit that, as under nohup
+                handlers.enter_context(_handling(number, lambda: None))
         yield
 
 
@@ -34,6 +43,7 @@ def interruptible(seconds: float = LEAVE_SECONDS) -> Iterator[None]:
         timers.append(threading.Timer(seconds, os._exit, (ExitStatus.INTERRUPTED,)))
         timers[-1].daemon = True
         timers[-1].start()
+        _interrupt()
 
     with _handling(signal.SIGINT, begin):
         try:
@@ -43,18 +53,18 @@ def interruptible(seconds: float = LEAVE_SECONDS) -> Iterator[None]:
                 timer.cancel()
 
 
+def _interrupt() -> None:
+    raise KeyboardInterrupt
+
+
 @contextlib.contextmanager
 def _handling(number: signal.Signals, act: Callable[[], None]) -> Iterator[None]:
-    """In the block, a signal calls `act` and raises KeyboardInterrupt. Only the main thread receives signals."""
+    """In the block, a signal calls `act`. Only the main thread runs the handlers of signals."""
     if threading.current_thread() is not threading.main_thread():
         yield
         return
 
-    def interrupt(number: int, frame: FrameType | None) -> None:
-        act()
-        raise KeyboardInterrupt
-
-    before = signal.signal(number, interrupt)
+    before = signal.signal(number, lambda _number, _frame: act())
     try:
         yield
     finally:

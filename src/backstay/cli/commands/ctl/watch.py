@@ -6,11 +6,12 @@ The key and the range end may come from ETCDCTL_WATCH_KEY and ETCDCTL_WATCH_RANG
 from __future__ import annotations
 
 import os
+import signal
 import subprocess
 import sys
 import threading
 from dataclasses import dataclass, field
-from typing import Any, NoReturn
+from typing import Any, NamedTuple, NoReturn
 
 import click
 
@@ -39,6 +40,7 @@ from backstay.etcd.messages.transactions import FROM_KEY, prefix_end
 from backstay.etcd.messages.watch import message_of
 from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.etcd.services.watch import Watcher
+from backstay.etcd.threads import Worker
 
 BAD_NUMBER = "bad number of arguments"
 KEY_VARIABLE, RANGE_END_VARIABLE = "ETCDCTL_WATCH_KEY", "ETCDCTL_WATCH_RANGE_END"
@@ -130,10 +132,9 @@ class Screen:
             })  # fmt: skip
 
     def _run(self, program: tuple[str, ...], variables: dict[str, str]) -> None:
-        why = run_program(program, variables)
-        if why:
+        if (failure := run_program(program, variables)) is not None:
             shown = " ".join(golang.quoted(word) for word in program)
-            say(f"command [{shown}] error ({why})", err=True)
+            say(f"command [{shown}] error ({failure.why})", err=True)
             raise ProgramFailed
 
 
@@ -181,17 +182,32 @@ def command(*, ctl: Ctl, words: tuple[str, ...], interactive: bool, **flags: Any
     raise EtcdctlFailure("watch is canceled by the server", INTERRUPTED)
 
 
-def run_program(program: tuple[str, ...], variables: dict[str, str]) -> str:
-    """Run a program with additional variables. Returns the error in Go's words, or an empty text."""
+class ProgramFailure(NamedTuple):
+    """Why a program has failed, in Go's words, and the exit status that etcdctl makes of it."""
+
+    why: str
+    status: int = 1
+
+
+def run_program(program: tuple[str, ...], variables: dict[str, str]) -> ProgramFailure | None:
+    """Run a program with additional variables. None if it has succeeded. An interruption leaves it running, as in etcdctl."""
     try:
-        done = subprocess.run(program, env={**os.environ, **variables}, check=False)
+        child = subprocess.Popen(program, env={**os.environ, **variables})
     except FileNotFoundError:
-        return f"exec: {golang.quoted(program[0])}: executable file not found in $PATH"
+        return ProgramFailure(f"exec: {golang.quoted(program[0])}: executable file not found in $PATH")
     except OSError as problem:
-        return f"fork/exec {program[0]}: {(problem.strerror or str(problem)).lower()}"
-    if done.returncode < 0:
-        return f"signal: {-done.returncode}"
-    return f"exit status {done.returncode}" if done.returncode else ""
+        return ProgramFailure(f"fork/exec {program[0]}: {(problem.strerror or str(problem)).lower()}")
+    Worker(child.wait, "backstay-program").wait()
+    if child.returncode < 0:
+        return ProgramFailure(f"signal: {(signal.strsignal(-child.returncode) or '').lower()}", 255)
+    return ProgramFailure(f"exit status {child.returncode}", child.returncode) if child.returncode else None
+
+
+def _read_line() -> str:
+    """The next line of standard input. Another thread waits for it, so that this one notices a signal."""
+    lines: list[bytes] = []
+    Worker(lambda: lines.append(sys.stdin.buffer.readline()), "backstay-input").wait()
+    return golang.text_of(b"".join(lines))
 
 
 def _watcher(
@@ -208,7 +224,7 @@ def _interactive(ctl: Ctl, client: Client, variables: tuple[str, str]) -> NoRetu
     watchers: list[Watcher] = []
     threads: list[threading.Thread] = []
     try:
-        while line := golang.text_of(sys.stdin.buffer.readline()):
+        while line := _read_line():
             if not line.endswith("\n"):
                 break
             line = line.removesuffix("\n")

@@ -1,0 +1,161 @@
+"""The changes of a watch, for programs. They are read ahead in the background, so a watch stays current while nobody iterates."""
+
+from __future__ import annotations
+
+import math
+import os
+import time
+from collections import deque
+from collections.abc import Iterator
+from types import TracebackType
+from typing import AnyStr, Generic, Self
+
+from backstay.client.values import Change, change_of
+from backstay.etcd.client import Client
+from backstay.etcd.messages import watch
+from backstay.etcd.recipes.lock_and_election import WaitTimeout
+from backstay.etcd.threads import Event, Worker
+
+_BUFFER_BYTES = 4 << 20
+"""If this much waits for the program, the reading pauses, and etcd keeps the later changes."""
+_EVENT_COST = 300
+"""The memory of an event without its key and its values."""
+_READER_CHECK_SECONDS = 10.0
+
+
+class Changes(Generic[AnyStr], Iterator[Change[AnyStr]]):
+    """Every change of some keys exactly once, also across failures of members. The iteration ends only after `close`.
+
+    If no change comes within `timeout` seconds, the iteration raises `WaitTimeout`; the program may then go on iterating.
+    """
+
+    def __init__(
+        self, client: Client, bounds: tuple[bytes, bytes], *, since: int, timeout: float | None, is_text: bool
+    ) -> None:
+        self.timeout = timeout
+        self._client, self._bounds, self._since, self._is_text = client, bounds, since, is_text
+        self._buffer: _Buffer | None = None
+        self._is_closed = False
+
+    def __next__(self) -> Change[AnyStr]:
+        if self._is_closed:
+            raise StopIteration
+        event = self.begin().take(math.inf if self.timeout is None else self.timeout)
+        return change_of(event, is_text=self._is_text)
+
+    def begin(self) -> _Buffer:
+        """Start the watch, unless this process has started it. A forked child continues where its parent was."""
+        if self._buffer is None:
+            start = self._since or self._client.kv.range(self._bounds[0], count_only=True).header.revision + 1
+            self._buffer = _Buffer(self._client, self._bounds, start)
+            if not self._since:  # etcd does not let a compaction overtake a watch that stands
+                self._buffer.stands.wait(self._client.options.command_timeout_seconds)
+        elif self._buffer.process != os.getpid():
+            self._buffer = _Buffer(self._client, self._bounds, self._buffer.next_revision, self._buffer.events.copy())
+        return self._buffer
+
+    def close(self) -> None:
+        """End the watch; may be called from another thread."""
+        self._is_closed = True
+        if self._buffer is not None and self._buffer.process == os.getpid():
+            self._buffer.cancel()
+
+    def __del__(self) -> None:
+        """The garbage collector may run while a lock of the connection is held, so the worker must end the watch itself."""
+        if self._buffer is not None:
+            self._buffer.has_reader = False
+
+    def __enter__(self) -> Self:
+        self.begin()
+        return self
+
+    def __exit__(
+        self, kind: type[BaseException] | None, problem: BaseException | None, traceback: TracebackType | None
+    ) -> None:
+        self.close()
+
+
+class _Buffer:
+    """The events from revision `start` on, after `events`. A worker adds to them, and one reader takes them."""
+
+    def __init__(
+        self, client: Client, bounds: tuple[bytes, bytes], start: int, events: deque[watch.Event] | None = None
+    ) -> None:
+        self.process = os.getpid()
+        self.events = events or deque[watch.Event]()
+        self.stands = Event()
+        """Set when etcd has confirmed the watch, or has refused it."""
+        self.has_reader = True
+        self._reported = start
+        self._last_taken = 0
+        self._added_bytes, self._taken_bytes = sum(map(_size_of, self.events)), 0
+        self._problem: Exception | None = None
+        self._has_ended = False
+        self._has_more, self._has_room = Event(), Event()
+        self._watcher = client.watch(
+            bounds[0], range_end=bounds[1], start_revision=start, previous=True, follows_progress=True
+        )
+        Worker(self._fill, "backstay-watch")
+
+    @property
+    def next_revision(self) -> int:
+        """The first revision whose events have not arrived."""
+        return max(self._reported, (self.events[-1].item.mod_revision if self.events else self._last_taken) + 1)
+
+    def take(self, seconds: float) -> watch.Event:
+        """The next event. Raises `WaitTimeout`, the error that has ended the watch, and after that `StopIteration`."""
+        ends = time.monotonic() + seconds
+        while not self.events:
+            self._has_more.clear()
+            if self._has_ended and not self.events:
+                problem, self._problem = self._problem, None
+                raise problem or StopIteration
+            if not self.events and not self._has_more.wait(ends - time.monotonic()):
+                raise WaitTimeout(
+                    f"the watch got no change within {seconds:g} s", next_step="go on iterating, or close the watch"
+                )
+        event = self.events.popleft()
+        self._last_taken = event.item.mod_revision
+        self._taken_bytes += _size_of(event)
+        if not self.events:
+            self._has_room.set()
+        return event
+
+    def cancel(self) -> None:
+        """End the watch. A reader that waits gets `StopIteration`."""
+        self._watcher.cancel()
+        self._has_room.set()
+
+    def _fill(self) -> None:
+        try:
+            while self.has_reader:
+                self._has_room.clear()
+                if self._added_bytes - self._taken_bytes < _BUFFER_BYTES or self._watcher.is_cancelled:
+                    self._add(self._watcher.poll(_READER_CHECK_SECONDS))
+                else:
+                    self._has_room.wait(_READER_CHECK_SECONDS)
+        except StopIteration:
+            pass
+        except Exception as problem:  # any error: `take` raises it in the program
+            self._problem = problem
+        finally:
+            self._watcher.cancel()
+            self._has_ended = True
+            self._has_more.set()
+            self.stands.set()
+
+    def _add(self, batch: watch.WatchBatch | None) -> None:
+        if batch is None:
+            self.stands.set()
+        elif batch.is_progress:
+            self._reported = max(self._reported, batch.header.revision + 1)
+        else:
+            self._added_bytes += sum(map(_size_of, batch.events))
+            self.events.extend(batch.events)
+            self._has_more.set()
+
+
+def _size_of(event: watch.Event) -> int:
+    return (
+        _EVENT_COST + len(event.item.key) + len(event.item.value) + len(event.previous.value if event.previous else b"")
+    )

@@ -1,0 +1,163 @@
+"""What a program learns of its locks, leases, elections and watches; also in a forked child, and under a signal."""
+
+from __future__ import annotations
+
+import asyncio
+import pickle
+import signal
+import subprocess
+import sys
+import textwrap
+import threading
+from collections.abc import Iterator
+
+import pytest
+
+from backstay import connect, connect_async, errors
+from backstay.client import Etcd, WaitTimeout, key, put
+from tests.support import peers
+from tests.support.etcd_process import EtcdProcess
+
+SECONDS = 60
+
+
+@pytest.fixture(scope="module")
+def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EtcdProcess]:
+    with EtcdProcess(peers.newest(), tmp_path_factory.mktemp("client") / "etcd") as process:
+        yield process
+
+
+@pytest.fixture
+def client(server: EtcdProcess) -> Iterator[Etcd]:
+    with connect(server.endpoint, timeout=SECONDS) as opened:
+        yield opened
+
+
+def program(server: EtcdProcess, text: str) -> list[str]:
+    head = f"import os, signal, sys, threading\nfrom backstay import connect\netcd = connect('{server.endpoint}', timeout=60)\n"
+    return [sys.executable, "-W", "ignore::DeprecationWarning", "-c", head + textwrap.dedent(text)]
+
+
+@pytest.mark.parametrize("way", ["revocation", "deletion"])
+def test_a_program_can_ask_wait_or_be_called_when_its_lock_is_taken_away(way: str, client: Etcd) -> None:
+    called = threading.Event()
+    with client.lock(way) as lock:
+        lock.on_lost(called.set)
+        assert (bool(lock.is_held()), lock.is_lost, lock.wait_lost(0)) == (True, False, False)
+        _ = client.raw.lease.revoke(lock.lease_id) if way == "revocation" else client.delete(lock.key)
+        assert not lock.is_held()
+        assert called.wait(SECONDS)
+        assert lock.wait_lost()
+        assert not client.transact(when=[lock.is_held()], then=[put("late", "")])
+
+
+def test_a_lock_that_is_released_is_not_held_and_not_lost(client: Etcd) -> None:
+    with client.lock("released") as lock:
+        pass
+    assert (bool(lock.is_held()), lock.is_lost, lock.wait_lost()) == (False, False, False)
+
+
+def test_the_async_client_learns_of_a_lost_lock_and_a_lost_lease(server: EtcdProcess, client: Etcd) -> None:
+    async def main() -> None:
+        called = asyncio.Event()
+
+        async def callback() -> None:
+            called.set()
+
+        async with connect_async(server.endpoint, timeout=SECONDS) as etcd:
+            async with etcd.lock("async") as lock:
+                lock.on_lost(callback)
+                assert lock.is_held() and await lock.is_held()
+                client.delete(lock.key)
+                await asyncio.wait_for(called.wait(), SECONDS)
+                assert not lock.is_held() and not await lock.is_held()
+            async with etcd.lease(seconds=3) as lease:
+                client.raw.lease.revoke(lease.lease_id)
+                assert await lease.wait_lost(SECONDS)
+
+    asyncio.run(main())
+
+
+def test_another_condition_warns_in_an_if() -> None:
+    with pytest.warns(RuntimeWarning, match="transact"):
+        assert not key("a").equals("b")
+
+
+def test_one_error_for_a_lock_is_caught_by_both_released_clauses(client: Etcd) -> None:
+    with client.lock("taken"), pytest.raises(WaitTimeout, match="another client holds it") as raised:
+        client.lock("taken", wait=0).__enter__()
+    assert isinstance(raised.value, TimeoutError) and isinstance(raised.value, errors.DeadlineExceeded)
+    assert str(pickle.loads(pickle.dumps(raised.value))) == str(raised.value)
+    assert client.get(prefix="taken/") == {}
+
+
+def test_a_watch_goes_on_after_its_time_limit(server: EtcdProcess, client: Etcd) -> None:
+    with client.watch("slow", timeout=0.05) as changes:
+        with pytest.raises(WaitTimeout):
+            next(changes)
+        changes.timeout = SECONDS
+        client.put("slow", "1")
+        assert next(changes).value == b"1"
+
+    async def main() -> None:
+        async with connect_async(server.endpoint) as etcd, etcd.watch("slow", timeout=0.05) as changes:
+            with pytest.raises(WaitTimeout):
+                await anext(changes)
+            changes.timeout = SECONDS
+            await etcd.put("slow", "2")
+            assert (await anext(changes)).value == b"2"
+
+    asyncio.run(main())
+
+
+def test_a_watch_that_nobody_reads_pauses_and_loses_nothing(client: Etcd) -> None:
+    with client.watch("large", timeout=SECONDS) as changes:
+        revisions = [client.put("large", bytes(500_000)) for _ in range(20)]
+        assert [next(changes).revision for _ in revisions] == revisions
+
+
+def test_a_key_with_a_ttl_expires_although_its_client_lives(client: Etcd) -> None:
+    with client.watch("brief", timeout=SECONDS) as changes:
+        client.put("brief", "here", ttl=1)
+        assert [next(changes).value, next(changes).value] == [b"here", None]
+    with pytest.raises(TypeError, match="whole number"):
+        client.put("brief", "here", ttl=0)
+
+
+def test_an_election_shows_each_leader_and_each_of_its_values(client: Etcd) -> None:
+    seen = client.observe("chair")
+    assert (next(seen), client.leader("chair")) == (None, None)
+    with client.campaign("chair", "anna") as leadership:
+        with pytest.raises(WaitTimeout):
+            client.campaign("chair", "ben", wait=0).__enter__()
+        leadership.proclaim("anna, tired")
+        assert client.leader("chair") == b"anna, tired"
+    assert [next(seen) for _ in range(3)] == [b"anna", b"anna, tired", None]
+    with pytest.raises(errors.SessionEnded):
+        leadership.proclaim("anna again")
+    seen.close()
+
+
+def test_a_forked_child_leaves_the_connection_and_the_lock_of_its_parent_alone(server: EtcdProcess) -> None:
+    text = """
+        with etcd, etcd.lock("forked") as lock, etcd.watch("news") as changes:
+            if not (child := os.fork()):
+                etcd.put("news", "from the child")
+                sys.exit(next(changes).value != b"from the child")
+            print(os.waitpid(child, 0)[1], bool(lock.is_held()), next(changes).value.text)
+    """
+    done = subprocess.run(program(server, text), capture_output=True, text=True, timeout=SECONDS, check=False)
+    assert (done.stdout, done.stderr) == ("0 True from the child\n", "")
+
+
+@pytest.mark.parametrize(
+    "wait", ["next(etcd.watch('none'))", "next(etcd.raw.watch(b'none'))", "etcd.lease().__enter__().wait_lost()"]
+)
+def test_a_wait_ends_although_another_thread_has_got_the_signal(wait: str, server: EtcdProcess) -> None:
+    text = f"""
+        signal.signal(signal.SIGINT, signal.default_int_handler)
+        threading.Timer(0.5, lambda: signal.pthread_kill(threading.get_ident(), signal.SIGINT)).start()
+        {wait}
+    """
+    done = subprocess.run(program(server, text), capture_output=True, timeout=30, check=False)
+    assert done.returncode == -signal.SIGINT
