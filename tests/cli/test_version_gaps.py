@@ -42,6 +42,8 @@ GAPS = {
 }
 MISCOUNTED = [put(8, 2, 7), put(9, 9, 1, b"b"), put(10, 2, 3), put(11, 2, 4)]
 """Real etcd has started on a gap, and has stored version 3 after version 7."""
+MISCOUNTED_LATER = [put(9, 2, 6), put(10, 2, 7), put(11, 2, 4)]
+"""The same, but version 7 is not compacted. A file with a damaged version looks alike."""
 
 
 @pytest.fixture
@@ -93,6 +95,7 @@ def through_repository(cli: RepositoryCli, source: Path, target: Path) -> None:
     restored = cli.json("restore", cli.place, "--to", target, "-i", cli.key)
     assert restored["sha256"] == target.read_bytes()[-32:].hex()
     assert restored["compact_revision"] == content(target)[1]
+    assert cli.run("restore", cli.place, "--to", target.with_suffix(".db"), "-i", cli.key) == 0
 
 
 def salvage(cli: RepositoryCli, source: Path, target: Path) -> None:
@@ -128,6 +131,21 @@ def test_a_writer_compacts_up_to_a_version_that_etcd_has_miscounted(
 ) -> None:
     write(cli, snapshot_with(MISCOUNTED, tmp_path / "gap.db"), tmp_path / "new")
     assert content(tmp_path / "new") == (MISCOUNTED[1:], 10)
+    assert "wrong version at revision 10" in cli.out + cli.err
+
+
+@pytest.mark.parametrize("records", [MISCOUNTED, MISCOUNTED_LATER])
+def test_a_salvage_says_that_it_has_left_out_a_miscounted_history(
+    records: list[Record], cli: RepositoryCli, tmp_path: Path
+) -> None:
+    report = cli.json("snapshot", "salvage", snapshot_with(records, tmp_path / "gap.db"), "--to", tmp_path / "new")
+    assert report["compact_revision"] == content(tmp_path / "new")[1] == 11
+    assert any("history was left out" in note for note in report["notes"])
+
+
+def test_a_defragmentation_closes_the_gaps(cli: RepositoryCli, tmp_path: Path) -> None:
+    assert cli.run("defragment", directory_with(GAPS["versions"], tmp_path / "data")) == 0
+    assert content(tmp_path / "data") == ([put(9, 2, 7)], COMPACTED)
 
 
 def test_a_store_closes_the_gaps_when_it_is_opened(tmp_path: Path) -> None:
@@ -147,15 +165,16 @@ def test_a_store_serves_and_warns_if_the_disk_has_no_room_for_that(tmp_path: Pat
     store.close()
 
 
-def test_nothing_deletes_readable_history_in_place(cli: RepositoryCli, tmp_path: Path) -> None:
-    directory = directory_with(MISCOUNTED, tmp_path / "data")
+@pytest.mark.parametrize("records", [MISCOUNTED, MISCOUNTED_LATER])
+def test_nothing_deletes_readable_history_in_place(records: list[Record], cli: RepositoryCli, tmp_path: Path) -> None:
+    directory = directory_with(records, tmp_path / "data")
     before = (directory / "member/snap/db").read_bytes()
     store = durable.open_store(directory)
     assert [finding.code for finding in store.findings] == ["version-gap-left"]
     store.close()
     words = ("cluster", "up", "--from", directory, "--directory", tmp_path / "cluster", "--etcd", peers.newest().etcd)
     assert cli.run(*words, "--dry-run") == 4
-    assert "backstay snapshot restore" in cli.err
+    assert "backstay ctl defrag" in " ".join(cli.err.split())
     assert (directory / "member/snap/db").read_bytes() == before
 
 

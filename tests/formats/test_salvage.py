@@ -82,12 +82,12 @@ def stores(tmp_path_factory: pytest.TempPathFactory) -> tuple[Store, Store]:
 
 
 def salvaged(damaged: Path, target: Path) -> tuple[Salvage, dict[bytes, bytes]]:
-    """The salvage, and the records that it has found. The file must have all of them that are not compacted."""
+    """The salvage, and its records; if it has dropped the history, those that it has found. The file has all but the compacted."""
     with open_damaged(damaged, Unpacking()) as store:
         found = examine(store, SilentProgress())
         write(found, target, disk=LocalDisk(), progress=SilentProgress())
         records = {item.key: item.value for item in found.items()}
-    compacted = found.compact_revision if found.keeps_history else found.revision
+    compacted = found.written_compact_revision
     decoded = {key: mvcc.decode_record(key, value) for key, value in records.items()}
     newest = {record.item.key: key for key, record in decoded.items() if record.revision.main <= compacted}
     assert records_of(target) == {
@@ -96,7 +96,7 @@ def salvaged(damaged: Path, target: Path) -> tuple[Salvage, dict[bytes, bytes]]:
         if revision.main > compacted
         or (newest[item.key] == key and (revision.main == compacted or not revision.tombstone))
     }
-    return found, records
+    return found, records_of(target) if found.keeps_history else records
 
 
 def check(store: Store, found: Salvage, records: dict[bytes, bytes], hit: set[int], *, with_log: bool) -> None:

@@ -10,8 +10,9 @@ import contextlib
 import fcntl
 import os
 import shutil
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
+from functools import partial
 from itertools import zip_longest
 from pathlib import Path
 
@@ -20,6 +21,8 @@ from backstay.durable import Disk, DurableFile, copy_access, hold_file, remove_l
 from backstay.formats.bbolt import Database, build, open_database
 from backstay.snapshot.opened import open_file
 from backstay.snapshot.opened.mapped_files import MappedFile
+from backstay.store.durable.create import Buckets
+from backstay.store.durable.version_gaps import compacted_buckets, is_miscounted, last_version_gap
 
 DATABASE = Path("member") / "snap" / "db"
 _METAS = 2
@@ -67,8 +70,9 @@ def defragment_directory(directory: Path, disk: Disk) -> Rewritten:
         try:
             os.fchown(held.descriptor, old.st_uid, old.st_gid)
             copy_access(path, held.descriptor)
-            _write(store.database, DurableFile(disk, held))
-            _compare(store.database, held.path)
+            content = _content(store.database)
+            _write(content(), store.database.page_size, DurableFile(disk, held))
+            _compare(content(), held.path)
             os.replace(held.path, path)
         except BaseException:
             held.path.unlink(missing_ok=True)
@@ -105,30 +109,35 @@ def _locked(path: Path) -> Iterator[os.stat_result]:
         os.close(descriptor)
 
 
-def _write(old: Database, file: DurableFile) -> None:
+def _content(database: Database) -> Callable[[], Buckets]:
+    """A function that gives the buckets to copy. Compacted records with version gaps are left out: etcd would miscount."""
+    gap = last_version_gap(database)
+    return partial(compacted_buckets if gap and not is_miscounted(database, gap) else _buckets, database)
+
+
+def _write(buckets: Buckets, page_size: int, file: DurableFile) -> None:
     """Copy all buckets and items. The meta pages are written last: without them, a partial file cannot be opened."""
-    file.write([bytes(_METAS * old.page_size)])
-    built = build(_buckets(old), file.write, page_size=old.page_size)
+    file.write([bytes(_METAS * page_size)])
+    built = build(buckets, file.write, page_size=page_size)
     file.sync()
     file.write_at(built.meta_pages, 0)
     file.sync()
 
 
-def _buckets(database: Database) -> Iterator[tuple[bytes, Iterator[tuple[bytes, bytes]]]]:
+def _buckets(database: Database) -> Buckets:
     for name in sorted(database.buckets()):
         bucket = database.bucket(name)
         assert bucket is not None
         yield name, bucket.items()
 
 
-def _compare(old: Database, path: Path) -> None:
-    """Raise `RESTORE_UNPROVEN` unless the new file has every bucket and every item of the old one."""
+def _compare(buckets: Buckets, path: Path) -> None:
+    """Raise `RESTORE_UNPROVEN` unless the new file has exactly these buckets and items."""
     with contextlib.closing(MappedFile(path, refuse_in_use=False)) as mapped:
         new = open_database(mapped.buffer)
-        is_same = old.buckets() == new.buckets() and all(
-            item == other
-            for (_, items), (_, others) in zip(_buckets(old), _buckets(new), strict=True)
-            for item, other in zip_longest(items, others)
+        is_same = all(
+            name == other_name and all(item == other for item, other in zip_longest(items, others))
+            for (name, items), (other_name, others) in zip_longest(buckets, _buckets(new), fillvalue=(b"", ()))
         )
     if not is_same:
         raise errors.RESTORE_UNPROVEN.error(

@@ -240,9 +240,10 @@ class KeyspaceSurvey:
             right = begins
         if right:
             return
-        if before is not None and before > _LIFE_MASK and plausible:
-            self._note_gap(main, key)  # not damage: only compacted records can be missing between the two
-        else:
+        if before is not None and plausible and self._compact > 1:
+            self._note_gap(main, key)
+        # Records can be missing after a compacted one. Otherwise etcd has miscounted, which looks exactly like damage.
+        if before is None or before <= _LIFE_MASK or not plausible:
             self._report(
                 RECORD_INCONSISTENT,
                 f"revision {main}",

@@ -398,16 +398,15 @@ class Superseded:
 
     def __init__(self) -> None:
         self._sizes: Counter[Revision] = Counter()
-
-    @property
-    def total(self) -> int:
+        self.total = 0
         """Bytes in the base and in the log."""
-        return self._sizes.total()
 
     def add(self, at: Revision, size: int) -> None:
         """Add the size of records that the compaction at `at` has removed from the index."""
         self._sizes[at] += size
+        self.total += size
 
     def rewrote_base(self, compacted: Revision) -> None:
         """Call this after a checkpoint has rewritten the base without the history below `compacted`."""
         self._sizes = Counter({at: size for at, size in self._sizes.items() if at > compacted})
+        self.total = self._sizes.total()

@@ -5,6 +5,7 @@ from __future__ import annotations
 import queue
 import random
 import threading
+from collections import deque
 from collections.abc import Callable, Iterator, Sequence
 from itertools import pairwise
 from pathlib import Path
@@ -329,6 +330,23 @@ def test_space_that_a_compaction_freed_counts_again_under_a_tight_quota(tmp_path
         running.tick()
         if checkpointing.is_due:
             running.until(lambda before=before: store.base_index > before)  # type: ignore[misc]
+    running.runner.close()
+
+
+def test_compacted_records_do_not_fill_the_quota_while_they_wait_for_a_checkpoint(tmp_path: Path) -> None:
+    """etcd reuses their pages. As in etcd, a compaction alone does not lower the size that counts."""
+    clock = HandClock()
+    tight = RunningOptions(engine=EngineOptions(*NO_IDENTITY, quota_bytes=8 << 20))
+    running = RunningStore(open_runner(tmp_path / "data", tight, RunnerTools(clock, random.Random(1))), clock)
+    engine = running.runner.engine
+    for _ in range(4):
+        for number in range(10):
+            assert isinstance(running.put(b"k", bytes(400_000)), int), f"put {number}"
+        compaction = rpc.CompactionRequest(revision=engine.state.revision).SerializeToString()
+        running.handle((Op.COMPACT, CONN, None, compaction, NUMBER))
+        deque(engine.state.compact_in_steps(100), maxlen=0)
+        running.put(b"small")
+        assert 4_000_000 < engine.size < 4_500_000
     running.runner.close()
 
 

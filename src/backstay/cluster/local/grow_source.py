@@ -19,13 +19,12 @@ from backstay.formats import membership, schema
 from backstay.formats.bbolt import Database
 from backstay.formats.data_directory import MEMBER, WAL
 from backstay.formats.hashkv import rule_of
-from backstay.formats.record_scan import stored_compact_revision
 from backstay.formats.requests import V2Request
 from backstay.snapshot.hash import hash_kv_of
 from backstay.snapshot.opened import open_directory
 from backstay.store.durable.disk import LocalStoreDisk
 from backstay.store.durable.open import mend_directory
-from backstay.store.durable.version_gaps import last_version_gap
+from backstay.store.durable.version_gaps import is_miscounted, last_version_gap
 from backstay.store.durable.wal_replay import bodies, read_segments
 from backstay.text.values import Revision
 
@@ -99,13 +98,13 @@ def close_gaps(directory: Path) -> None:
 def _has_version_gaps(directory: Path, database: Database) -> bool:
     """Whether the database has version gaps. Raises `SNAPSHOT_INVALID` if closing them would delete readable history."""
     gap = last_version_gap(database)
-    if gap > max(stored_compact_revision(database), 0):
+    if is_miscounted(database, gap):
         raise errors.SNAPSHOT_INVALID.error(
             f"cannot start a local cluster from `{directory}`, because its members could diverge",
             where=str(directory),
             why=f"etcd has stored a wrong version at revision {gap}, and would miscount again (version-gap)",
-            next_step=f"run `{suggest(OWN, _RESTORE, directory)}`, where NEW is the name of a directory to create. Then start the "
-            "cluster with --from NEW",
+            next_step=f"serve the directory with `{suggest(OWN, 'backstay serve --data-dir {}', directory)}`, compact it at its "
+            "current revision, and run `backstay ctl defrag`. That deletes the history, but no key. Then start the cluster",
         )
     return bool(gap)
 

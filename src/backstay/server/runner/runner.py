@@ -149,7 +149,7 @@ class StoreRunner:
         self._base_size = file.stat().st_size
         self._freed_bytes = 0
         self._base_file = BaseFile(file)
-        self.engine.size = self.sizes.total
+        self.engine.size = self._peak_size = self.sizes.total
 
     @property
     def identity(self) -> tuple[ClusterId, MemberId, int]:
@@ -192,7 +192,15 @@ class StoreRunner:
         self.store.submit(entries, self._timed(entries, done) if done is not None else None)
         assert self._checkpointing is not None
         self._checkpointing.wrote(len(entries), sum(map(len, entries)))
-        self.engine.size = self._base_size + self._checkpointing.bytes_above_base
+        self._charge_quota()
+
+    def _charge_quota(self) -> None:
+        """Set the size that counts for the quota: the most that was in use since the base was last written again.
+
+        That is the size of etcd's file, which reuses the pages of compacted records. Our file only grows until it is rewritten.
+        """
+        total, in_use = self.sizes
+        self.engine.size = self._peak_size = min(max(self._peak_size, in_use), total)
 
     def _timed(self, entries: Sequence[bytes], done: Done) -> Done:
         begun, times = perf_counter(), self.handler.times
@@ -287,7 +295,7 @@ class StoreRunner:
         held = self._checkpointing.finish()
         self._base_size = self._file.stat().st_size
         self._base_file = BaseFile(self._file)
-        self.engine.size = self.sizes.total
+        self._charge_quota()
         self._free(held)
 
     def _free(self, held: dict[int, KeyValue]) -> None:

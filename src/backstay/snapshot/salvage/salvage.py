@@ -60,6 +60,11 @@ class Salvage:
         return Revision(max(self.tally.last, self.compact_revision, missing, 1))
 
     @property
+    def written_compact_revision(self) -> Revision:
+        """The compact revision of the salvaged file."""
+        return self.compact_revision if self.keeps_history else self.revision
+
+    @property
     def missing(self) -> tuple[Missing, ...]:
         """The known lost records."""
         return tuple(self.tally.missing)

@@ -32,6 +32,7 @@ def write(salvage: Salvage, target: Path, *, disk: Disk, progress: Progress) -> 
             raise
     # The records contradict each other, so only the newest record of each key can be used.
     salvage.keeps_history = False
+    salvage.notes += ("records of a key contradict each other, so the history was left out",)
     return _write(salvage, target, disk, progress)
 
 
@@ -50,7 +51,7 @@ def _write(salvage: Salvage, target: Path, disk: Disk, progress: Progress) -> st
 def _records(salvage: Salvage) -> Iterator[Element]:
     """The records without the compacted ones. Some of those may be lost unnoticed, so the others could have version gaps."""
     heads = ((pack(mvcc.decode_revision(item.key)), item.user_key) for item in salvage.items())
-    survives = survivor_test(heads, salvage.compact_revision if salvage.keeps_history else salvage.revision)
+    survives = survivor_test(heads, salvage.written_compact_revision)
     return ((item.key, item.value) for item in salvage.items() if survives(pack(mvcc.decode_revision(item.key))))
 
 
@@ -70,10 +71,8 @@ def _elements(salvage: Salvage) -> Iterator[BucketElement]:
 
 def _meta(salvage: Salvage, found: Mapping[bytes, bytes]) -> dict[bytes, bytes]:
     meta = dict(found)
-    if not salvage.keeps_history:
-        meta[schema.SCHEDULED_COMPACT] = mvcc.encode_revision(RevisionKey(salvage.revision, 0))
-    elif salvage.compact_revision != NO_COMPACTION:
-        meta[schema.SCHEDULED_COMPACT] = mvcc.encode_revision(RevisionKey(salvage.compact_revision, 0))
+    if salvage.written_compact_revision != NO_COMPACTION:
+        meta[schema.SCHEDULED_COMPACT] = mvcc.encode_revision(RevisionKey(salvage.written_compact_revision, 0))
     meta[schema.SALVAGED] = str(salvage.revision).encode()
     return meta
 

@@ -13,7 +13,7 @@ from backstay.runtime.quick_dataclass import dataclass
 from backstay.snapshot import restore as snapshot_restore
 from backstay.snapshot.opened import Unpacking
 from backstay.snapshot.save.target import check_target, refuse_newer
-from backstay.snapshot.version_gaps import compact_revision_without_gaps, write_without_gaps
+from backstay.snapshot.version_gaps import compact_revision_without_gaps, describe_closed_gaps, write_without_gaps
 from backstay.telemetry import Progress
 
 
@@ -27,6 +27,7 @@ class StoredReport:
     revision: int
     compact_revision: int
     sha256: str
+    notes: tuple[str, ...] = ()
 
 
 def save_stored(
@@ -57,4 +58,7 @@ def save_stored(
             built, sha256 = write_without_gaps(store, facts.last_version_gap, durable, target)
             store.require_unchanged()
         compacted = compact_revision_without_gaps(store.compact_revision, facts.last_version_gap)
-        return StoredReport(target, source, built.size + len(sha256), store.revision, compacted, sha256.hex())
+        notes = (
+            (describe_closed_gaps(store.compact_revision, facts.last_version_gap),) if facts.last_version_gap else ()
+        )
+        return StoredReport(target, source, built.size + len(sha256), store.revision, compacted, sha256.hex(), notes)

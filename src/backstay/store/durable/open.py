@@ -38,7 +38,7 @@ from backstay.store.durable.create import Founder, empty_buckets, found_store, w
 from backstay.store.durable.disk import LocalStoreDisk, StoreDisk
 from backstay.store.durable.file_locks import DirectoryLocks
 from backstay.store.durable.journal import Journal, JournalStart
-from backstay.store.durable.version_gaps import GAPS_LEFT, close_version_gaps, last_version_gap
+from backstay.store.durable.version_gaps import GAPS_LEFT, close_version_gaps, is_miscounted, last_version_gap
 from backstay.store.durable.wal_replay import consistent_index, open_base, read_segments, release_pages, replay, unmap
 from backstay.store.durable.wal_writer import Done
 from backstay.store.encryption import Sealing
@@ -198,9 +198,9 @@ def _without_version_gaps(
     If gaps remain, for example because the disk is full, it also returns a finding. The store does not count records, so it serves.
     """
     with _errors_name(path):
-        gap, compacted = last_version_gap(database), stored_compact_revision(database)
+        gap = last_version_gap(database)
         release_pages(database.buffer)
-    if gap > max(compacted, 0):
+    if is_miscounted(database, gap):
         return database, [GAPS_LEFT.at(DATABASE, f"real etcd has stored a wrong version at revision {gap}")]
     if not gap:
         return database, []
@@ -209,7 +209,7 @@ def _without_version_gaps(
     except (errors.TargetFull, errors.TargetUnwritable) as problem:
         return database, [GAPS_LEFT.at(DATABASE, f"the file could not be written again: {problem.what}")]
     _log.info("closed the version gaps that an earlier release had left in %s", path)
-    state.index.compact(compacted)  # the index must not name records that the new file lacks
+    state.index.compact(stored_compact_revision(database))  # the index must not name records that the new file lacks
     mended = open_base(path)
     state.base = Base(mended)
     unmap(database.buffer)

@@ -46,19 +46,25 @@ def last_version_gap(database: Database) -> int:
     return survey.totals.last_version_gap
 
 
+def is_miscounted(database: Database, last_gap: int) -> bool:
+    """Whether real etcd has stored a wrong version above the compact revision. Closing that gap would delete history."""
+    return last_gap > max(stored_compact_revision(database), 0)
+
+
 def close_version_gaps(database: Database, path: Path, locks: DirectoryLocks, disk: StoreDisk) -> None:
     """Replace `database`, the file at `path`, by a file without its compacted records. `locks` must have the file and the log.
 
     Raises `FormatError`, and errors of writing. After an error or a crash, `path` is the whole old file or the whole new one.
     """
     try:
-        write_database(path, _compacted_buckets(database), disk, replaces=True)
+        write_database(path, compacted_buckets(database), disk, replaces=True)
     finally:
         locks.release(path)  # meanwhile, the locks of the log keep other servers out
         locks.take(path)
 
 
-def _compacted_buckets(database: Database) -> Iterator[tuple[bytes, Iterable[Item]]]:
+def compacted_buckets(database: Database) -> Iterator[tuple[bytes, Iterable[Item]]]:
+    """The buckets of `database` without its compacted records."""
     base = Base(database)
     for name in sorted(database.buckets()):
         yield name, surviving(base, stored_compact_revision(database)) if name == schema.KEY else base.items(name)

@@ -348,7 +348,7 @@ def _details(restored: RestoredPoint, state: State) -> list[tuple[str, object]]:
         ("Restored", f"{plan.target}, {_kind(plan)}"),
         ("SHA-256", restored.sha256),
         ("Proven", proven),
-        *((("HashKV", restored.rebuilt.hash_kv),) if plan.is_of_history else ()),
+        *((("HashKV", restored.rebuilt.hash_kv),) if plan.is_of_history or restored.closed_gaps else ()),
     ]
     if restored.directory is not None:
         made = restored.directory
@@ -372,12 +372,15 @@ def _notes(restored: RestoredPoint, *, in_full: bool) -> Iterator[str]:
         yield encryption_notice(keys)
 
 
+_BUMP = "If that sets the revision back, running clients miss changes: restart them, or raise it with --bump-revision"
+
+
 def _next_with_file(plan: PointPlan) -> str:
     recover = suggest(OWN, "sudo backstay recover --from {}", plan.target)
     unpack = suggest(OWN, "backstay snapshot restore {} --data-dir NEW", plan.target)
     if store_keys(plan.facts.source):
         return f"Next: `{unpack}` makes a data directory for `backstay serve`"
-    return f"Next: on a control plane, `{recover}`; elsewhere, `{unpack}` makes a data directory for etcd"
+    return f"Next: on a control plane, `{recover}`; elsewhere, `{unpack}` makes a data directory for etcd. {_BUMP}"
 
 
 def _announce(plan: PointPlan, reporting: Reporting) -> None:

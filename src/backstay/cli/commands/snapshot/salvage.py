@@ -84,7 +84,7 @@ def as_data(salvage: Salvage, target: Path, sha256: str | None) -> dict[str, Pla
         "file": str(target),
         "sha256": sha256,
         "revision": salvage.revision,
-        "compact_revision": salvage.compact_revision,
+        "compact_revision": salvage.written_compact_revision,
         "keys": len(salvage.tally.leases),
         "records": salvage.tally.record_count,
         "found": {
@@ -122,7 +122,7 @@ def as_text(salvage: Salvage, target: Path, *, is_written: bool) -> str:
         [
             ("Salvaged" if is_written else "Would salvage", f"{salvage.damaged.description}"),
             ("Into", target),
-            ("Revision", f"{salvage.revision} ({compaction_text(salvage.compact_revision)})"),
+            ("Revision", f"{salvage.revision} ({compaction_text(salvage.written_compact_revision)})"),
             ("Keys", f"{len(salvage.tally.leases)}, from {salvage.tally.record_count} records"),
             ("Found", "; ".join(f"{number} {where}" for number, where in found if number) or "nothing"),
             ("Read by", salvage.found_by),

@@ -175,8 +175,14 @@ def _save_stored(
         )
     finally:
         progress.finish()
+    for note in report.notes:
+        reporting.warn(note)
     rows = [("Size", size_text(report.size)), ("Revision", report.revision), ("From", shown(source))]
-    show(asdict(report) | {"source": shown(source)}, form, lambda: f"Snapshot saved at {report.file}\n{pairs(rows)}")
+    show(
+        asdict(report) | {"source": shown(source), "notes": list(report.notes)},
+        form,
+        lambda: f"Snapshot saved at {report.file}\n{pairs(rows)}",
+    )
 
 
 def as_data(report: SaveReport) -> dict[str, Plain]:
