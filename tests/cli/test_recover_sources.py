@@ -18,6 +18,8 @@ import pytest
 from backstay import errors
 from backstay.errors import ExitStatus
 from backstay.formats.mvcc import encode_key_value
+from backstay.host.discovery import discover
+from backstay.host.discovery.identity import is_from_other_etcd
 from backstay.kube.objects import Settings, open_objects
 from backstay.kube.objects.revision_times import moments_around
 from backstay.recover.bootstrap.survivors import end_of_log
@@ -374,3 +376,13 @@ def test_a_named_backup_claims_no_loss_that_a_newer_file_contradicts(host: Host)
     plan = host.plan("--from", host.has_file("born.db", 2))
     assert plan["sources"][0]["lost_revisions"] is None
     assert any("last.db has newer data" in notice for notice in plan["notices"])
+
+
+def test_a_file_of_a_remote_etcd_is_told_from_those_of_an_etcd_with_default_names(tmp_path: Path) -> None:
+    (tmp_path / "etc/systemd/system").mkdir(parents=True)
+    (tmp_path / "etc/systemd/system/etcd.service").write_text(
+        "[Service]\nExecStart=/usr/bin/etcd --data-dir /var/lib/etcd\n"
+    )
+    etcd = discover(tmp_path).chosen
+    endpoints = ("", "http://127.0.0.1:2379", "http://10.0.0.1:2379", "http://10.0.0.2:2379")
+    assert [is_from_other_etcd(endpoint, etcd, {"10.0.0.1"}) for endpoint in endpoints] == [False, False, False, True]

@@ -347,8 +347,9 @@ def test_keys_beside_the_state_sign_where_the_state_is_lost(host: Host) -> None:
     without = by_name(host.once(*soon, status=3))
     assert without["near"]["problem"]["code"] == "signing-key-invalid"
     assert without["files"]["point"]
-    saved = by_name(host.once(*soon, "--signing-key", keys))
+    saved = by_name(host.once(*soon, "--signing-key", keys, status=3))
     assert all(saved[name]["note"].startswith("a full backup") for name in ("near", "far"))
+    assert "backup-uncompared" in [finding["code"] for finding in saved["near"]["findings"]]
 
 
 def test_every_metric_has_a_name_of_ours_and_a_unit() -> None:

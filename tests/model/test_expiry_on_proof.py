@@ -1,51 +1,85 @@
-"""Years of backups on the pure rules: the comparison, the check of a host's memory, the proof, and the policy.
+"""Years of backups on the pure rules: the comparison, the check of a host's memory, the proof, the chain, and the policy.
 
-Hosts are reverted with their state, reinstalled, renamed or lost; runs are killed; backups are repaired; a copy takes over.
+Ordinary life must raise no alarm: Pods, Jobs and custom objects come and go, hosts and repositories are away, backstay is upgraded.
+Hosts are also reverted with their state, reinstalled, renamed or lost; runs are killed; backups are repaired; a copy takes over; a
+spare machine rehearses a recovery; the cluster gets a new name.
 """
 
 from __future__ import annotations
 
 import copy
 import random
+from array import array
 from dataclasses import dataclass, field, replace
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
+from typing import NamedTuple
 
 import pytest
 
 from backstay.formats.comparison import Comparison, Outcome, decode_comparison, encode_comparison, series_of
-from backstay.history.breaks import BreakKind, find_break, revert_break
+from backstay.formats.recovery_record import RecoveryRecord
+from backstay.history.breaks import find_break, is_released_by_recovery, revert_break
+from backstay.history.chain import before_gaps, has_witness
 from backstay.history.fingerprint import Fingerprint, KeyTable
+from backstay.history.key_loss import KeyCount
 from backstay.history.last_backups import LastBackup, Memory, check_memory
 from backstay.history.proof import Releases, StoredBackup, before_breaks, uncompared
 from backstay.policy.retention.decide import UNCOMPARED, Kept, decide
 from backstay.policy.retention.points import Point
 from backstay.policy.retention.policy import DAY, Count, Policy
+from backstay.repository.points.source import RecordIndex
 from tests.support.sampling import few
 
 POLICY = Policy((), all_within=DAY, counts=(Count("daily", 7), Count("weekly", 4)))
 DAYS = 2 * 365
+WEEK = 7 * DAY
 SET_UPS = ("one host", "three hosts", "cronjob", "no state")
+RELEASES = ("0.3.0", "0.4.0", "0.5.0")
+LIFETIMES = (timedelta(hours=1), DAY, 2 * DAY, 3 * DAY, WEEK, 30 * DAY)
+SHOP, PODS, JOBS = b"/registry/configmaps/shop/", b"/registry/pods/shop/", b"/registry/jobs/ci/"
+OTHERS, BUILDS = b"/registry/secrets/default/", b"/registry/example.com/builds/ci/"
+NEVER = datetime.max.replace(tzinfo=UTC)
+
+
+class Key(NamedTuple):
+    created: int
+    ends: datetime
 
 
 @dataclass
 class Etcd:
-    """Six settings, and ten Jobs that are replaced before each backup. `keys` has the revision at which each was created."""
-
     revision: int = 1
-    keys: dict[bytes, int] = field(default_factory=dict)
+    keys: dict[bytes, Key] = field(default_factory=dict)
 
-    def create(self, prefix: bytes, count: int, chance: random.Random) -> None:
+    def create(self, prefix: bytes, count: int, chance: random.Random, ends: datetime = NEVER) -> None:
         for _ in range(count):
             self.revision += 1
-            self.keys[b"%b%d" % (prefix, chance.getrandbits(48))] = self.revision
+            self.keys[b"%b%d" % (prefix, chance.getrandbits(48))] = Key(self.revision, ends)
 
-    def replace_all(self, prefix: bytes, count: int, chance: random.Random) -> None:
-        self.keys = {key: created for key, created in self.keys.items() if not key.startswith(prefix)}
-        self.create(prefix, count, chance)
+    def delete(self, prefix: bytes) -> None:
+        self.revision += 1
+        self.keys = {name: key for name, key in self.keys.items() if not name.startswith(prefix)}
+
+    def expire(self, now: datetime) -> None:
+        self.keys = {name: key for name, key in self.keys.items() if key.ends > now}
+
+    def count(self, *prefixes: bytes) -> int:
+        return sum(name.startswith(prefixes) for name in self.keys)
 
     def fingerprint(self) -> Fingerprint:
-        entries = ((key, created, created, 1, 0, None) for key, created in sorted(self.keys.items()))
+        entries = ((name, key.created, key.created, 1, 0, None) for name, key in sorted(self.keys.items()))
         return Fingerprint(revision=self.revision, keys=KeyTable.of(entries))
+
+
+def as_remembered_by(release: str, state: Fingerprint) -> Fingerprint:
+    """0.3.0 knew only the records, and later releases did not tell workloads from other keys."""
+    if release == "0.3.0":
+        zeros = array("Q", [0]) * len(state.keys.hashes)
+        return Fingerprint(
+            revision=state.revision,
+            records=RecordIndex(mains=zeros, marks=zeros, digests=zeros, keys=state.keys.hashes),
+        )
+    return replace(state, keys=replace(state.keys, resources=None))
 
 
 @dataclass
@@ -53,6 +87,7 @@ class Host:
     signer: str
     last: LastBackup | None = None
     pending: LastBackup | None = None
+    returns: datetime | None = None
 
 
 @dataclass
@@ -66,7 +101,13 @@ class World:
     def __init__(self, set_up: str, seed: int) -> None:
         self.set_up, self.chance = set_up, random.Random(f"{set_up} {seed}")
         self.now, self.etcd = datetime(2030, 1, 1, tzinfo=UTC), Etcd()
-        self.etcd.create(b"/settings/", 6, self.chance)
+        self.etcd.create(SHOP, 30, self.chance)
+        self.etcd.create(OTHERS, 4, self.chance)
+        self.job_life, self.build_life = self.chance.choice(LIFETIMES), self.chance.choice(LIFETIMES)
+        self.busy_until = self.repository_returns = self.now
+        self.is_without_pods = False
+        self.counts: list[KeyCount] = []
+        """Those of all backups, also in the other repository."""
         signers = {"three hosts": "abc", "cronjob": "aaaa"}.get(set_up, "a")
         self.hosts = [Host(signer) for signer in signers]
         self.manifests: list[StoredBackup] = []
@@ -77,7 +118,7 @@ class World:
         self.losses: dict[str, datetime] = {}
         """The last backup before each loss, and the time of the loss."""
         self.newest = ""
-        self.alerts = self.gone = self.turn = 0
+        self.alerts = self.gone = self.turn = self.troubles = 0
         self.take_snapshot()
 
     # --- the product ---
@@ -97,20 +138,24 @@ class World:
 
     def back_up(self, killed: str) -> None:
         self.turn += 1
-        host = self.chance.choice(self.hosts) if self.set_up == "cronjob" else self.hosts[self.turn % len(self.hosts)]
+        hosts = [host for host in self.hosts if host.returns is None or host.returns <= self.now]
+        state = self.etcd.fingerprint()
+        if not hosts:
+            return
+        counts, self.counts = self.counts, [*self.counts[-60:], KeyCount(self.now, state.counted_keys)]
+        if self.repository_returns > self.now:
+            return
+        host = self.chance.choice(hosts) if self.set_up == "cronjob" else hosts[self.turn % len(hosts)]
         if self.set_up == "no state":
             host = Host(host.signer)
-        self.etcd.replace_all(b"/jobs/", 10, self.chance)
-        memory, state = self.recall(host), self.etcd.fingerprint()
+        memory = self.recall(host)
         previous, broken = "", None
         lineage = self.newest.partition("-")[0] or self.new_lineage()
         if memory.remembered:
             last = memory.remembered[-1]
-            previous, broken, lineage = last.id, find_break(state, last.state, last.id), last.id.partition("-")[0]
-            if broken is None or broken.kind is BreakKind.KEYS_LOST:
-                state = replace(state, previous_revision=last.state.revision)
-            else:
-                lineage = self.new_lineage()
+            between = (count for count in counts if count.time > last.time)
+            previous, broken = last.id, find_break(state, last.state, last.id, 0.5, between)
+            lineage = self.new_lineage() if broken and broken.has_left_history else last.id.partition("-")[0]
         if memory.forgotten is not None:
             previous = memory.forgotten.id
             broken = revert_break(state, previous, previous, 0.5)
@@ -143,6 +188,10 @@ class World:
         host.last, host.pending = new, None
         if found.outcome not in (Outcome.BREAK, Outcome.REVERTED):
             return
+        if found.outcome is Outcome.REVERTED and has_witness(
+            self.manifests, self.manifests[_sequence(found.other) - 1]
+        ):
+            return
         held = {point for hold in self.holds for point in hold.points}
         if found.other in (held if found.outcome is Outcome.REVERTED else before_breaks(self.manifests, held)):
             return
@@ -160,10 +209,76 @@ class World:
             del self.existing[point.id]
         self.beyond_policy = {name for name, reasons in decision.reasons.items() if reasons == (UNCOMPARED,)}
 
+    def gaps(self) -> list[StoredBackup]:
+        """The backups that `status` on another machine reports as never compared."""
+        waiting = self.waiting() - {point for hold in self.holds if not hold.is_released for point in hold.points}
+        return before_gaps(
+            self.manifests,
+            waiting,
+            is_successor=lambda later, last: later.signer == last.signer,
+            time_of_deleted=lambda *_: None,
+        )
+
     def new_lineage(self) -> str:
         return self.chance.randbytes(8).hex()
 
-    # --- ordinary events ---
+    # --- ordinary life ---
+
+    def work(self) -> None:
+        """One day. The custom objects of a busy week outnumber all others, but fewer than half of them end on any day."""
+        self.etcd.expire(self.now)
+        self.etcd.create(JOBS, max(1, 60 * DAY // max(self.job_life, DAY)), self.chance, self.now + self.job_life)
+        self.etcd.create(BUILDS, 12 if self.now < self.busy_until else 1, self.chance, self.now + self.build_life)
+        if self.is_without_pods:
+            self.etcd.delete(PODS)
+        elif not self.etcd.count(PODS):
+            self.etcd.create(PODS, 50, self.chance)
+        self.is_without_pods = False
+
+    def upgrade_nodes(self) -> None:
+        self.etcd.delete(PODS)
+
+    def scale_to_zero(self) -> None:
+        self.is_without_pods = True
+
+    def busy_week(self) -> None:
+        self.busy_until = self.now + WEEK
+
+    def host_away(self) -> None:
+        """With one host, nobody makes backups meanwhile, so a week of changes would be one step."""
+        if len(self.hosts) > 1 and not any(host.returns and host.returns > self.now for host in self.hosts):
+            self.chance.choice(self.hosts).returns = self.now + WEEK
+
+    def repository_away(self) -> None:
+        self.repository_returns = self.now + WEEK
+
+    def upgrade_from(self, release: str) -> None:
+        """The memories stem from `release`. Each host compares once in the old way, while the nodes are upgraded too."""
+        for host in self.hosts:
+            if host.last is not None:
+                host.last = replace(host.last, state=as_remembered_by(release, host.last.state))
+        self.upgrade_nodes()
+
+    def rehearse(self) -> None:
+        """A spare machine recovers any backup, gives up all others, and makes a backup of its own."""
+        source = self.chance.choice(sorted(self.existing))
+        record = RecoveryRecord.of(self.existing, member="spare", source_revision=1, raised_to=10**9, keys=0)
+        record = replace(record, given_up=tuple(self.existing.keys() - {source}))
+        state = replace(self.existing[source], recoveries=(record,))
+        self.released.update(
+            name for name in self.waiting() if is_released_by_recovery(state, name, 0.5, is_new_host=True)
+        )
+        found = Comparison(Outcome.NOT_COMPARED, "", series_of(f"spare {self.now}"), 1)
+        self.commit(self.new_lineage(), f"spare {self.now}", self.now - DAY / 2, found, state)
+        self.gone += 1
+
+    def rename_cluster(self) -> None:
+        """Each host begins a new series, and compares its first backup with its last one under the old name."""
+        for host in self.hosts:
+            if host.last is not None and host.pending is None and self.recall(host).forgotten is None:
+                host.last = replace(host.last, series=series_of(f"renamed {self.now} {host.last.id}"), number=0)
+
+    # --- changes of hosts ---
 
     def reinstall(self) -> None:
         """The host loses its state. It keeps its key, or is admitted under a new name, and then compares the newest backup."""
@@ -219,22 +334,30 @@ class World:
         etcd, hosts, newest = self.snapshot
         if newest != self.newest:
             self.etcd, self.hosts = copy.deepcopy(etcd), [copy.copy(host) for host in hosts]
-            self.etcd.create(b"/settings/", 1, self.chance)
+            self.etcd.create(SHOP, 1, self.chance)
             self.note_loss()
 
     def empty_etcd(self) -> None:
         """It counts past its old revision."""
         revision, self.etcd = self.etcd.revision, Etcd()
-        self.etcd.create(b"/settings/", 6, self.chance)
+        self.etcd.create(SHOP, 30, self.chance)
         self.etcd.revision = revision + 1
         self.note_loss()
 
-    def delete_settings(self) -> None:
-        """As many new keys take their place, so this is a loss only if the settings have lived through two backups."""
-        created = max(revision for key, revision in self.etcd.keys.items() if key.startswith(b"/settings/"))
-        if self.newest in self.existing and self.existing[self.newest].previous_revision >= created:
-            self.etcd.replace_all(b"/settings/", 6, self.chance)
+    def delete_namespace(self) -> None:
+        """It has most of the objects, as far as every host has seen them, and comes back empty."""
+        left = self.etcd.count(OTHERS, BUILDS) + 12
+        seen = [self.existing[self.newest].counted_keys] if self.newest in self.existing else [0]
+        if left < min(*seen, self.etcd.count(SHOP, OTHERS, BUILDS)) / 2 and self.repository_returns <= self.now:
+            self.etcd.delete(SHOP)
             self.note_loss()
+
+    def fill_namespace(self) -> None:
+        """Only after every host has had its turn: a deletion that as many new keys hide goes unnoticed."""
+        if not self.etcd.count(SHOP) and not self.losses.keys() & self.waiting() - {
+            one for hold in self.holds for one in hold.points
+        }:
+            self.etcd.create(SHOP, 30, self.chance)
 
     def note_loss(self) -> None:
         self.losses.setdefault(self.newest, self.now)
@@ -259,16 +382,31 @@ class World:
         ]
         return len(alone) > 1 and alone[0] is own
 
-    def live(self, events: list[str]) -> None:
-        for day in range(DAYS):
-            self.now += DAY
-            if day > 3 and self.chance.random() < 0.04:
-                getattr(self, self.chance.choice(events))()
-            self.back_up(self.chance.choices(("", "before the commit", "after the commit"), (20, 1, 1))[0])
+    def next_day(self, event: str = "", killed: str = "") -> None:
+        self.now += DAY
+        if event:
+            getattr(self, event)()
+        self.work()
+        self.back_up(killed)
+
+    def live(self, events: list[str], days: int = DAYS) -> None:
+        for day in range(days):
+            event = self.chance.choice(events) if day > 3 and self.chance.random() < 0.06 else ""
+            self.next_day(event, self.chance.choices(("", "before the commit", "after the commit"), (20, 1, 1))[0])
             if day % 14 == 13:
                 self.prune()
+                self.troubles += len(self.gaps())
                 for name in self.losses:
                     assert self.still_exists(name) or self.has_no_state(name), f"day {day}: {name} is gone"
+
+
+def settled_world(set_up: str, seed: int) -> World:
+    """After a month, in which every host has made backups."""
+    world = World(set_up, seed)
+    for _ in range(31):
+        world.next_day()
+    assert not world.alerts
+    return world
 
 
 def _sequence(name: str) -> int:
@@ -281,16 +419,69 @@ def _point(backup: StoredBackup) -> Point:
     return Point(backup.lineage, _sequence(backup.id), "prod", backup.time, replaces_in=original)
 
 
-ORDINARY = ["reinstall", "lose_host", "repair", "repair", "switch_to_copy", "take_snapshot"]
-ACCIDENTS = ["revert_one", "revert_all", "empty_etcd", "delete_settings", "accept"]
+LIFE = ["upgrade_nodes", "scale_to_zero", "busy_week", "host_away", "repository_away", "take_snapshot"]
+ORDINARY = [
+    "reinstall",
+    "lose_host",
+    "repair",
+    "repair",
+    "switch_to_copy",
+    "take_snapshot",
+    "rehearse",
+    "rename_cluster",
+]
+ACCIDENTS = ["revert_one", "revert_all", "empty_etcd", "delete_namespace", "fill_namespace", "accept"]
 
 
 @pytest.mark.parametrize("seed", few(range(60), 1))
 @pytest.mark.parametrize("set_up", SET_UPS)
 def test_the_last_backup_before_a_loss_that_nobody_accepted_is_never_deleted(set_up: str, seed: int) -> None:
     world = World(set_up, seed)
-    world.live([*ORDINARY, *ACCIDENTS, *ACCIDENTS])
+    world.live([*LIFE, *ORDINARY, *ACCIDENTS, *ACCIDENTS])
     assert world.alerts or set_up == "no state"
+
+
+@pytest.mark.parametrize("seed", few(range(30), 1))
+@pytest.mark.parametrize(("set_up", "release"), list(zip(SET_UPS, (*RELEASES, RELEASES[-1]), strict=True)))
+def test_ordinary_life_raises_no_alarm(set_up: str, release: str, seed: int) -> None:
+    world = settled_world(set_up, seed)
+    world.upgrade_from(RELEASES[(RELEASES.index(release) + seed) % len(RELEASES)])
+    while any(host.last is not None and host.last.state.counted_keys is None for host in world.hosts):
+        world.next_day()
+    world.live([*LIFE, "rehearse"])
+    assert (world.alerts, world.troubles) == (0, 0)
+
+
+@pytest.mark.parametrize("seed", few(range(30), 2))
+@pytest.mark.parametrize("accident", ["delete_namespace", "empty_etcd", "revert_all"])
+@pytest.mark.parametrize("set_up", ["one host", "three hosts"])
+def test_an_accident_is_reported_within_one_turn_of_the_hosts(set_up: str, accident: str, seed: int) -> None:
+    world = settled_world(set_up, seed)
+    world.etcd.create(SHOP, 100, world.chance)
+    for event in ("", "", "", "take_snapshot", "", "", "", accident, *[""] * (len(world.hosts) - 1)):
+        world.next_day(event)
+    assert world.losses
+    assert world.losses.keys() <= {point for hold in world.holds for point in hold.points}
+
+
+@pytest.mark.parametrize("seed", few(range(30), 2))
+def test_a_host_that_is_reverted_beside_a_sound_majority_raises_no_alarm(seed: int) -> None:
+    world = settled_world("three hosts", seed)
+    for event in ("take_snapshot", "", "", "", "", "revert_one", *[""] * 6):
+        world.next_day(event)
+        assert not world.gaps()
+    assert not world.alerts
+    assert any(backup.comparison.outcome is Outcome.REVERTED for backup in world.manifests)
+
+
+def test_a_state_that_is_lost_with_etcd_is_a_trouble_until_a_person_releases_the_backup() -> None:
+    world = settled_world("one host", 0)
+    good, world.hosts = world.newest, [Host("a")]
+    world.next_day("empty_etcd")
+    world.live(LIFE, days=100)
+    assert [backup.id for backup in world.gaps()] == [good]
+    world.released.add(good)
+    assert not world.gaps()
 
 
 @pytest.mark.parametrize("seed", few(range(30), 1))

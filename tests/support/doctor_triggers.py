@@ -262,6 +262,7 @@ TRIGGERS: dict[str, Callable[[], Facts]] = {
         backups=(BackupFacts(Path("/backup"), (replace(healthy.BACKUP, revision=10**9),), DISK),)
     ),
     "backup-failing": lambda: facts(backup_troubles=(ATTEMPT_FAILED.at("far", "target-full"),)),
+    "keys-gone": lambda: facts(earlier=EarlierHistory(900, "5d1c-2 in near", "many keys are gone", "near@5d1c-2")),
     "backup-old": lambda: backups((2 * DAY, 200 << 20, "")),
     "backup-invalid": lambda: backups((HOUR, 10, "it has no SHA-256 at its end")),
     "key-large": lambda: facts(large_keys=(LargeKey("/registry/configmaps/default/big", 900 << 10, Path("/backup/x.db")),)),

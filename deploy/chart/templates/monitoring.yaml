@@ -76,6 +76,8 @@ spec:
     matchLabels: {{- $labels | nindent 6 }}
   endpoints:
     - port: metrics
+      # Many installations give each target a label `cluster`, which would replace that of the metrics.
+      honorLabels: true
 {{- end }}
 {{- if $monitoring.rules }}
 ---

@@ -15,7 +15,7 @@ import json
 import logging
 import socket
 from collections.abc import Collection, Iterable, Iterator, Mapping
-from dataclasses import asdict, field, replace
+from dataclasses import field, replace
 from datetime import datetime, timedelta
 from pathlib import Path
 from typing import Any
@@ -26,7 +26,7 @@ from backstay.agent.alert_formats import Message
 from backstay.agent.alert_receivers import Receiver, Service
 from backstay.agent.problems import Problem, Trouble
 from backstay.durable import Disk, rewrite
-from backstay.errors.suggest import OWN, suggest
+from backstay.errors.suggest import OWN, decode_advice, encode_advice, suggest
 from backstay.runtime.quick_dataclass import dataclass
 
 _log = logging.getLogger(__name__)
@@ -90,9 +90,11 @@ HOSTS = Topic(
 BREAKS = Topic(
     name="BackstayHistoryBreak",
     failing="The etcd of {} has lost data",
-    ok="The loss of data in {} is settled",
+    ok="No backup of {} waits for your decision any more",
     ok_text="On {}, no backup is held because of a break any more.\n",
 )
+_KEYS_GONE = replace(BREAKS, failing="Many keys of {} are gone", left_to_others=timedelta.max)
+"""Takes the place of `BREAKS` while there is only a suspicion."""
 ARCHIVE = Topic(
     name="BackstayArchiveFailed",
     failing="The archive of {} fails",
@@ -123,6 +125,8 @@ _FILES = {
     VERDICT: "verdict",
 }
 TOPICS = tuple(_FILES)
+_OF_ALL_RELEASES = ("code", "evidence", "remedy", "copy")
+"""The fields of a stored problem. 0.5.0 refuses any other, so the later ones are stored beside them."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -241,10 +245,13 @@ class Alarm:
         tries again.
         """
         state = self.last if trouble is None else self.note(trouble, now, sent_elsewhere)
-        if self._receiver is None or self._is_left_to_others(state, self._receiver, now):
+        topic = _KEYS_GONE if state.present.is_suspicion else self._topic
+        if self._receiver is None or _is_left_to_others(state, topic, self._receiver, now):
             return False
-        remind_after = _REPEAT_TO_ALERTMANAGER if self._receiver.service is Service.ALERTMANAGER else REMIND_AFTER
-        message = due_message(self._cluster, state.present, state, now, self._topic, remind_after)
+        remind_after = timedelta.max if topic is _KEYS_GONE else REMIND_AFTER
+        if self._receiver.service is Service.ALERTMANAGER:
+            remind_after = _REPEAT_TO_ALERTMANAGER
+        message = due_message(self._cluster, state.present, state, now, topic, remind_after)
         is_early = state.since is not None and (state.checked or now) - state.since < self._topic.patience
         if message is None or (is_early and not state.codes):
             return False
@@ -255,21 +262,25 @@ class Alarm:
         self._store(replace(state, codes=state.present.codes, time=now))
         return True
 
-    def _is_left_to_others(self, state: LastAlert, receiver: Receiver, now: datetime) -> bool:
-        if receiver.service in (Service.ALERTMANAGER, Service.HEALTHCHECKS):
-            return False  # they keep a state, and group the messages themselves
-        is_recent = state.since is not None and abs(now - state.since) < self._topic.left_to_others
-        return state.is_sent_elsewhere and is_recent and not state.codes
-
     def _store(self, state: LastAlert) -> None:
         times = {"time": state.time, "since": state.since, "checked": state.checked}
         value = {
             "codes": state.codes,
             "sent_elsewhere": state.is_sent_elsewhere,
-            "problems": [asdict(problem) for problem in state.present.problems],
+            "problems": [{name: getattr(one, name) for name in _OF_ALL_RELEASES} for one in state.present.problems],
+            "details": [
+                {"remedy": encode_advice(one.remedy), "suspected": one.suspected} for one in state.present.problems
+            ],
             **{name: time.isoformat() for name, time in times.items() if time is not None},
         }
         rewrite(self._disk, self._file, json.dumps(value).encode(), mode=0o600)
+
+
+def _is_left_to_others(state: LastAlert, topic: Topic, receiver: Receiver, now: datetime) -> bool:
+    if receiver.service in (Service.ALERTMANAGER, Service.HEALTHCHECKS):
+        return False  # they keep a state, and group the messages themselves
+    is_recent = state.since is not None and abs(now - state.since) < topic.left_to_others
+    return state.is_sent_elsewhere and is_recent and not state.codes
 
 
 def read_alert(file: Path) -> LastAlert:
@@ -278,6 +289,11 @@ def read_alert(file: Path) -> LastAlert:
         stored = json.loads(file.read_bytes())
         codes = tuple(map(str, stored["codes"]))
         problems = [Problem(**fields) for fields in stored["problems"]] if "problems" in stored else _released(stored)
+        if "details" in stored:
+            problems = [
+                replace(problem, remedy=decode_advice(details["remedy"]), suspected=details["suspected"])
+                for problem, details in zip(problems, stored["details"], strict=True)
+            ]
         time, since, checked = (
             datetime.fromisoformat(stored[name]) if name in stored else None for name in ("time", "since", "checked")
         )

@@ -168,6 +168,10 @@ class CopyState:
     """When a secret key last decrypted a backup on this host, or passed `recipient test` anywhere."""
     breaks: tuple[Finding, ...] = ()
     """The breaks about which nobody has decided."""
+    gaps: tuple[Finding, ...] = ()
+    """The backups that nothing was compared with, although the backups have gone on."""
+    future: tuple[tuple[str, datetime], ...] = ()
+    """The name and the time of each last backup that is dated in the future. Its age is unknown, so `newest` ignores it."""
     left_behind: tuple[tuple[str, str], ...] = ()
     """The id of each backup that cannot expire because its host has gone, and a sentence that says so."""
     recent: tuple[Entry, ...] = ()

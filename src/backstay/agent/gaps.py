@@ -11,7 +11,7 @@ from datetime import datetime, timedelta
 from itertools import pairwise
 from typing import NamedTuple
 
-from backstay.repository.record.entries import OK, Entry, Kind, Promise
+from backstay.repository.record.entries import OK, RETIRED, Entry, Kind, Promise
 from backstay.runtime.quick_dataclass import dataclass
 
 _SAME_BACKUP = timedelta(minutes=1)
@@ -28,16 +28,20 @@ class Span(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Promises:
-    """Each promise with the time from which it was in force, oldest first. The first one also counts for the time before it."""
+    """Each promise with the time from which it was in force, oldest first. The first one also counts for the time before it.
 
-    changes: tuple[tuple[datetime, Promise], ...] = ()
+    None stands for the time after the cluster was retired.
+    """
+
+    changes: tuple[tuple[datetime, Promise | None], ...] = ()
 
     @classmethod
     def of(cls, entries: Iterable[Entry], present: tuple[datetime, Promise] | None = None) -> Promises:
         """The promises in `entries`, which are sorted. If they have none, the `present` one."""
-        changes: list[tuple[datetime, Promise]] = []
+        changes: list[tuple[datetime, Promise | None]] = []
         for entry in entries:
-            if entry.promise is not None and (not changes or changes[-1][1] != entry.promise):
+            is_promise = entry.promise is not None or entry.result == RETIRED
+            if is_promise and (not changes or changes[-1][1] != entry.promise):
                 changes.append((entry.time, entry.promise))
         return cls(tuple(changes or filter(None, (present,))))
 
@@ -46,12 +50,18 @@ class Promises:
         begun = (promise for since, promise in reversed(self.changes) if since <= time)
         return next(begun, self.changes[0][1] if self.changes else None)
 
+    def during(self, since: datetime, until: datetime) -> list[Promise]:
+        """The promises that were in force at any moment of a period, oldest first."""
+        later = (promise for begin, promise in self.changes if since < begin <= until)
+        return [promise for promise in (self.at(since), *later) if promise is not None]
+
     def rpos(self, repository: str = "") -> list[tuple[datetime, timedelta | None]]:
         """The RPO of the cluster, or of one repository, from each change on; None while the repository was not promised."""
-        return [
-            (since, dict(promise.repositories).get(repository) if repository else promise.rpo)
-            for since, promise in self.changes
-        ]
+
+        def rpo_of(promise: Promise) -> timedelta | None:
+            return dict(promise.repositories).get(repository) if repository else promise.rpo
+
+        return [(since, None if promise is None else rpo_of(promise)) for since, promise in self.changes]
 
 
 def find_spans(
@@ -72,13 +82,21 @@ def find_spans(
     times = sorted(time for time in recorded | unrecorded if time <= now)
     spans = [Span(since, times[0] if times else now, is_unknown=True)]
     for before, after in pairwise((*times, now)):
-        if _is_too_long(before, after, rpos) if rpos else after in unrecorded:
+        if is_too_long(before, after, rpos) if rpos else after in unrecorded:
             spans.append(Span(before, after, is_unknown=after in unrecorded))
     within = (span for span in spans if span.end > max(since, span.begin))
     return list(_joined(span._replace(begin=max(span.begin, since)) if span.is_unknown else span for span in within))
 
 
-def _is_too_long(before: datetime, after: datetime, rpos: Sequence[tuple[datetime, timedelta | None]]) -> bool:
+def spans_until(
+    spans: Iterable[Span], rpos: Sequence[tuple[datetime, timedelta | None]], until: datetime
+) -> list[Span]:
+    """The parts of `spans` before `until`. A gap counts only if the RPO was exceeded by then."""
+    parts = (span._replace(end=min(span.end, until)) for span in spans if span.begin < until)
+    return [span for span in parts if span.is_unknown or is_too_long(span.begin, span.end, rpos)]
+
+
+def is_too_long(before: datetime, after: datetime, rpos: Sequence[tuple[datetime, timedelta | None]]) -> bool:
     """Whether, at any moment up to `after`, the backup of the time `before` was older than the RPO of that moment allowed."""
     ends = [*(min(since, after) for since, _ in rpos[1:]), after]
     return any(

@@ -6,8 +6,8 @@ success is computed from successes alone, so that no failure can change it.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
-from dataclasses import dataclass
+from collections.abc import Iterable, Iterator, Mapping, Set
+from dataclasses import dataclass, replace
 from datetime import datetime
 
 from backstay.agent.journal import RunMemory
@@ -34,6 +34,17 @@ class Sample:
     metric: Metric
     labels: tuple[str, ...]
     value: float
+    config: str = ""
+    """The value of the further label `config`, which only clusters with the same name get."""
+
+    @property
+    def series(self) -> str:
+        """The name and the labels, as Prometheus' text format has them."""
+        labels = [
+            *zip(self.metric.labels, self.labels, strict=True),
+            *([("config", self.config)] if self.config else ()),
+        ]
+        return self.metric.name + "{" + ",".join(f'{name}="{_escaped(value)}"' for name, value in labels) + "}"
 
 
 AGENT = "agent"
@@ -208,6 +219,10 @@ def trouble_samples(cluster: str, labels: Iterable[tuple[str, str]]) -> list[Sam
 
 def status_samples(status: ClusterStatus) -> Iterator[Sample]:
     """The samples that the repositories alone show, for a host that only watches them."""
+    return (replace(sample, config=status.config) for sample in _status_samples(status))
+
+
+def _status_samples(status: ClusterStatus) -> Iterator[Sample]:
     cluster = (status.cluster,)
     yield Sample(LAST_RUN, (*cluster, OBSERVER), status.now.timestamp())
     if status.rpo is not None:
@@ -232,20 +247,18 @@ def status_samples(status: ClusterStatus) -> Iterator[Sample]:
 
 def exposition(found: Iterable[Sample], *, without: Set[str] = frozenset()) -> str:
     """The samples in Prometheus' text format, except the series in `without`, which another file already has."""
-    by_metric: dict[Metric, dict[tuple[str, ...], Sample]] = {}
+    by_metric: dict[Metric, dict[str, float]] = {}
     for sample in found:
-        if f"{sample.metric.name}{_labels(sample.metric.labels, sample.labels)}" in without:
-            continue
-        by_metric.setdefault(sample.metric, {}).setdefault(sample.labels, sample)  # a series may occur only once
+        if sample.series not in without:
+            by_metric.setdefault(sample.metric, {}).setdefault(
+                sample.series, sample.value
+            )  # a series may occur only once
     lines: list[str] = []
     for metric, own in by_metric.items():
         lines += [f"# HELP {metric.name} {metric.help}", f"# TYPE {metric.name} gauge"]
-        lines += [
-            f"{metric.name}{_labels(metric.labels, measured.labels)} {measured.value!r}" for measured in own.values()
-        ]
+        lines += [f"{series} {value!r}" for series, value in own.items()]
     return "\n".join(lines) + "\n" if lines else ""
 
 
-def _labels(names: Sequence[str], values: Sequence[str]) -> str:
-    escaped = (value.replace("\\", r"\\").replace('"', r"\"").replace("\n", r"\n") for value in values)
-    return "{" + ",".join(f'{name}="{value}"' for name, value in zip(names, escaped, strict=True)) + "}"
+def _escaped(value: str) -> str:
+    return value.replace("\\", r"\\").replace('"', r"\"").replace("\n", r"\n")

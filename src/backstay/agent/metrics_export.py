@@ -1,7 +1,7 @@
 """Publishes metrics: in a file for node_exporter's textfile collector, and at a Pushgateway.
 
 An error here never fails a run. The file is replaced atomically. A push replaces all metrics of its group, which is the cluster
-and the role. But if this host does not know the last success of every copy, the push replaces only the metrics that it contains.
+and the role. But if an agent does not know the last success of every copy, its push replaces only the metrics that it contains.
 """
 
 from __future__ import annotations

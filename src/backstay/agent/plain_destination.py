@@ -13,15 +13,30 @@ from datetime import datetime, timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from backstay.agent.destination import POINTS_VANISHED, CheckResult, CopyState, MaintenanceResult, Stored, Verified
+from backstay import errors
+from backstay.agent.destination import POINTS_VANISHED, CheckResult, CopyState, MaintenanceResult, Stored
+from backstay.agent.plain_state import INTACT, plain_state
+from backstay.backup.continuity import CountsSince
 from backstay.durable import Disk
 from backstay.errors.findings import Finding, Severity, declare
-from backstay.history.last_backups import LastBackups
+from backstay.history.breaks import with_evidence
+from backstay.history.key_loss import KeyCount
+from backstay.history.last_backups import LastBackup, LastBackups
 from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.policy.plain_retention import Retention, Whose
 from backstay.policy.retention.policy import Policy
 from backstay.policy.three_two_one import CopyStorage
-from backstay.rotate.breaks import SavedState, break_findings, released_files, revert_findings, store_compared
+from backstay.retention.sweep import DELETION_REFUSED
+from backstay.rotate.breaks import (
+    SavedState,
+    break_findings,
+    compare_renamed,
+    gap_findings,
+    released_files,
+    revert_findings,
+    store_compared,
+    stored_counts,
+)
 from backstay.rotate.cleanup import clean
 from backstay.rotate.compress_encrypt import Sealing
 from backstay.rotate.destination import Destination, examine, flaw_of_bytes, origin_at
@@ -35,8 +50,6 @@ from backstay.telemetry import SilentProgress
 if TYPE_CHECKING:  # only a run that reads a running cluster loads it
     from backstay.backup.live_snapshot import ReadCluster
 
-INTACT = "intact"
-ENGINE = "backstay, by the SHA-256 in its .json"
 _LOOKED_AT = 100
 """How many records are read at most to find a recent backup of another host."""
 
@@ -67,6 +80,10 @@ class PlainCopy:
     policy: Policy | None = None
     state_directory: Path | None = None
     max_key_loss: float = MAX_KEY_LOSS
+    counts_elsewhere: CountsSince = lambda _: ()
+    """The counts of keys in the other copies of the cluster."""
+    configured: Collection[str] | None = None
+    """The names of all clusters in backstay.toml; None if they are unknown. Any other name of this etcd is a former one."""
 
     @property
     def retention(self) -> Retention:
@@ -103,13 +120,10 @@ class OpenPlainCopy:
         Backups that may belong to another cluster do not count; otherwise, this cluster might get no backup. After a break, the
         newest one may have another history.
         """
-        copy = self._copy
         if self.breaks():
             return None
-        if copy.state_directory is not None:
-            own = LastBackups(copy.state_directory, copy.cluster, self._destination.store.location, copy.disk).read()
-            if own:
-                self._cluster = replace(self._cluster, cluster=origin_at(self._destination, own[-1].name).cluster)
+        if own := self._remembered():
+            self._cluster = replace(self._cluster, cluster=origin_at(self._destination, own[-1].name).cluster)
         return next((saved for _, saved, whose in self._recorded_backups(now, _LOOKED_AT) if whose is Whose.OWN), None)
 
     def store(self, source: ReadCluster, taken: datetime) -> Stored:
@@ -131,23 +145,25 @@ class OpenPlainCopy:
                 members=members_of(store),
                 state_directory=copy.state_directory,
                 max_key_loss=copy.max_key_loss,
+                endpoint=source.saved.endpoint,
+                counts_elsewhere=copy.counts_elsewhere,
             )
-        uncompared = store_compared(
+        broken, uncompared = store_compared(
             self._destination, parcel, saved, now=taken, retention=copy.retention, disk=copy.disk
         )
         self._arrived = parcel.record.file
         if uncompared is not None:
             raise uncompared
-        return Stored(
-            parcel.record.file, parcel.record.size, findings=(*self.breaks(), *vanished), needs_check=bool(vanished)
-        )
+        for former in self._under_former_names():
+            compare_renamed(self._destination, former, saved)
+        gaps = gap_findings(examine(self._destination, self._cluster), copy.name, self._cluster, self._remembered())
+        findings = (*with_evidence(self.breaks(), broken), *gaps, *vanished)
+        return Stored(parcel.record.file, parcel.record.size, findings=findings, needs_check=bool(vanished))
 
     def _vanished_finding(self) -> tuple[Finding, ...]:
         """Plain files need no set-up, so they would silently go into the empty directory below a disk that is not mounted."""
         copy = self._copy
-        if self._names or copy.state_directory is None:
-            return ()
-        if not LastBackups(copy.state_directory, copy.cluster, self._destination.store.location, copy.disk).read():
+        if self._names or not self._remembered():
             return ()
         remedy = "check whether the disk or share of this directory is mounted"
         return (POINTS_VANISHED.at(copy.name, "all earlier backups are gone", remedy=remedy),)
@@ -155,9 +171,8 @@ class OpenPlainCopy:
     def breaks(self) -> tuple[Finding, ...]:
         """The breaks about which nobody has decided."""
         copy = self._copy
-        findings = break_findings(self._destination, copy.name, self._cluster)
-        if copy.state_directory is not None:
-            host = LastBackups(copy.state_directory, copy.cluster, self._destination.store.location, copy.disk)
+        findings = [*self._former_breaks(), *break_findings(self._destination, copy.name, self._cluster)]
+        if (host := self._last_backups()) is not None:
             findings += revert_findings(self._destination, copy.name, host)
         return tuple(findings)
 
@@ -169,7 +184,10 @@ class OpenPlainCopy:
         """Read some backups back and compare their SHA-256, and delete old backups."""
         check = self._read_back(now, last)
         cleanup = clean(self._destination, now, self._copy.retention, self._cluster, arrived=self._arrived)
-        if cleanup.failure is not None:
+        if isinstance(cleanup.failure, errors.StorageDenied):
+            refused = DELETION_REFUSED.at(self._copy.name, f"expired backups could not be deleted: {cleanup.failure}")
+            check = replace(check, findings=(*check.findings, refused))
+        elif cleanup.failure is not None:
             raise cleanup.failure
         return replace(check, removed=len(cleanup.removed))
 
@@ -178,24 +196,30 @@ class OpenPlainCopy:
         return MaintenanceResult(check=self._read_back(now, None), merged=0, swept=0, freed_bytes=0)
 
     def state(self, now: datetime) -> CopyState:
-        newest: tuple[str, datetime] | None = None
-        for name, saved, whose in self._recorded_backups(now):
-            if whose is Whose.OWN:
-                newest = name, saved
-                break
-            if whose is Whose.UNKNOWN and newest is None:
-                newest = name, saved  # made by an earlier release, which did not record the cluster
-        if newest is None:
-            return CopyState(point="", newest=None, verified=None, rebuilt=None)
-        name, saved = newest
-        # Each backup is read back when it is made, so the time in its name is that of a verification.
-        return CopyState(
-            point=name,
-            newest=saved,
-            verified=Verified(point=name, level=INTACT, time=saved, engine=ENGINE),
-            rebuilt=None,
-            breaks=self.breaks(),
-        )
+        holdings = examine(self._destination, self._cluster)
+        state = plain_state(self._destination, holdings, self._copy.name, self._cluster, self._last_backups(), now)
+        return replace(state, breaks=(*self._former_breaks(), *state.breaks))
+
+    def key_counts(self, since: datetime) -> list[KeyCount]:
+        """The counts of keys in the backups after `since`."""
+        return list(stored_counts(self._destination, self._cluster, since))
+
+    def _last_backups(self) -> LastBackups | None:
+        copy = self._copy
+        if copy.state_directory is None:
+            return None
+        return LastBackups(copy.state_directory, copy.cluster, self._destination.store.location, copy.disk)
+
+    def _under_former_names(self) -> list[LastBackup]:
+        host, configured = self._last_backups(), self._copy.configured
+        return [] if host is None or configured is None else host.under_former_names(configured)
+
+    def _former_breaks(self) -> list[Finding]:
+        origins = (Origin(name=last.cluster) for last in self._under_former_names())
+        return [found for origin in origins for found in break_findings(self._destination, self._copy.name, origin)]
+
+    def _remembered(self) -> list[LastBackup]:
+        return host.read() if (host := self._last_backups()) is not None else []
 
     def _recorded_backups(self, now: datetime, at_most: int | None = None) -> Iterator[tuple[str, datetime, Whose]]:
         """The backups with a record, newest first, and whether they belong to this cluster. Backups from the future come last."""

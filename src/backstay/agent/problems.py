@@ -6,6 +6,7 @@ from collections.abc import Iterable
 
 from backstay import errors
 from backstay.errors.findings import Finding
+from backstay.repository.retention.break_holds import Suspicion
 from backstay.runtime.quick_dataclass import dataclass
 
 
@@ -17,6 +18,8 @@ class Problem:
     evidence: str
     remedy: str = ""
     copy: str = ""
+    suspected: str = ""
+    """For a `Suspicion`: the name of the held backup. Each one is a problem of its own, which is told once."""
 
     @classmethod
     def of_error(cls, error: errors.BackstayError, copy: str = "") -> Problem:
@@ -29,12 +32,13 @@ class Problem:
     def of_finding(cls, finding: Finding, copy: str = "") -> Problem:
         """The problem that `finding` describes."""
         evidence = finding.evidence if finding.subject == copy else finding.sentence
-        return cls(copy=copy, code=finding.code, evidence=evidence, remedy=finding.remedy)
+        suspected = finding.backup.partition("?")[0] if isinstance(finding, Suspicion) else ""
+        return cls(copy=copy, code=finding.code, evidence=evidence, remedy=finding.remedy, suspected=suspected)
 
     @property
     def key(self) -> str:
         """Identifies the problem from one run to the next, and between hosts."""
-        return f"{self.copy} {self.code}" if self.copy else self.code
+        return " ".join(filter(None, (self.copy, self.code, self.suspected)))
 
     def __str__(self) -> str:
         text = f"{self.copy}: {self.evidence}" if self.copy else self.evidence
@@ -57,6 +61,11 @@ class Trouble:
     def codes(self) -> tuple[str, ...]:
         """The keys of the problems, which show whether the trouble is the same as before."""
         return tuple(dict.fromkeys(problem.key for problem in self.problems))
+
+    @property
+    def is_suspicion(self) -> bool:
+        """Whether all problems are only that many keys are gone."""
+        return bool(self.problems) and all(problem.suspected for problem in self.problems)
 
     def after(self, before: Trouble) -> Trouble:
         """This trouble, and the earlier problems of the copies that nobody has checked since."""

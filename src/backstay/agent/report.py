@@ -1,4 +1,4 @@
-"""Compares what was promised to a cluster with what its record says has happened, for a period that ends now. Pure."""
+"""Compares what was promised to a cluster with what its record says has happened, in a period. Pure."""
 
 from __future__ import annotations
 
@@ -9,17 +9,19 @@ from enum import Enum
 from itertools import groupby
 
 from backstay.agent import status as verdict
-from backstay.agent.gaps import Promises, Span, find_spans
+from backstay.agent.gaps import Promises, Span, find_spans, spans_until
 from backstay.agent.status import ClusterStatus
 from backstay.errors.findings import Finding, Severity, catalogue
 from backstay.errors.suggest import advice
-from backstay.repository.record.entries import OK, Entry, Kind, Promise
+from backstay.repository.record.entries import OK, WRITTEN_OFF, Entry, Kind, Promise
 from backstay.repository.record.segments import Record
 from backstay.repository.retention.break_holds import HISTORY_BREAK
 from backstay.runtime.quick_dataclass import dataclass
 
 _ONE_EVENT = timedelta(hours=1)
 """Each repository and each host records the same break or recovery, within this time."""
+_SAME_RUN = timedelta(hours=1)
+"""A new repository gets its first backup and its promise in one run, in either order."""
 _WITH_OWN_EVENT = frozenset(
     kind.code
     for kind in (
@@ -49,6 +51,7 @@ class EventKind(Enum):
     SLOW_DRILL = "slow-drill"
     BREAK = "break"
     RECOVERY = "recovery"
+    WRITE_OFF = "write-off"
     TROUBLE = "trouble"
     NEW_PROMISE = "new-promise"
 
@@ -66,15 +69,27 @@ class Event:
     count: int = 0
     seconds: float | None = None
     promise: Promise | None = None
+    restored_time: datetime | None = None
+    """Of a recovery that has discarded writes, or may have: when the cluster had the restored data."""
+    last_discarded: datetime | None = None
+    """The time of the last write that this recovery has discarded, if it is known."""
+
+    @property
+    def discarded(self) -> timedelta:
+        """The time whose writes a recovery has discarded, at most."""
+        return (self.last_discarded or self.begin) - self.restored_time if self.restored_time else timedelta()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Report:
-    """`status` is the verdict at the end of the period. `entries` are those of the period; each names its repository."""
+    """`status` is the verdict of the present. `entries` are those of the period; each names its repository."""
 
     status: ClusterStatus
     since: datetime
+    until: datetime
     promise: Promise | None
+    """The last promise in the period."""
+    promises: Promises
     entries: tuple[Entry, ...]
     events: tuple[Event, ...]
     lost: Mapping[str, int]
@@ -86,8 +101,16 @@ class Report:
 
     @property
     def now(self) -> datetime:
-        """The end of the period."""
+        """When the report was made."""
         return self.status.now
+
+    @property
+    def repositories(self) -> list[str]:
+        """The names of the repositories that were read, and of those that were promised in the period."""
+        promised = _promised_names(self.promises, self.since, self.until)
+        read = [copy.name for copy in self.status.copies]
+        is_only_one = len(promised) == 1 and set(promised).isdisjoint(read)  # the user has named it by its location
+        return read if is_only_one else list(dict.fromkeys((*read, *promised)))
 
     @property
     def incidents(self) -> tuple[Event, ...]:
@@ -104,7 +127,7 @@ class Report:
         """Puts the worst cluster first: by its present troubles, and then by its past."""
         present = self.status.sort_key if self.status.troubles else ()
         gaps = len(self.of_kind(EventKind.GAP))
-        return not present, present, -gaps, -len(self.incidents), -self.unknown, self.status.cluster
+        return not present, present, -gaps, -len(self.incidents), -self.unknown, self.status.label
 
     def of_kind(self, *kinds: EventKind) -> list[Event]:
         """The events of these kinds."""
@@ -121,37 +144,46 @@ def make_report(
     since: datetime,
     promise: Promise | None = None,
     checked: Entry | None = None,
+    until: datetime | None = None,
 ) -> Report:
-    """`records` has each repository by its name, with None if it cannot be read. `promise` is that of backstay.toml."""
+    """The report on the period from `since` to `until`, or to the present.
+
+    `records` has each repository by its name, with None if it cannot be read. `promise` is that of backstay.toml.
+    """
     now = status.now
+    end = now if until is None else min(until, now)
     entries = _entries_of(records)
     promises = Promises.of(entries, None if promise is None else (now, promise))
     spans = find_spans(entries, promises.rpos(), since=since, now=now, newest=status.newest)
+    spans = spans_until(spans, promises.rpos(), end)
     if None in records.values():  # the backups of that time may be in the repository that does not answer
         spans = [span._replace(is_unknown=True, begin=max(span.begin, since)) for span in spans]
     gaps = [_span_event(span) for span in spans]
-    of_copies = list(_repository_spans(status, entries, promises, since, spans))
+    of_copies = list(_repository_spans(status, entries, promises, Span(since, end), spans))
     gaps += [
         Event(kind=EventKind.REPOSITORY_GAP, begin=span.begin, end=span.end, repositories=(name,))
         for name, span in of_copies
         if not span.is_unknown
     ]
-    own = [entry for entry in entries if since <= entry.time <= now]
+    own = [entry for entry in entries if since <= entry.time <= end]
     events = [
         *_with_failed_backups(gaps, own),
         *_failed_drills(own, promises),
         *_breaks_and_recoveries(own),
+        *_write_offs(own),
         *_troubles(own),
         *(
             Event(kind=EventKind.NEW_PROMISE, begin=time, end=time, promise=changed)
             for time, changed in promises.changes[1:]
-            if time >= since
+            if since <= time <= end
         ),
     ]
     return Report(
         status=status,
         since=since,
-        promise=promise or promises.at(now),
+        until=end,
+        promise=(promise if end == now else None) or next(reversed(promises.during(since, end)), None),
+        promises=promises,
         entries=tuple(own),
         events=tuple(sorted(events, key=lambda event: event.begin)),
         lost={name: record.lost for name, record in records.items() if record is not None and record.lost},
@@ -185,26 +217,65 @@ def _entries_of(records: Mapping[str, Record | None]) -> list[Entry]:
         for name, record in records.items()
         for entry in (record.entries if record is not None else ())
     )
-    return sorted(dict.fromkeys(named), key=lambda entry: entry.time)
+    entries = sorted(dict.fromkeys(named), key=lambda entry: entry.time)
+    # A backup is deleted once, even if its files go in several sweeps.
+    deletions = {(entry.repository, entry.subject): entry for entry in reversed(entries) if entry.kind is Kind.DELETION}
+    return [
+        entry
+        for entry in entries
+        if entry.kind is not Kind.DELETION or deletions[entry.repository, entry.subject] is entry
+    ]
 
 
 def _span_event(span: Span) -> Event:
     return Event(kind=EventKind.UNKNOWN if span.is_unknown else EventKind.GAP, begin=span.begin, end=span.end)
 
 
+def _promised_names(promises: Promises, since: datetime, until: datetime) -> list[str]:
+    return list(dict.fromkeys(name for promise in promises.during(since, until) for name, _ in promise.repositories))
+
+
 def _repository_spans(
-    status: ClusterStatus, entries: Sequence[Entry], promises: Promises, since: datetime, of_cluster: Sequence[Span]
+    status: ClusterStatus, entries: Sequence[Entry], promises: Promises, period: Span, of_cluster: Sequence[Span]
 ) -> Iterator[tuple[str, Span]]:
-    """The times in which one repository got no backup, or has no record, although another one did."""
-    for copy in status.copies:
-        if copy.state is None:
-            continue
-        own = (entry for entry in entries if entry.repository == copy.name)
-        for span in find_spans(own, promises.rpos(copy.name), since=since, now=status.now, newest=copy.state.newest):
-            promise = promises.at(span.begin)
-            is_expected = not span.is_unknown or (promise is not None and copy.name in dict(promise.repositories))
+    """The times in which one promised repository got no backup, or has no record, although another one did.
+
+    The list is that of the promises in the period. A repository may have been removed since, or the user has named only one.
+    """
+    states = {copy.name: copy.state for copy in status.copies if copy.state is not None}
+    promised = _promised_names(promises, period.begin, period.end)
+    if len(promised) == 1 and promised[0] not in states:
+        return  # its gaps are those of the cluster
+    for name in promised:
+        rpos, state = promises.rpos(name), states.get(name)
+        own = [entry for entry in entries if entry.repository == name]
+        if state is not None or any(entry.kind is Kind.BACKUP and entry.result == OK for entry in own):
+            spans = find_spans(own, rpos, since=period.begin, now=status.now, newest=state.newest if state else None)
+        else:
+            gaps = (gap for gap in _gaps_by_failures(name, entries, status.now) if gap.end > period.begin)
+            spans = [period._replace(is_unknown=True), *gaps]
+        for span in spans_until(spans, rpos, period.end):
+            last = span.end if span.end == period.end else span.end - _SAME_RUN
+            is_expected = not span.is_unknown or name in _promised_names(promises, span.begin, last)
             if is_expected and not any(_overlap(span, whole) >= 1 for whole in of_cluster):
-                yield copy.name, span
+                yield name, span
+
+
+def _gaps_by_failures(name: str, entries: Sequence[Entry], now: datetime) -> Iterator[Span]:
+    """The times without a backup that the other repositories show of the repository `name`, whose own record was not read.
+
+    A time begins with the last backup before a failed attempt, and ends with the first verdict without a trouble of `name`.
+    """
+    saved = [entry.time for entry in entries if entry.kind is Kind.BACKUP and entry.result == OK]
+    begin = None
+    for entry in entries:
+        if begin is None and entry.kind is Kind.BACKUP and entry.repository == name:
+            begin = max((time for time in saved if time < entry.time), default=entry.time)
+        elif begin is not None and entry.kind is Kind.VERDICT and all(one.repository != name for one in entry.troubles):
+            yield Span(begin, entry.time)
+            begin = None
+    if begin is not None:
+        yield Span(begin, now)
 
 
 def _overlap(span: Span, other: Span) -> float:
@@ -266,7 +337,17 @@ def _breaks_and_recoveries(entries: Sequence[Entry]) -> Iterator[Event]:
                 group.append(entry)
             else:
                 groups.append([entry])
-        yield from (replace(_event(event_kind, group), end=group[0].time, count=1) for group in groups)
+        for group in groups:
+            event = replace(_event(event_kind, group), end=group[0].time, count=1)
+            loss = next((entry for entry in group if entry.previous is not None), None)
+            yield event if loss is None else replace(event, restored_time=loss.previous, last_discarded=loss.made)
+
+
+def _write_offs(entries: Sequence[Entry]) -> Iterator[Event]:
+    lost = (entry for entry in entries if entry.kind is Kind.DELETION and entry.result == WRITTEN_OFF)
+    for _, group in groupby(lost, key=lambda entry: (entry.time, entry.repository)):
+        own = list(group)
+        yield replace(_event(EventKind.WRITE_OFF, own), count=len(own))
 
 
 def _is_same_event(group: Sequence[Entry], entry: Entry) -> bool:

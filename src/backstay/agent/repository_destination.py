@@ -25,17 +25,27 @@ from backstay.agent.destination import (
     Verified,
 )
 from backstay.agent.objectives import OVERDUE_AFTER, REBUILD_EVERY
-from backstay.agent.repository_state import Heads, copy_state_of, newest_time, read_heads, recent_entries
+from backstay.agent.repository_state import (
+    Heads,
+    copy_state_of,
+    newest_time,
+    read_heads,
+    recent_entries,
+    with_comparisons,
+)
 from backstay.agent.scheduled_retention import RetentionResult, mark, merge, recall, sweep
 from backstay.backup import create as create_backup
 from backstay.backup.archive.root_backup import expect_archive
-from backstay.backup.continuity import unheld_break
+from backstay.backup.continuity import CountsSince, recorded_counts, unheld_break
 from backstay.backup.create import BackupOptions
 from backstay.backup.host_state import WriterState
+from backstay.backup.renamed_clusters import retire_former_names
 from backstay.blobs.capability_probe import lifecycle_findings
 from backstay.crypto.signatures import SigningKey
 from backstay.errors.findings import Finding, Severity
-from backstay.history.retained import left_behind, released_backups
+from backstay.history.breaks import with_evidence
+from backstay.history.key_loss import KeyCount
+from backstay.history.retained import gap_findings, lineages_of_spares, released_backups
 from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.policy.retention.policy import Policy
 from backstay.policy.three_two_one import CopyStorage
@@ -117,6 +127,10 @@ class RepositoryCopy:
     documents: Documents | None = None
     """The manifests and notes that this run has read so far. Each step lists them again, but fetches only the new ones."""
     max_key_loss: float = MAX_KEY_LOSS
+    counts_elsewhere: CountsSince = lambda _: ()
+    """The counts of keys in the other copies of the cluster."""
+    configured: Collection[str] | None = None
+    """The names of all clusters in backstay.toml; None if they are unknown. Any other name of this etcd is a former one."""
 
     @contextmanager
     def open(self) -> Iterator[OpenRepositoryCopy]:
@@ -149,7 +163,14 @@ class OpenRepositoryCopy:
 
     def breaks(self) -> tuple[Finding, ...]:
         """The breaks about which nobody has decided."""
-        findings = break_findings(self._repository, self._copy.name, self._copy.cluster)
+        copy = self._copy
+        former = (
+            ()
+            if copy.configured is None
+            else self._state.last_backups(copy.cluster).under_former_names(copy.configured)
+        )
+        clusters = (*(last.cluster for last in former), copy.cluster)
+        findings = [found for cluster in clusters for found in break_findings(self._repository, copy.name, cluster)]
         if unheld := unheld_break(self._repository, self._state, self._copy.cluster):
             findings.append(HISTORY_BREAK.at(self._copy.name, unheld, remedy=AFTER_UNHELD_BREAK))
         return tuple(findings)
@@ -157,6 +178,10 @@ class OpenRepositoryCopy:
     def released(self) -> Collection[str]:
         """The ids of the backups that a person has given up."""
         return released_backups(self._repository)
+
+    def key_counts(self, since: datetime) -> list[KeyCount]:
+        """The counts of keys in the backups after `since`."""
+        return list(recorded_counts(self._repository, self._copy.cluster, since))
 
     def store(self, source: ReadCluster, taken: datetime) -> Stored:
         tools = self._copy.tools
@@ -172,6 +197,7 @@ class OpenRepositoryCopy:
                     source.described,
                     max_key_loss=self._copy.max_key_loss,
                     companions=source.companions,
+                    counts_elsewhere=self._copy.counts_elsewhere,
                 ),
                 self._state,
                 clock=tools.clock,
@@ -182,6 +208,12 @@ class OpenRepositoryCopy:
                 taken=taken,
                 computing=source.computing,
             )
+        if (configured := self._copy.configured) is not None:
+            cluster, limit = self._copy.cluster, self._copy.max_key_loss
+            retire_former_names(
+                self._repository, self._state, cluster, configured, max_key_loss=limit, entropy=tools.entropy
+            )
+        breaks = with_evidence(self.breaks(), report.broken)
         base = report.point.base_reason
         note = f"a full backup, because {base}" if base else ""
         lock_findings: tuple[Finding, ...] = ()
@@ -191,9 +223,17 @@ class OpenRepositoryCopy:
             point=report.point.manifest.id,
             bytes=report.point.new_bytes,
             note=note,
-            findings=(*source.findings, *report.findings, *lock_findings, *self.breaks()),
+            findings=(*source.findings, *report.findings, *lock_findings, *breaks, *self._gaps()),
             needs_check=self._has_reported_damage(),
         )
+
+    def _gaps(self) -> tuple[Finding, ...]:
+        copy = self._copy
+        try:
+            remembered = self._state.last_backups(copy.cluster).read()
+            return gap_findings(self._repository, read_catalogue(self._repository), copy.name, copy.cluster, remembered)
+        except errors.BackstayError:
+            return ()  # the backup exists, and the verdict reports the error
 
     def _has_reported_damage(self) -> bool:
         try:
@@ -274,7 +314,10 @@ class OpenRepositoryCopy:
         swept = outcome(lambda: self._sweep(catalogue, key))
         if isinstance(swept, errors.BackstayError):
             return replace(result, delete_failure=swept)
-        return replace(result, deleted=swept.points, freed_bytes=swept.freed_bytes, waiting=swept.waiting)
+        findings = (*result.findings, *swept.refusals)
+        return replace(
+            result, deleted=swept.points, freed_bytes=swept.freed_bytes, waiting=swept.waiting, findings=findings
+        )
 
     def archived(self) -> datetime | None:
         """The archive restores every change up to this time; None without an archive."""
@@ -290,9 +333,12 @@ class OpenRepositoryCopy:
         shared = conflicting_clusters(self._repository, points)
         best = newest_by_point(facts)
         end = Timeline(self._repository, points).archive_end()
-        staying = left_behind(self._repository, catalogue)
+        remembered = self._state.last_backups(self._copy.cluster).read()
+        # The backups of a spare machine must not hide that those of this host have stopped.
+        of_spares = lineages_of_spares(self._repository, points, [backup.id for backup in remembered])
+        state = copy_state_of([point for point in points if point.lineage not in of_spares], facts, now)
         return replace(
-            copy_state_of(points, facts, now),
+            with_comparisons(state, self._repository, catalogue, self._copy.name, self._copy.cluster, remembered),
             points=len(points),
             disputed=disputed,
             name_conflict=shared,
@@ -305,7 +351,6 @@ class OpenRepositoryCopy:
             breaks=self.breaks(),
             is_encrypted=self._repository.is_sealed,
             key_used=self._last_key_use(),
-            left_behind=tuple((point.id, staying[point.id]) for point in points if point.id in staying),
             recent=self._entries_of_other_hosts(now),
             listed=tuple(
                 (point.id, point.time, best[point.id][1].level if point.id in best else "") for point in points
@@ -363,7 +408,16 @@ class OpenRepositoryCopy:
             swept=swept.count,
             freed_bytes=swept.freed_bytes,
             findings=tuple(
-                dict.fromkeys((*check.findings, *lock_findings, *marked.findings, *merged.findings, *swept.findings))
+                dict.fromkeys(
+                    (
+                        *check.findings,
+                        *lock_findings,
+                        *marked.findings,
+                        *merged.findings,
+                        *swept.findings,
+                        *swept.refusals,
+                    )
+                )
             ),
         )
 
@@ -403,6 +457,7 @@ class OpenRepositoryCopy:
             self._repository,
             copy.retention,
             key,
+            name=copy.name,
             cluster=copy.cluster,
             clock=copy.tools.clock,
             progress=copy.tools.progress,

@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import heapq
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from datetime import datetime, timedelta
 
 from backstay import errors
 from backstay.agent.destination import CopyState, Verified
 from backstay.agent.objectives import report_lifetime
-from backstay.repository.lineage.catalogue import BROKEN, is_authorized, listed_manifests, read_manifest
+from backstay.history.last_backups import LastBackup
+from backstay.history.retained import gap_findings, left_behind, points_before_gaps, uncompared_points
+from backstay.repository.lineage.catalogue import BROKEN, Catalogue, is_authorized, listed_manifests, read_manifest
 from backstay.repository.lineage.manifest import BACKUP, Manifest
 from backstay.repository.notes.verification_results import Fact, PointFact, rank, standing_failures
 from backstay.repository.record.entries import Entry
@@ -17,6 +20,37 @@ from backstay.repository.record.segments import read_recent
 from backstay.repository.repository import Repository
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.snapshot.verify import Level
+
+_CLOCKS_DIFFER = timedelta(minutes=10)
+
+
+def is_in_future(time: datetime, now: datetime) -> bool:
+    """Whether a backup of this `time` was made by a wrong clock, so that its age is unknown. Clocks may differ a little."""
+    return time - now > _CLOCKS_DIFFER
+
+
+def with_comparisons(
+    state: CopyState,
+    repository: Repository,
+    catalogue: Catalogue,
+    name: str,
+    cluster: str,
+    remembered: Sequence[LastBackup],
+) -> CopyState:
+    """`state` with the backups of `cluster` that nothing was compared with. `name` is the repository as the user types it."""
+    gaps = gap_findings(repository, catalogue, name, cluster, remembered)
+    before_gaps = (
+        {point.id for point in points_before_gaps(repository, catalogue, cluster, remembered)} if gaps else set()
+    )
+    staying = left_behind(repository, catalogue)
+    own = (point.id for point in catalogue.points if point.cluster == cluster and point.id not in before_gaps)
+    waiting = uncompared_points(repository, catalogue) if state.future else ()
+    return replace(
+        state,
+        gaps=gaps,
+        future=tuple((point, time) for point, time in state.future if point in waiting),
+        left_behind=tuple((point, staying[point]) for point in own if point in staying),
+    )
 
 
 def copy_state_of(points: Sequence[Manifest], facts: Sequence[Fact], now: datetime) -> CopyState:
@@ -42,9 +76,11 @@ def copy_state_of(points: Sequence[Manifest], facts: Sequence[Fact], now: dateti
     bad = [failures[point.id] for point in points if point.id in failures]
     drills = [both for both in own if rank(both[1].wanted) >= rank(str(Level.REBUILT))]
     drill = max(reversed(drills), key=lambda both: both[0].time, default=None)
+    dated = Heads.of([point for point in points if not is_in_future(point.time, now)]).newest
     return CopyState(
-        point=heads.newest[-1].id if heads.newest else "",
-        newest=newest_time(heads, now),
+        point=dated[-1].id if dated else "",
+        newest=dated[-1].time if dated else None,
+        future=tuple((head.id, head.time) for head in heads.newest if is_in_future(head.time, now)),
         verified=newest_of(good),
         rebuilt=_verified(*max(restored, key=lambda both: both[0].time)) if restored else None,
         failed=newest_of(bad),

@@ -58,6 +58,7 @@ class RetentionResult:
     points: int = 0
     """How many backups a sweep has deleted. Its `count` is that of the objects."""
     waiting: tuple[tuple[str, str], ...] = ()
+    refusals: tuple[Finding, ...] = ()
 
 
 def mark(
@@ -160,6 +161,7 @@ def sweep(
     policy: Policy,
     key: SigningKey,
     *,
+    name: str,
     cluster: str,
     clock: Clock,
     progress: Progress,
@@ -182,4 +184,5 @@ def sweep(
         findings=swept.merges.findings,
         points=len(swept.points),
         waiting=swept.waiting,
+        refusals=swept.refusals(name),
     )

@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import field, replace
 from datetime import datetime, timedelta
+from pathlib import PurePath
 from typing import NamedTuple
 
 from backstay import errors
@@ -23,8 +24,8 @@ from backstay.errors.suggest import advice
 from backstay.policy.schedule import Run
 from backstay.policy.three_two_one import CopyStorage, missing
 from backstay.repository.points.name_conflicts import NAME_SHARED
-from backstay.repository.record.entries import OK, Entry, Kind
-from backstay.repository.retention.break_holds import HISTORY_BREAK
+from backstay.repository.record.entries import OK, RETIRED, Entry, Kind
+from backstay.repository.retention.break_holds import HISTORY_BREAK, Suspicion
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.text.values import span_text
 
@@ -36,6 +37,10 @@ _ADD_MAINTAIN = (
 _LET_MAINTAIN = _ADD_MAINTAIN.format("NAME")
 _ASK_RUN = (
     "run `backstay run --now` on the host that makes the backups: it tests and deletes, or prints why it does not"
+)
+_RUN_OR_RETIRE = (
+    "run `backstay run --now --cluster NAME` on the host that makes the backups. If the cluster no longer exists, or has "
+    "another name or repository, end its promise with `backstay retention retire REPO --cluster NAME`"
 )
 REVOKE_SILENT = (
     "check that host and its timer; if it is gone for good, run `backstay revoke REPO {} --root-key KIT` for each "
@@ -89,6 +94,12 @@ BACKUP_LEFT_BEHIND = declare(
     "The last backup of a host does not expire, because no later backup was compared with it. The host has gone, or has lost "
     "its state.",
     "if etcd has lost nothing since that backup, let it expire with `backstay hold remove REPO ID --reason TEXT`",
+)
+BACKUP_IN_FUTURE = declare(
+    "backup-in-future",
+    Severity.WARNING,
+    "The last backup has a time in the future, so its age is unknown. A clock is wrong, or was wrong when the backup was made.",
+    "check the clocks of this host and of the host that makes the backups; then make a new backup, with `backstay run --now`",
 )
 NOTHING_SAVED = declare(
     "nothing-saved",
@@ -220,6 +231,7 @@ _WORST_FIRST = (
     ExitStatus.WARNINGS,
     ExitStatus.OK,
 )
+_OF_ONE_REPOSITORY = (COPY_BEHIND.code, COPY_TAMPERED.code, COPY_UNREACHABLE.code)
 _REPOSITORY = "repository"
 ENOUGH_COPIES = 2
 """With this many up-to-date copies, no single failure loses the backups."""
@@ -284,13 +296,23 @@ class ClusterStatus:
     rpo: timedelta | None = None
     """That of `promised`. Without a configuration, the last one in the record."""
     causes: Mapping[Finding, Cause] = field(default_factory=dict)
+    retired: Entry | None = None
+    """The entry of the record with which the promise to this cluster has ended, unless backups have followed it."""
+    config: str = ""
+    """The configuration file of this cluster, if another file in the same list has a cluster of the same name."""
+
+    @property
+    def label(self) -> str:
+        """The name that tells this cluster from the others in a list."""
+        return f"{self.cluster} ({PurePath(self.config).name})" if self.config else self.cluster
 
     @property
     def troubles(self) -> tuple[Finding, ...]:
         """The findings that rule out OK, the most urgent first."""
 
         def urgency(finding: Finding) -> tuple[bool, Severity, bool]:
-            return finding.code == HISTORY_BREAK.code, finding.severity, finding.code == ATTEMPT_FAILED.code
+            is_loss = finding.code == HISTORY_BREAK.code and not isinstance(finding, Suspicion)
+            return is_loss, finding.severity, finding.code in (HISTORY_BREAK.code, ATTEMPT_FAILED.code)
 
         troubles = (finding for finding in self.findings if finding.severity > Severity.NOTE)
         return tuple(sorted(troubles, key=urgency, reverse=True))
@@ -301,7 +323,7 @@ class ClusterStatus:
         rank = _WORST_FIRST.index(self.exit_status)
         has_break = any(finding.code == HISTORY_BREAK.code for finding in self.findings)
         newest = self.newest.timestamp() if self.troubles and self.newest is not None else 0.0
-        return 0 if has_break and rank else min(rank, 1), rank, newest, self.cluster
+        return 0 if has_break and rank else min(rank, 1), rank, newest, self.label
 
     def repository_of(self, finding: Finding) -> str:
         """The name of the copy that `finding` is about; empty if it is about the cluster."""
@@ -328,8 +350,8 @@ class ClusterStatus:
         if self.newest is None:
             return None
         if self.archived is None or self.archived - self.now > ARCHIVE_PAUSE:
-            return self.now - self.newest
-        return self.now - max(self.newest, min(self.archived, self.now))
+            return self.now - min(self.newest, self.now)
+        return self.now - min(max(self.newest, self.archived), self.now)
 
     @property
     def rebuilt(self) -> Verified | None:
@@ -371,7 +393,8 @@ def judge(
     recent = {entry for copy in copies if copy.state is not None for entry in copy.state.recent}
     entries = sorted(recent, key=lambda entry: (entry.time, entry.host))
     recorded_rpo = next((entry.promise.rpo for entry in reversed(entries) if entry.promise is not None), None)
-    rpo = recorded_rpo if promised is None else promised.rpo
+    retired = _retirement(entries, _newest(copies)) if promised is None else None
+    rpo = promised.rpo if promised is not None else None if retired else recorded_rpo
     valid = [entry for entry in entries if rpo is not None and abs(now - entry.time) <= report_lifetime(rpo)]
     status = ClusterStatus(
         cluster=cluster,
@@ -383,13 +406,46 @@ def judge(
         findings=(),
         is_running=host.is_running,
         rpo=rpo,
+        retired=retired,
     )
     first = next((copy.name for copy in copies if copy.form == _REPOSITORY), "")
     with known(cluster=cluster, repository=first):
         attempts = _attempt_findings(status.copies)
-        of_hosts = _host_findings(cluster, host, valid)
+        of_hosts = _host_findings(cluster, host, valid) | _unread_findings(copies, valid)
         findings = (*_storage_findings(status), *attempts, *of_hosts)
     return replace(status, findings=findings, causes={**attempts, **of_hosts})
+
+
+def future_finding(place: str, backup: str, time: datetime, now: datetime) -> Finding:
+    """The finding about a backup whose `time` is after `now`."""
+    return BACKUP_IN_FUTURE.at(
+        place, f"{backup} is dated {span_text(time - now, units=1)} in the future, so its age is unknown"
+    )
+
+
+def _retirement(entries: Sequence[Entry], newest: datetime | None) -> Entry | None:
+    last = next((entry for entry in reversed(entries) if entry.kind is Kind.VERDICT), None)
+    return last if last is not None and last.result == RETIRED and (newest is None or newest <= last.time) else None
+
+
+def _unread_findings(copies: Sequence[CopyStatus], entries: Sequence[Entry]) -> dict[Finding, Cause]:
+    """What the last run has recorded about the promised repositories that were not read now, as when the user has named one."""
+    last = next((entry for entry in reversed(entries) if entry.promise is not None), None)
+    if last is None or last.promise is None or len(last.promise.repositories) < ENOUGH_COPIES:
+        return {}
+    if any(copy.place.system for copy in copies):  # backstay.toml describes them, and has the promise of today
+        return {}
+    own = (trouble for trouble in last.troubles if trouble.repository and trouble.code in _OF_ONE_REPOSITORY)
+    return {
+        _recorded_finding(last, trouble.repository, trouble.code): Cause(trouble.code, last.host) for trouble in own
+    }
+
+
+def _recorded_finding(verdict: Entry, subject: str, code: str) -> Finding:
+    evidence = f"{verdict.host} reported `{code}` at {verdict.time:%Y-%m-%d %H:%M} UTC"
+    return TROUBLE_OPEN.at(
+        subject, evidence, remedy=advice("run `backstay status` on {}, which shows the details", verdict.host)
+    )
 
 
 def _storage_findings(status: ClusterStatus) -> list[Finding]:
@@ -399,7 +455,8 @@ def _storage_findings(status: ClusterStatus) -> list[Finding]:
     for copy in copies:
         with known(repository=copy.name if copy.form == _REPOSITORY else ""):
             found += _copy_findings(copy, promised, newest, now)
-    if newest is None and any(copy_status.state is not None for copy_status in copies):
+    states = [copy.state for copy in copies if copy.state is not None]
+    if newest is None and states and not any(state.future for state in states) and status.retired is None:
         read = [copy.name for copy in copies if copy.state is not None]
         where = "yet" if len(read) == len(copies) else f"in {' or '.join(read)}"
         found.append(NOTHING_SAVED.at(cluster, f"there is no backup {where}"))
@@ -423,9 +480,9 @@ def _host_findings(cluster: str, host: HostState, entries: Sequence[Entry]) -> d
     """What this host knows, and what each other host has recorded with its last verdict."""
     findings = {finding: Cause(finding.code) for finding in host.lacking}
     for problem in host.problems:
-        # The run has worded the remedy for its own shell. A `{}` in it would be taken for a placeholder.
-        remedy = problem.remedy if "{}" in problem.remedy else advice(problem.remedy)
-        findings[TROUBLE_OPEN.at(problem.copy or cluster, problem.evidence, remedy=remedy)] = Cause(problem.code)
+        findings[TROUBLE_OPEN.at(problem.copy or cluster, problem.evidence, remedy=problem.remedy)] = Cause(
+            problem.code
+        )
     seen = {(problem.copy, problem.code) for problem in host.problems} | {
         ("", finding.code) for finding in host.lacking
     }
@@ -437,11 +494,7 @@ def _host_findings(cluster: str, host: HostState, entries: Sequence[Entry]) -> d
                 and (trouble.repository, trouble.cause) not in seen
             ):
                 seen.add((trouble.repository, trouble.cause))
-                finding = TROUBLE_OPEN.at(
-                    trouble.repository or cluster,
-                    f"{verdict.host} reported `{trouble.cause}` at {verdict.time:%Y-%m-%d %H:%M} UTC",
-                    remedy=advice("run `backstay status` on {}, which shows the details", verdict.host),
-                )
+                finding = _recorded_finding(verdict, trouble.repository or cluster, trouble.cause)
                 findings[finding] = Cause(trouble.cause, verdict.host)
     return findings
 
@@ -517,8 +570,8 @@ def _copy_findings(
             return [COPY_TAMPERED.at(copy.name, str(copy.failure))]
         return [COPY_UNREACHABLE.at(copy.name, str(copy.failure), remedy=_absence_remedy(copy))]
     state = copy.state
-    found = list[Finding]()
     assert state is not None
+    found = [*state.gaps, *(future_finding(copy.name, f"the backup {name}", time, now) for name, time in state.future)]
     if state.disputed:
         found.append(
             POINTS_DISPUTED.at(
@@ -587,7 +640,8 @@ def _rpo_findings(status: ClusterStatus) -> list[Finding]:
     what = f"the writes of {span_text(lost)} would be lost"
     if lost <= rpo:
         what = f"only the archive has the writes of the last {span_text(age)}"
-    return [RPO_BREACHED.at(status.cluster, f"{what}; the limit is {span_text(rpo)}")]
+    remedy = advice(_RUN_OR_RETIRE) if status.promised is None else ""
+    return [RPO_BREACHED.at(status.cluster, f"{what}; the limit is {span_text(rpo)}", remedy=remedy)]
 
 
 def _drill_findings(status: ClusterStatus, promised: Promised) -> list[Finding]:

@@ -3,18 +3,23 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from datetime import datetime
 
 from backstay import errors
 from backstay.agent import status as verdict
 from backstay.agent.destination import POINTS_DISPUTED
 from backstay.agent.status import ClusterStatus
+from backstay.history.findings import BACKUP_UNCOMPARED
 from backstay.repository.points.name_conflicts import NAME_SHARED
-from backstay.repository.retention.break_holds import HISTORY_BREAK
+from backstay.repository.record.entries import Entry
+from backstay.repository.retention.break_holds import HISTORY_BREAK, Suspicion
 from backstay.text.plural import plural
 from backstay.text.times import day_text, moment_text
 
 _PHRASES = {
     HISTORY_BREAK.code: "etcd has lost data",
+    BACKUP_UNCOMPARED.code: "a backup in {} was not compared with the later ones",
+    verdict.BACKUP_IN_FUTURE.code: "the last backup in {} is dated in the future",
     NAME_SHARED.code: "two clusters have this name in {}",
     POINTS_DISPUTED.code: "backups in {} were wrongly marked for deletion",
     verdict.ARCHIVE_BEHIND.code: "the archive in {} is behind",
@@ -39,6 +44,8 @@ def summary(status: ClusterStatus) -> str:
     if not status.troubles:
         return ""
     worst = status.troubles[0]
+    if isinstance(worst, Suspicion):
+        return "many keys are gone"
     if worst.code == verdict.RPO_BREACHED.code and status.newest is not None:
         is_today = status.newest.date() == status.now.date()
         return f"no backup since {(moment_text if is_today else day_text)(status.newest, status.now)}"
@@ -47,7 +54,17 @@ def summary(status: ClusterStatus) -> str:
         is_absent = isinstance(copy.failure, errors.RepositoryMissing | errors.StorageAbsent)
         question = f": is {copy.location} mounted?" if is_absent and copy.location.startswith("/") else ""
         return f"{copy.name} cannot be reached{question}"
-    return _PHRASES[worst.code].format(worst.subject) if worst.code in _PHRASES else worst.sentence
+    return trouble_phrase(worst.code, worst.subject) or worst.sentence
+
+
+def trouble_phrase(code: str, subject: str) -> str:
+    """The trouble with this code in a few words; empty if only its evidence describes it."""
+    return _PHRASES.get(code, "").format(subject)
+
+
+def retirement_text(retired: Entry, now: datetime) -> str:
+    """How the promise to a cluster has ended."""
+    return f"{f'renamed to {retired.subject}' if retired.subject else 'retired'} on {day_text(retired.time, now)}"
 
 
 def headline(troubled: int, clusters: int) -> str:

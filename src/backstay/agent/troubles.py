@@ -46,11 +46,12 @@ from backstay.errors.suggest import advice
 from backstay.repository.notes.turns import Heartbeat
 from backstay.repository.retention.break_holds import HISTORY_BREAK
 from backstay.retention.object_lock import NOT_LOCKED
+from backstay.retention.sweep import DELETION_REFUSED
 from backstay.snapshot.verify import Level
 from backstay.text.values import span_text
 
 Problems = Iterator[Problem]
-_OF_RETENTION = frozenset(kind.code for kind in (RETENTION_WAITS, POINTS_DISPUTED, POINTS_VANISHED))
+_OF_RETENTION = frozenset(kind.code for kind in (DELETION_REFUSED, RETENTION_WAITS, POINTS_DISPUTED, POINTS_VANISHED))
 _OF_PROMISES = frozenset((SLOT_MISSING.code, NOT_LOCKED.code, STORE_EXPIRES_OBJECTS.code, *LACKS))
 """Warnings about a backup that exists, but lacks something."""
 INTERRUPTED = "interrupted"
@@ -162,6 +163,8 @@ def of_maintenance(report: MaintenanceReport) -> Trouble:
             yield from _finding_problems(
                 outcome.name, _broken_promises(outcome.result.findings if outcome.result else ())
             )
+            findings = outcome.result.findings if outcome.result else ()
+            yield from _finding_problems(outcome.name, (one for one in findings if one.code == DELETION_REFUSED.code))
             yield from _error_problems(outcome.name, outcome.failure)
 
     return Trouble.of(problems())
@@ -240,7 +243,13 @@ def host_problems(
     `source_problem` is the code with which the last reading of etcd has failed; the verdict has that as a failed attempt.
     """
     in_storages = (*LACKS, RTO_BREACHED.code, POINTS_DISPUTED.code)
-    of_runs = (RUN_KILLED.code, UNIT_FAILED.code, *_OF_PROMISES, *(() if is_running else (INTERRUPTED,)))
+    of_runs = (
+        RUN_KILLED.code,
+        UNIT_FAILED.code,
+        DELETION_REFUSED.code,
+        *_OF_PROMISES,
+        *(() if is_running else (INTERRUPTED,)),
+    )
     problems = [
         *open_problems(state, cluster, (PROMISES, RETENTION, HOSTS)),
         *(own for own in open_problems(state, cluster, (BACKUPS,)) if not own.copy and own.code != source_problem),

@@ -10,23 +10,28 @@ fingerprint explains that. Without such an explanation, the host was reverted.
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from datetime import datetime
 
 from backstay import errors
 from backstay.backup.continuity import (
     Continuity,
+    CountsSince,
     after_revert,
     find_continuity,
     hold_before_break,
     read_memory,
+    recorded_counts,
     release_recovered,
     release_settled_breaks,
 )
 from backstay.backup.host_state import WriterState
 from backstay.errors.findings import Finding, Severity, declare
+from backstay.formats.break_kind import BreakKind
 from backstay.formats.comparison import NOT_COMPARED, Comparison, Outcome
-from backstay.history.breaks import Break, BreakKind, find_break, with_previous_revision
+from backstay.history.breaks import Break, find_break
+from backstay.history.key_loss import KeyCount
 from backstay.history.last_backups import LastBackup, Memory
 from backstay.repository.lineage.catalogue import read_manifest
 from backstay.repository.lineage.manifest import Manifest
@@ -68,7 +73,9 @@ class Comparer:
         max_key_loss: float,
         clock: Clock,
         entropy: Entropy,
+        counts_elsewhere: CountsSince,
     ) -> None:
+        self._counts_elsewhere = counts_elsewhere
         self._repository, self._state, self._cluster = repository, state, cluster
         self._max_key_loss, self._clock, self._entropy = max_key_loss, clock, entropy
         self._last_backups = state.last_backups(cluster)
@@ -89,8 +96,6 @@ class Comparer:
         seed = f"{self._state.directory} {new.time}"
         comparison = memory.comparison(continuity.previous, is_break=continuity.broken is not None, seed=seed)
         new = replace(new, series=comparison.series, number=comparison.number)
-        earlier = [backup.state for backup in memory.remembered]
-        new = replace(new, state=with_previous_revision(new.state, earlier, continues=not continuity.differs))
         if continuity.is_overtaken or not can_remember or not self._note_pending(new):
             comparison = NOT_COMPARED
         return Compared(
@@ -109,6 +114,11 @@ class Comparer:
         forgotten: str,
         reading: tuple[datetime, datetime],
     ) -> Continuity:
+        def counts_since(time: datetime) -> Iterator[KeyCount]:
+            yield from recorded_counts(self._repository, self._cluster, time)
+            yield from self._last_backups.counts_elsewhere(new.state, time)
+            yield from self._counts_elsewhere(time)
+
         continuity = find_continuity(
             new.state,
             memory.remembered,
@@ -117,6 +127,7 @@ class Comparer:
             cluster_id=new.cluster_id,
             max_key_loss=self._max_key_loss,
             reading=reading,
+            counts_since=counts_since,
         )
         return after_revert(continuity, new.state, forgotten, self._max_key_loss) if forgotten else continuity
 
@@ -150,7 +161,8 @@ class Comparer:
             repository, continuity, new.state, state, cluster=new.cluster, max_key_loss=limit, now=now, entropy=entropy
         )
         known = compared.memory.remembered[-1:]
-        if new.state.recoveries and all(new.state.recoveries_since(last.state) for last in known):
+        is_first = all(new.state.recoveries_since(last.state) for last in known)
+        if new.state.recoveries and (is_first or _waits_for_revoked_host(repository, new)):
             release_recovered(repository, new, state.signing_key(), max_key_loss=limit, entropy=entropy)
         try:
             if continuity.broken is not None and hold_before_break(
@@ -205,6 +217,13 @@ class Comparer:
 
     def _release_if_continued(self, older: LastBackup, newer: LastBackup) -> None:
         earlier = older.fingerprint()
-        if earlier.keys is not None and find_break(newer.fingerprint(), earlier, older.id, self._max_key_loss) is None:
+        if earlier.keys is not None and find_break(newer.fingerprint(), earlier, "", self._max_key_loss) is None:
             release = Release(self._clock.now(), (older.id,), compared_with=newer.id)
             put_release(self._repository, release, self._state.signing_key(), self._entropy)
+
+
+def _waits_for_revoked_host(repository: Repository, new: LastBackup) -> bool:
+    """Whether the last recovery may have given up the last backup of a host that a person has declared lost since."""
+    last = new.state.recoveries[-1]
+    ends = (writer.revoked for writer in repository.trust.writers if writer.revoked is not None)
+    return bool(last.given_up) and any(not end.keys().isdisjoint(last.lineages) for end in ends)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import logging
 import math
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from functools import partial
@@ -13,14 +13,25 @@ from functools import partial
 from backstay import errors
 from backstay.backup.host_state import WriterState
 from backstay.crypto.signatures import SigningKey
+from backstay.formats.break_kind import BreakKind, is_suspicion_hold
 from backstay.formats.comparison import NOT_COMPARED, Outcome
-from backstay.history.breaks import Break, BreakKind, find_break, has_lost_keys, is_accepted, revert_break
+from backstay.history.breaks import (
+    Break,
+    ends_suspicion,
+    find_break,
+    is_accepted,
+    is_released_by_recovery,
+    revert_break,
+)
+from backstay.history.chain import has_witness
 from backstay.history.fingerprint import Fingerprint
+from backstay.history.key_loss import KeyCount, has_lost_keys
 from backstay.history.last_backups import LastBackup, Memory
 from backstay.history.proof import StoredBackup, before_breaks
 from backstay.history.relation import Relation, compare, may_continue
 from backstay.history.retained import (
     held_before_breaks,
+    is_revoked,
     released_backups,
     stored_backup,
     stored_backups,
@@ -34,6 +45,7 @@ from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.notes.releases import Release, put_release, read_releases
 from backstay.repository.points.incremental import newest_lineage
 from backstay.repository.points.writer_state import WriterMemory
+from backstay.repository.record.segments import read_recent
 from backstay.repository.repository import Entropy, Repository
 from backstay.repository.retention.break_holds import (
     RECOVERED,
@@ -42,10 +54,13 @@ from backstay.repository.retention.break_holds import (
     read_break_holds,
     recovery_that_released,
 )
-from backstay.repository.retention.holds import release_hold
+from backstay.repository.retention.holds import Hold, release_hold
 
 _log = logging.getLogger(__name__)
 _CLOCKS_DIFFER = timedelta(hours=1)
+
+CountsSince = Callable[[datetime], Iterable[KeyCount]]
+"""Yields the counts of a cluster's backups after a time. It reads nothing until the first one is needed."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -76,6 +91,7 @@ def find_continuity(
     cluster_id: str,
     max_key_loss: float,
     reading: tuple[datetime, datetime],
+    counts_since: CountsSince = lambda _: (),
 ) -> Continuity:
     """Compare `state` with the last backups of this host.
 
@@ -92,14 +108,14 @@ def find_continuity(
         return Continuity()
     if last is not None and reading[0] < last.time <= reading[1] and compare(state, before) is Relation.BEHIND:
         return Continuity(previous=previous, is_overtaken=True)
-    broken = find_break(state, before, previous, max_key_loss)
+    broken = find_break(state, before, previous, max_key_loss, counts_since(last.time) if last else ())
     _log.info("revision %d after the backup %s: %s", state.revision, previous, broken or "no break")
     undone = tuple(recovery.member for recovery in before.recoveries_since(state))
     after = partial(
         Continuity, previous=previous, previous_time=last.time if last else None, broken=broken, undone=undone
     )
     is_recovered = bool(state.recoveries_since(before))
-    has_left = broken.kind is not BreakKind.KEYS_LOST if broken else before.is_empty and not may_continue(state, before)
+    has_left = broken.has_left_history if broken else before.is_empty and not may_continue(state, before)
     if has_left or (before.is_empty and not state.is_empty):
         # A host whose disk was emptied may have joined its cluster again.
         for older in reversed(remembered[:-1]):
@@ -124,6 +140,13 @@ def after_revert(continuity: Continuity, state: Fingerprint, forgotten: str, max
     """The continuity for a host that has `forgotten` a later backup of its own."""
     broken = revert_break(state, forgotten, forgotten, max_key_loss)
     return replace(continuity, previous=forgotten, previous_time=None, broken=broken, is_overtaken=False)
+
+
+def recorded_counts(repository: Repository, cluster: str, since: datetime) -> Iterator[KeyCount]:
+    """The counts of the backups after `since`, by all hosts. None if the record cannot be read."""
+    with contextlib.suppress(errors.BackstayError):
+        entries = read_recent(repository, cluster, since)
+        yield from (KeyCount(entry.time, entry.keys) for entry in entries if entry.keys is not None)
 
 
 def first_lineage(repository: Repository, state: Fingerprint, cluster: str, cluster_id: str, entropy: Entropy) -> str:
@@ -178,9 +201,17 @@ def unheld_break(repository: Repository, state: WriterState, cluster: str) -> st
     else:
         return ""
     with contextlib.suppress(*DAMAGE):
-        if previous in _reported(repository, read_catalogue(repository), is_reverted=memory.forgotten is not None):
+        catalogue = read_catalogue(repository)
+        if previous in _reported(repository, catalogue, is_reverted=memory.forgotten is not None):
+            return ""
+        if (memory.forgotten is not None or found.outcome is Outcome.REVERTED) and _has_witness(catalogue, previous):
             return ""
     return f"after the backup {previous}, {why}; the next backup holds it"
+
+
+def _has_witness(catalogue: Catalogue, forgotten: str) -> bool:
+    backups = stored_backups(catalogue)
+    return any(has_witness(backups, backup) for backup in backups if backup.id == forgotten)
 
 
 def _reported(repository: Repository, catalogue: Catalogue, *, is_reverted: bool) -> set[str]:
@@ -196,10 +227,12 @@ def hold_before_break(
 ) -> bool:
     """Hold the backups that have the data from before the break. Raises the errors of the storage.
 
-    Returns False if a person has accepted this break already, on any host.
+    Returns False if a person has accepted this break already, on any host, or if another host will judge it.
     """
     assert continuity.broken is not None
     catalogue = read_catalogue(repository)
+    if continuity.broken.kind is BreakKind.REVERTED and _has_witness(catalogue, continuity.previous):
+        return False
     existing = (*catalogue.points, *catalogue.expired)
     points = _before_break(repository, catalogue, continuity, new)
     is_accepted_already = False
@@ -218,7 +251,7 @@ def hold_before_break(
     if points and has_taken_over(new):
         points.append(new)  # it has the archive up to the break
     if points:
-        put_break_hold(repository, points, continuity.broken.kind.value, key, now=now, entropy=entropy)
+        put_break_hold(repository, points, continuity.broken.kind, key, now=now, entropy=entropy)
     return bool(points) or not is_accepted_already
 
 
@@ -274,22 +307,52 @@ def release_settled_breaks(
         for hold in open_breaks(repository, cluster):
             if hold.points == (returned_to,):
                 reason = "etcd has the data of this backup again"
-            elif all(is_accepted(state, point, max_key_loss) for point in hold.points):
+            elif _is_settled(repository, hold, state, host, cluster, max_key_loss):
                 reason = RECOVERED + state.recoveries[-1].member
             else:
                 continue
             release_hold(repository, hold, reason, host.maintaining_key(), now=now, entropy=entropy)
 
 
+def _is_settled(
+    repository: Repository, hold: Hold, state: Fingerprint, host: WriterState, cluster: str, max_key_loss: float
+) -> bool:
+    """Whether a recovery has decided about the break of `hold`, and this host may act on that."""
+    if not all(is_accepted(state, point, max_key_loss) for point in hold.points):
+        return False
+    if is_suspicion_hold(hold.reason):
+        own = (backup.fingerprint() for backup in host.last_backups(cluster).read() if backup.id == hold.points[0])
+        if not ends_suspicion(state, hold.points[0], next(own, None), max_key_loss):
+            return False
+    catalogue = read_catalogue(repository)
+    held = (backup for backup in stored_backups(catalogue) if backup.id in hold.points)
+    return all(_speaks_for(repository, catalogue, state, host.signing_key(), backup.signer) for backup in held)
+
+
+def _speaks_for(repository: Repository, catalogue: Catalogue, state: Fingerprint, key: SigningKey, signer: str) -> bool:
+    """Whether the recovery of the host with `key` counts for the backups of `signer`.
+
+    It does if this host has made backups before that recovery. Otherwise it may be a spare machine, beside a production that still
+    runs. Only a person knows, and says so by revoking the keys of the lost hosts.
+    """
+    own = (backup.id for backup in stored_backups(catalogue) if backup.signer == key.public)
+    return signer == key.public or is_revoked(repository, signer) or any(map(state.recoveries[-1].covers, own))
+
+
 def release_recovered(
     repository: Repository, new: LastBackup, key: SigningKey, *, max_key_loss: float, entropy: Entropy
 ) -> None:
-    """Release the last backups of other hosts about which a recovery has decided. After an error, they stay."""
+    """Release the uncompared backups that a recovery has compared or named. After an error, they stay."""
+
+    def is_released(point: Manifest) -> bool:
+        is_new_host = not _speaks_for(repository, catalogue, new.state, key, point.writer)
+        return is_released_by_recovery(new.state, point.id, max_key_loss, is_new_host=is_new_host)
+
     with contextlib.suppress(errors.BackstayError):
         catalogue = read_catalogue(repository)
         waiting = uncompared_points(repository, catalogue)
-        points = [point.id for point in catalogue.points if point.id in waiting and point.cluster == new.cluster]
-        if decided := tuple(point for point in points if is_accepted(new.state, point, max_key_loss)):
+        points = (point for point in catalogue.points if point.id in waiting and point.cluster == new.cluster)
+        if decided := tuple(point.id for point in points if is_released(point)):
             release = Release(new.time, decided, new.id, RECOVERED + new.state.recoveries[-1].member)
             put_release(repository, release, key, entropy)
 

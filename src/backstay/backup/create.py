@@ -24,7 +24,7 @@ from backstay.backup.archive.root_backup import archive_directory, put_root
 from backstay.backup.archive.spool_reader import PATIENCE_SECONDS, SpooledHistory
 from backstay.backup.changed_records import Computing
 from backstay.backup.comparison import BACKUP_NOT_REMEMBERED, Comparer
-from backstay.backup.continuity import first_lineage
+from backstay.backup.continuity import CountsSince, first_lineage
 from backstay.backup.host_state import WriterState
 from backstay.backup.recovery_entries import recovery_entries
 from backstay.blobs.capability_probe import require_writable
@@ -91,6 +91,8 @@ class BackupOptions:
     max_key_loss: float = MAX_KEY_LOSS
     began: datetime | None = None
     """When the reading of a running etcd began, if that is not the time of the point."""
+    counts_elsewhere: CountsSince = lambda _: ()
+    """The counts of keys that the other repositories of the cluster have recorded."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -205,8 +207,11 @@ def run(
         members=members_of(store),
         state=fingerprint,
         cluster_id=cluster_id,
+        endpoint=options.source.get("endpoint", ""),
     )
-    comparer = Comparer(repository, state, options.cluster, options.max_key_loss, clock, entropy)
+    comparer = Comparer(
+        repository, state, options.cluster, options.max_key_loss, clock, entropy, options.counts_elsewhere
+    )
     compared = comparer.begin(new, memory, options.began or now)
     continuity = compared.continuity
     if memory is not None and compared.adopted_lineage not in ("", memory.lineage):
@@ -246,7 +251,9 @@ def run(
     findings = (*found, *_missing_slots(repository, committed.manifest), *unstored.values())
     seconds = clock.monotonic() - began
     recoveries = recovery_entries(repository, committed.manifest, fingerprint, remembered)
-    record_backup(repository, committed.manifest, key, seconds=seconds, others=recoveries)
+    record_backup(
+        repository, committed.manifest, key, seconds=seconds, keys=fingerprint.counted_keys, others=recoveries
+    )
     return BackupReport(committed, seconds, findings, comparer.broken)
 
 

@@ -4,13 +4,16 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Sequence
+from dataclasses import replace
+from datetime import datetime, timedelta
 
 from backstay import errors
+from backstay.formats.recovery_record import RecoveryRecord
 from backstay.history.fingerprint import Fingerprint
 from backstay.history.last_backups import LastBackup
 from backstay.repository.lineage.catalogue import listed_manifests
 from backstay.repository.lineage.manifest import Manifest
-from backstay.repository.record.entries import OK, ROLLED_BACK, Entry, Kind
+from backstay.repository.record.entries import ROLLED_BACK, Entry, Kind
 from backstay.repository.repository import Repository
 
 
@@ -18,16 +21,26 @@ def recovery_entries(
     repository: Repository, backup: Manifest, state: Fingerprint, remembered: Sequence[LastBackup]
 ) -> list[Entry]:
     """The recoveries that were made or undone since the last backup. `state` is that of the new `backup`."""
-    results = {}
+    made, undone = list[RecoveryRecord](), list[RecoveryRecord]()
     if remembered:
         before = remembered[-1].state
-        results = {recovery.member: OK for recovery in state.recoveries_since(before)}
-        results |= {recovery.member: ROLLED_BACK for recovery in before.recoveries_since(state)}
+        made, undone = state.recoveries_since(before), before.recoveries_since(state)
     elif state.recoveries and backup.sequence == 1:
         # A new host begins a lineage after a recovery. In a new repository, that recovery may be years old.
         with contextlib.suppress(errors.BackstayError):
             if len(listed_manifests(repository, "")) > 1:
-                results = {state.recoveries[-1].member: OK}
+                made = [state.recoveries[-1]]
+    entry = Entry(kind=Kind.RECOVERY, time=backup.time)
     return [
-        Entry(kind=Kind.RECOVERY, time=backup.time, result=result, subject=member) for member, result in results.items()
+        *(_with_discarded(replace(entry, subject=recovery.member), recovery) for recovery in made),
+        *(replace(entry, result=ROLLED_BACK, subject=recovery.member) for recovery in undone),
     ]
+
+
+def _with_discarded(entry: Entry, recovery: RecoveryRecord) -> Entry:
+    try:
+        begin = datetime.fromisoformat(recovery.source_time)
+        end = None if recovery.lost_seconds is None else begin + timedelta(seconds=recovery.lost_seconds)
+    except (ValueError, OverflowError):  # the time is empty if nothing was discarded
+        return entry
+    return replace(entry, previous=begin, made=end)

@@ -45,6 +45,7 @@ AZURE = ServiceCodes(
             "AuthorizationPermissionMismatch",
             "AuthorizationProtocolMismatch",
             "AuthorizationSourceIPMismatch",
+            "BlobImmutableDueToLegalHold",
             "BlobImmutableDueToPolicy",
             "InsufficientAccountPermissions",
             "InvalidAuthenticationInfo",

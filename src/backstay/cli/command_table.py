@@ -134,6 +134,7 @@ TABLE: tuple[CommandRow, ...] = (
             "retention.merge:merge_runs",
         ),
         ("retention plan", "Show which backups a policy keeps and deletes", "retention.plan:plan"),
+        ("retention retire", "Expect no more backups of a cluster", "retention.retire:retire"),
         (
             "retention sweep",
             "Delete backups that were marked a day ago, and leftovers",

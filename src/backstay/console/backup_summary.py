@@ -1,4 +1,7 @@
-"""The first sentence about a cluster: whether its last backup is good, and how thoroughly this backup was verified."""
+"""The first sentence about a cluster: whether its last backup is good, and how thoroughly this backup was verified.
+
+This module only finds the words. Whether anything is wrong is decided in `agent.status`.
+"""
 
 from __future__ import annotations
 
@@ -9,6 +12,7 @@ from typing import NamedTuple
 
 from backstay.agent.status import (
     ATTEMPT_FAILED,
+    BACKUP_IN_FUTURE,
     COPY_TAMPERED,
     COPY_UNREACHABLE,
     NOTHING_SAVED,
@@ -16,11 +20,11 @@ from backstay.agent.status import (
     VERIFICATION_FAILED,
     ClusterStatus,
 )
-from backstay.agent.status_summary import summary
+from backstay.agent.status_summary import retirement_text, summary
 from backstay.console.backup_list import Backup
 from backstay.console.text_format import moment, span
 from backstay.repository.notes.verification_results import rank
-from backstay.repository.retention.break_holds import HISTORY_BREAK
+from backstay.repository.retention.break_holds import HISTORY_BREAK, Suspicion
 
 _NIGHT = timedelta(hours=6)
 """A night begins this long before midnight and ends this long after it, in UTC."""
@@ -31,14 +35,15 @@ _PROOFS = {
     "authentic": "Every byte was verified",
     "intact": "Every byte was verified",
 }
-_CLOCKS = timedelta(minutes=10)
-"""The clocks of two hosts may differ by this much."""
 LARGE_LOSS = 0.05
-"""If at least this share of the keys was deleted between two backups, the console points it out."""
+"""If at least this share of the keys was deleted between two backups, the console links to the comparison.
+
+That is a way to the deleted keys, and no verdict.
+"""
 
 
-class Verdict(NamedTuple):
-    """`backup` is the backup that the sentence describes. `code` is that of the trouble that it names, if any."""
+class Headline(NamedTuple):
+    """The first sentence. `backup` is the backup that it describes. `code` is that of the trouble that it names, if any."""
 
     sentence: str
     backup: Backup | None = None
@@ -54,7 +59,7 @@ class Drop(NamedTuple):
     keys: int
 
 
-def verdict(backups: Sequence[Backup], status: ClusterStatus | None, now: datetime) -> Verdict:
+def verdict(backups: Sequence[Backup], status: ClusterStatus | None, now: datetime) -> Headline:
     """The verdict of `status` as a sentence about the `backups`, which must be sorted, the oldest first."""
     found = _about_backups(backups, status, now)
     if status is None or not status.troubles:
@@ -70,28 +75,32 @@ def _codes(status: ClusterStatus | None) -> set[str]:
     return {finding.code for finding in status.troubles} if status is not None else set()
 
 
-def _about_backups(backups: Sequence[Backup], status: ClusterStatus | None, now: datetime) -> Verdict:
+def _about_backups(backups: Sequence[Backup], status: ClusterStatus | None, now: datetime) -> Headline:
     codes = _codes(status)
     if COPY_TAMPERED.code in codes:
-        return Verdict("The backups are damaged, or somebody changed them", code=COPY_TAMPERED.code)
-    if HISTORY_BREAK.code in codes:
-        return Verdict("etcd has lost data: the last backup before that is held", code=HISTORY_BREAK.code)
+        return Headline("The backups are damaged, or somebody changed them", code=COPY_TAMPERED.code)
+    if status is not None and status.breaks:
+        what = (
+            "Many keys are gone" if all(isinstance(one, Suspicion) for one in status.breaks) else "etcd has lost data"
+        )
+        return Headline(f"{what}: the last backup before that is held", code=HISTORY_BREAK.code)
+    if status is not None and status.retired is not None:
+        return Headline(f"The cluster was {retirement_text(status.retired, now)}", next(reversed(backups), None))
     if not backups:
-        is_dark = COPY_UNREACHABLE.code in codes and NOTHING_SAVED.code not in codes
-        return Verdict("The backups cannot be read" if is_dark else "There is no backup", code=NOTHING_SAVED.code)
+        is_unread = COPY_UNREACHABLE.code in codes and NOTHING_SAVED.code not in codes
+        return Headline("The backups cannot be read" if is_unread else "There is no backup", code=NOTHING_SAVED.code)
     newest, failed = backups[-1], failed_ids(status)
     if newest.id in failed:
-        return Verdict(f"{_subject(newest, now, 'The newest')} is damaged", newest, VERIFICATION_FAILED.code)
-    age = now - newest.time
-    if age < -_CLOCKS:
-        return Verdict("The newest backup has a time in the future: a clock is wrong", newest)
-    if RPO_BREACHED.code in codes:
-        return Verdict(f"No backup for {span(age)}", newest, RPO_BREACHED.code)
+        return Headline(f"{_subject(newest, now, 'The newest')} is damaged", newest, VERIFICATION_FAILED.code)
+    if BACKUP_IN_FUTURE.code in codes:
+        return Headline("The newest backup has a time in the future: a clock is wrong", newest, BACKUP_IN_FUTURE.code)
+    if status is not None and status.newest is not None and RPO_BREACHED.code in codes:
+        return Headline(f"No backup for {span(now - status.newest)}", newest, RPO_BREACHED.code)
     best = _of_last_night([backup for backup in backups if backup.id not in failed], now) or newest
     if rank(best.level) > 0:
-        found = Verdict(f"{_subject(best, now, 'The newest')} is good", best)
+        found = Headline(f"{_subject(best, now, 'The newest')} is good", best)
     else:
-        found = Verdict("The newest backup is not verified yet", newest, is_verified=False)
+        found = Headline("The newest backup is not verified yet", newest, is_verified=False)
     if failed:
         damaged = next((backup for backup in reversed(backups) if backup.id in failed), None)
         # `backups` does not have those of other storages.

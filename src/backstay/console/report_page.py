@@ -48,13 +48,14 @@ class Month(NamedTuple):
     deletions: int
 
 
-def report_page(reports: Sequence[Report], since: datetime, now: datetime) -> bytes:
+def report_page(reports: Sequence[Report], since: datetime, until: datetime, now: datetime) -> bytes:
     """The page about `reports`, which are sorted with the worst first."""
     values = {
-        "title": f"Backup report · {reports[0].status.cluster if len(reports) == 1 else f'{len(reports)} clusters'}",
+        "title": f"Backup report · {reports[0].status.label if len(reports) == 1 else f'{len(reports)} clusters'}",
         "overall": words.overall_text(reports) if len(reports) > 1 else "",
         "clusters": [_cluster_values(report) for report in reports],
         "since": since,
+        "until": until,
         "now": now,
         "version": __version__,
     }
@@ -62,11 +63,11 @@ def report_page(reports: Sequence[Report], since: datetime, now: datetime) -> by
 
 
 def _cluster_values(report: Report) -> dict[str, Any]:
-    scale = Scale(report.since, report.now)
+    scale = Scale(report.since, report.until)
     lanes = list(_lanes(report, scale))
     return {
         "report": report,
-        "name": report.status.cluster,
+        "name": report.status.label,
         "incidents": words.incidents_text(report),
         "present": words.present_text(report),
         "caveats": list(words.caveats(report)),
@@ -105,7 +106,9 @@ def _lanes(report: Report, scale: Scale) -> Iterator[Lane]:
 
 
 def _months(report: Report) -> list[Month]:
-    counts = Counter((entry.time.year, entry.time.month, entry.kind, entry.result == OK) for entry in report.entries)
+    # An attempt that fails in all repositories counts once, as in the list of events.
+    entries = {entry if entry.result == OK else (entry.kind, entry.time, entry.host): entry for entry in report.entries}
+    counts = Counter((entry.time.year, entry.time.month, entry.kind, entry.result == OK) for entry in entries.values())
     return [
         Month(
             name=f"{report.now.replace(year=year, month=month, day=1):%B %Y}",

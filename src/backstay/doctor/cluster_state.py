@@ -77,7 +77,7 @@ def _own_member(facts: Facts) -> MemberState:
     status = facts.live.statuses[0][1]
     breaks = (
         [facts.earlier.why]
-        if isinstance(facts.earlier, EarlierHistory)
+        if isinstance(facts.earlier, EarlierHistory) and not facts.earlier.suspected
         else [one.evidence for one in known(facts.breaks)]
     )
     return replace(

@@ -26,6 +26,7 @@ from backstay.formats.wal import Metadata
 from backstay.history.last_backups import LastBackup
 from backstay.host import ClockState, Connection, DiskSpace, Listener, LockHolder, Process, UnitState
 from backstay.host.discovery import EtcdHost, Installation, InstallationKind, KubernetesServer
+from backstay.host.discovery.identity import is_from_other_etcd
 from backstay.host.images import ImageState
 from backstay.host.logs import Log
 from backstay.host.member.kubelet import ClientCertificate
@@ -203,6 +204,8 @@ class EarlierHistory(NamedTuple):
     revision: int
     source: Path | str
     why: str
+    suspected: str = ""
+    """The backup as --from takes it, if only the number of keys has fallen. That is no proof of a loss."""
 
 
 class LargeKey(NamedTuple):
@@ -489,6 +492,7 @@ class Facts:
         cluster_id = self.own_answer.cluster_id if self.own_answer is not None else self.identity.cluster_id
         files = (file for directory in known(self.backups) for file in directory.files)
         own = (file for file in files if not cluster_id or file.cluster in ("", hex_id(cluster_id)))
+        own = (file for file in own if not is_from_other_etcd(file.endpoint, self.installation, self.addresses))
         return sorted(own, key=lambda file: file.modified)
 
     @property

@@ -27,7 +27,7 @@ import re
 import shlex
 from collections.abc import Iterable, Iterator, Sequence
 from enum import Enum, auto
-from typing import NamedTuple, Protocol
+from typing import Any, NamedTuple, Protocol
 
 from backstay.errors.known_values import Shell, current_shell, known_subjects
 
@@ -244,6 +244,40 @@ def suggests(text: str, name: str) -> bool:
     """Whether `text` is a `Command` that runs this command of backstay, or a `Sentence` with one."""
     pieces = text.pieces if isinstance(text, Sentence) else (text,)
     return any(isinstance(piece, Command) and piece.runs(name) for piece in pieces)
+
+
+def encode_advice(text: str) -> list[Any]:
+    """The pieces of a `Sentence` as JSON, so that another process can write its commands for its own shell."""
+
+    def encode(part: _Part) -> Any:
+        match part:
+            case _Literal():
+                return part.text
+            case _Sudo():
+                return {"sudo": True}
+            case _Call():
+                return {"call": part.name, "rest": list(map(encode, part.rest)), "options": sorted(part.options)}
+            case _Remote():
+                return {"host": part.host, "parts": list(map(encode, part.parts))}
+
+    pieces = text.pieces if isinstance(text, Sentence) else (text,)
+    return [list(map(encode, piece.parts)) if isinstance(piece, Command) else str(piece) for piece in pieces]
+
+
+def decode_advice(pieces: Iterable[Any]) -> Sentence:
+    """The sentence of `encode_advice`, for the present shell. Raises `KeyError` or `TypeError` for anything else."""
+
+    def decode(part: Any) -> _Part:
+        if isinstance(part, str):
+            return _Literal(part)
+        if "call" in part:
+            return _Call(part["call"], tuple(map(decode, part["rest"])), frozenset(part["options"]))
+        return _Sudo() if "sudo" in part else _Remote(part["host"], tuple(map(decode, part["parts"])))
+
+    def command(parts: Iterable[Any]) -> Command:
+        return _command(list(map(decode, parts)), frozenset(), "", current_shell())
+
+    return _sentence([piece if isinstance(piece, str) else command(piece) for piece in pieces])
 
 
 def options(name: str, values: Iterable[Word]) -> Command:

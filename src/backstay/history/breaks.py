@@ -1,27 +1,20 @@
-"""A break: a state that does not continue the backup before it, or has lost most of its keys. Pure.
+"""Finds a break: a state of etcd that does not continue the backup before it, or that has lost many keys. Pure.
 
-The last backup before a break may be the only copy of the lost data. So it is kept until a person has decided.
+The last backup before a break may be the only copy of the lost data. So it is held until a person has decided.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
-from enum import Enum
 
+from backstay.errors.findings import Finding
+from backstay.formats.break_kind import BreakKind
 from backstay.formats.recovery_record import RecoveryRecord
 from backstay.history.fingerprint import Fingerprint, KeyKind
+from backstay.history.key_loss import KeyCount, describe_fall, has_keys_back, has_lost_keys
 from backstay.history.relation import may_continue, missing_keys
 from backstay.policy.key_loss import MAX_KEY_LOSS
-
-
-class BreakKind(Enum):
-    """What has happened. The texts become public reasons of holds, so they have nothing of etcd's data."""
-
-    WENT_BACK = "etcd went back to an earlier revision: it was emptied or restored"
-    OTHER_HISTORY = "etcd has another history: it was emptied or restored"
-    KEYS_LOST = "etcd has lost many of its keys, more than `max_key_loss` allows"
-    REVERTED = "the host that made it was reverted to an earlier state, and etcd may have gone back with it"
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,26 +34,38 @@ class Break:
 
 
 def find_break(
-    state: Fingerprint, backup: Fingerprint, backup_id: str, max_key_loss: float = MAX_KEY_LOSS
+    state: Fingerprint,
+    backup: Fingerprint,
+    backup_id: str,
+    max_key_loss: float = MAX_KEY_LOSS,
+    between: Iterable[KeyCount] = (),
 ) -> Break | None:
-    """The break between `backup` and the later `state`; None if there is none, or if a recovery has made it.
+    """The break between `backup` and the later `state`; None if there is none, or if a person has chosen it in a recovery.
 
-    `backup_id` is as `RecoveryRecord.covers` takes it.
+    `backup_id` is as `RecoveryRecord.covers` takes it; if it is empty, no recovery explains a break. `between` is as in
+    `has_lost_keys`.
     """
-    if backup.is_empty or is_accepted(state, backup_id, max_key_loss, since=backup):
+    if backup.is_empty:
         return None
-    if state.revision < backup.revision:
-        kind = BreakKind.WENT_BACK
-    elif not may_continue(state, backup):
-        kind = BreakKind.OTHER_HISTORY
-    elif has_lost_keys(state, backup, max_key_loss):
-        kind = BreakKind.KEYS_LOST
-    else:
+    if may_continue(state, backup):
+        # A recovery that continues the backup has discarded nothing of it, so it does not explain missing keys.
+        if not has_lost_keys(state, backup, max_key_loss, between):
+            return None
+        return Break(BreakKind.ALL_KEYS_LOST if state.is_empty else BreakKind.KEYS_LOST, describe_fall(state, backup))
+    if is_accepted(state, backup_id, max_key_loss, since=backup):
         return None
     evidence = f"revision {backup.revision} then, {state.revision} now"
     if (missing := missing_keys(state, backup)) is not None:
         evidence += f"; {missing} of {backup.key_count} keys are missing"
-    return Break(kind, evidence)
+    return Break(BreakKind.WENT_BACK if state.revision < backup.revision else BreakKind.OTHER_HISTORY, evidence)
+
+
+def with_evidence(open_breaks: Sequence[Finding], new: Break | None) -> tuple[Finding, ...]:
+    """The findings about holds, oldest first, with the numbers of the `new` break. A hold is public, so it lacks these."""
+    if new is None or not open_breaks:
+        return tuple(open_breaks)
+    *older, last = open_breaks
+    return (*older, replace(last, evidence=f"{last.evidence}; {new.evidence}"))
 
 
 def revert_break(state: Fingerprint, forgotten_id: str, name: str, max_key_loss: float) -> Break | None:
@@ -71,9 +76,9 @@ def revert_break(state: Fingerprint, forgotten_id: str, name: str, max_key_loss:
 
 
 def is_accepted(state: Fingerprint, backup_id: str, max_key_loss: float, since: Fingerprint | None = None) -> bool:
-    """Whether a recovery has decided about a backup, and `state` still has the data of that recovery.
+    """Whether a backup existed when a person confirmed a recovery, and `state` still has the data of that recovery.
 
-    `since` is the fingerprint of the backup, if it is known.
+    Then it is no news that etcd has left the history of that backup. `since` is the fingerprint of the backup, if it is known.
     """
     recoveries = state.recoveries if since is None else state.recoveries_since(since)
     # A later recovery may not have seen a backup about which an earlier one has decided.
@@ -81,40 +86,36 @@ def is_accepted(state: Fingerprint, backup_id: str, max_key_loss: float, since: 
     return is_covered and has_data_of(state, recoveries[-1], max_key_loss)
 
 
+def is_released_by_recovery(state: Fingerprint, backup_id: str, max_key_loss: float, *, is_new_host: bool) -> bool:
+    """Whether a recovery has read or named a backup that nothing else was compared with, so that this backup may expire.
+
+    A host that made no backups before the recovery may be a spare machine. What it gives up, production may still have.
+    """
+    is_decided = any(
+        backup_id in recovery.continued or (not is_new_host and backup_id in recovery.given_up)
+        for recovery in state.recoveries
+    )
+    return is_decided and has_data_of(state, state.recoveries[-1], max_key_loss)
+
+
+def ends_suspicion(state: Fingerprint, held_id: str, held: Fingerprint | None, max_key_loss: float) -> bool:
+    """Whether a recovery has brought back the keys of a backup that is held on suspicion, or has gone back before that backup.
+
+    A recovery that discards nothing leaves the keys missing, so the hold stays. `held` is the fingerprint of the backup, if this
+    host remembers it: the recovery may have run on another host, which does not see this repository.
+    """
+    if is_released_by_recovery(state, held_id, max_key_loss, is_new_host=False):
+        return True
+    if held is None or not is_accepted(state, held_id, max_key_loss, since=held):
+        return False
+    return not may_continue(state, held) or has_keys_back(state, held, max_key_loss)
+
+
 def has_data_of(state: Fingerprint, recovery: RecoveryRecord, max_key_loss: float) -> bool:
     """Whether `state`, which `recovery` has made, has not lost most of its keys since."""
     if state.keys is None:
         return True
-    of_users = recovery.keys - state.keys.count(KeyKind.BUILT_IN)  # the record counts the built-in keys too
+    if recovery.counted_keys is not None and state.counted_keys is not None:
+        return state.counted_keys >= (1 - max_key_loss) * recovery.counted_keys
+    of_users = recovery.keys - state.keys.count(KeyKind.BUILT_IN)  # `keys` includes the built-in ones
     return state.keys.count(KeyKind.USER) >= (1 - max_key_loss) * of_users
-
-
-def has_lost_keys(state: Fingerprint, earlier: Fingerprint, max_key_loss: float = MAX_KEY_LOSS) -> bool:
-    """Whether `state`, which continues `earlier`, has lost more than this share of the lasting keys that users wrote.
-
-    Either their number has fallen by that share, or that share is gone of those which had lived through the backup before
-    `earlier`. So Jobs that replace Jobs are no loss.
-    """
-    if state.keys is None or max_key_loss >= 1:
-        return False
-    if earlier.keys is None:  # backstay 0.3.0 has made the backup, and did not note which keys expire
-        return len(state.keys.hashes) < (1 - max_key_loss) * (earlier.key_count or 0)
-    count = earlier.keys.count(KeyKind.USER)
-    if count - state.keys.count(KeyKind.USER) > max_key_loss * count:
-        return True
-    settled = earlier.keys.user_keys_at(earlier.previous_revision)
-    allowed = max_key_loss * len(settled)
-    if not settled or len(settled) - len(state.keys.user_keys_at(earlier.previous_revision)) <= allowed:
-        return False  # the usual case, which needs no set of all keys
-    return len(set(settled).difference(state.keys.hashes)) > allowed
-
-
-def with_previous_revision(state: Fingerprint, earlier: Sequence[Fingerprint], *, continues: bool) -> Fingerprint:
-    """`state` as a backup after the `earlier` ones, the last of which it may continue.
-
-    A recovery ages no key, and makes none young: those that had lived through two backups before it still have.
-    """
-    if earlier and state.recoveries_since(earlier[-1]):
-        settled = max(backup.previous_revision for backup in earlier)
-        return replace(state, previous_revision=min(settled, state.recoveries[-1].source_revision))
-    return replace(state, previous_revision=earlier[-1].revision) if earlier and continues else state

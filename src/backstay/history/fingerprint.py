@@ -8,6 +8,7 @@ from __future__ import annotations
 import hashlib
 import re
 from array import array
+from collections import Counter
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field, replace
 from enum import IntEnum
@@ -43,6 +44,16 @@ _OF_CONTROL_PLANE = re.compile(
     re.VERBOSE | re.DOTALL,
 )
 """The keys that a control plane and its kubelets write by themselves, even into an empty etcd."""
+_RESOURCE = re.compile(
+    rb"(?:%b)(services/endpoints|[a-z0-9-]+\.[a-z0-9.-]+/[a-z0-9-]+|[a-z0-9-]+)/"
+    % b"|".join(map(re.escape, KUBERNETES_PREFIXES))
+)
+"""The resource in a key of Kubernetes, such as `secrets` or `example.com/widgets`."""
+_WORKLOADS = frozenset(
+    (b"pods", b"replicasets", b"jobs", b"controllerrevisions", b"services/endpoints", b"endpointslices")
+)
+"""Controllers create and delete these by the hundred, in a node upgrade or overnight. So their number shows no loss."""
+_MOST_RESOURCES = 2000
 
 
 class KeyKind(IntEnum):
@@ -64,6 +75,16 @@ def kind_of(key: bytes, lease: int) -> KeyKind:
     if built_in is None:
         return KeyKind.USER_EXPIRING if lease else KeyKind.USER
     return KeyKind.BUILT_IN_EXPIRING if lease or built_in["event"] else KeyKind.BUILT_IN
+
+
+def is_counted(key: bytes, lease: int) -> bool:
+    """Whether a key counts for the rule of `key_loss`: a user has written it, it does not expire, and it is not a workload."""
+    return kind_of(key, lease) is KeyKind.USER and _resource_of(key) not in _WORKLOADS
+
+
+def _resource_of(key: bytes) -> bytes:
+    found = _RESOURCE.match(key)
+    return found[1] if found else b""
 
 
 def key_hash(key: bytes) -> int:
@@ -88,17 +109,22 @@ class KeyTable:
     mod_revisions: array[int] = field(default_factory=_numbers)
     versions: array[int] = field(default_factory=_numbers)
     kinds: bytearray = field(default_factory=bytearray)
+    resources: dict[str, int] | None = None
+    """The number of counted keys of each resource of Kubernetes; "" has all others. None in a table of an earlier release."""
 
     @classmethod
     def of(cls, entries: Iterable[EntryFields]) -> KeyTable:
         """The table of `entries`, which are sorted by key."""
-        table = cls()
+        table, counts = cls(), Counter[bytes]()
         for key, create_revision, mod_revision, version, lease, _ in entries:
             table.hashes.append(key_hash(key))
             table.create_revisions.append(max(0, create_revision))
             table.mod_revisions.append(max(0, mod_revision))
             table.versions.append(max(0, version))
-            table.kinds.append(kind_of(key, lease))
+            table.kinds.append(kind := kind_of(key, lease))
+            if kind is KeyKind.USER and (resource := _resource_of(key)) not in _WORKLOADS:
+                counts[resource if resource in counts or len(counts) < _MOST_RESOURCES else b""] += 1
+        table.resources = {resource.decode(): count for resource, count in counts.items()}
         return table
 
     def count(self, *kinds: KeyKind) -> int:
@@ -110,15 +136,10 @@ class KeyTable:
         is_wanted = bytes(kind in kinds for kind in range(256))
         return compress(self.hashes, self.kinds.translate(is_wanted))
 
-    def user_keys_at(self, revision: int) -> list[int]:
-        """The hashes of the lasting keys of users that existed at `revision` already."""
-        user, rows = KeyKind.USER.value, zip(self.hashes, self.create_revisions, self.kinds, strict=True)
-        return [key for key, created, kind in rows if kind == user and created <= revision]
-
 
 @dataclass(frozen=True, slots=True, kw_only=True, eq=False)
 class Fingerprint:
-    """One state. A part that is None is unknown: it proves nothing, and contradicts nothing."""
+    """The fingerprint of one state of an etcd. A part that is None is unknown: it proves nothing, and contradicts nothing."""
 
     revision: int
     compact_revision: int = -1
@@ -129,8 +150,6 @@ class Fingerprint:
     """The recoveries by which this data came about, the oldest first."""
     encryption: str = ""
     """Changes when `backstay serve` encrypts all values anew, which rewrites records without a new revision."""
-    previous_revision: int = 0
-    """For a backup: the revision of the backup that it continues; 0 if that is unknown."""
 
     @property
     def key_count(self) -> int | None:
@@ -141,6 +160,11 @@ class Fingerprint:
             return None
         last_marks = dict(zip(self.records.keys, self.records.marks, strict=True))
         return sum(not mark & 1 for key, mark in last_marks.items() if key != BUMP_KEY)
+
+    @property
+    def counted_keys(self) -> int | None:
+        """How many keys count for the rule of `key_loss`."""
+        return None if self.keys is None or self.keys.resources is None else sum(self.keys.resources.values())
 
     @property
     def is_empty(self) -> bool:
@@ -161,7 +185,7 @@ class Fingerprint:
 
 
 def fingerprint_of(store: OpenedStore, records: RecordIndex | None = None) -> Fingerprint:
-    """Read the whole store. A caller that has classified it passes its `records`. Raises `FormatError`."""
+    """The fingerprint of `store`. A caller that has classified it passes its `records`. Raises `FormatError`."""
     if records is None:
         fast = native_walk.classified(store) if native.absent is None else None
         records = (fast or classify(store)).index

@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 import json
+import os
 import sys
 import zlib
 from array import array
 from collections.abc import Iterator
-from dataclasses import asdict, replace
+from contextlib import contextmanager
+from dataclasses import replace
 from typing import Any, BinaryIO
 
-from backstay.formats.recovery_record import record_from_json
+from backstay.formats.recovery_record import record_from_json, record_to_json
 from backstay.history.fingerprint import Fingerprint, KeyTable
 from backstay.repository.points.source import RecordIndex
 
@@ -27,9 +29,9 @@ def encode_fingerprint(state: Fingerprint, **fields: object) -> Iterator[bytes]:
         "revision": state.revision,
         "compact_revision": state.compact_revision,
         "raft_index": state.raft_index,
-        "recoveries": [asdict(recovery) for recovery in state.recoveries],
+        "recoveries": [record_to_json(recovery) for recovery in state.recoveries],
         "encryption": state.encryption,
-        **({"previous_revision": state.previous_revision} if state.previous_revision else {}),
+        **({} if state.keys.resources is None else {"resources": state.keys.resources}),
         "records": len(state.records.mains),
         "keys": len(state.keys.hashes),
         "crc32": _checksum(state.records, state.keys),
@@ -39,33 +41,50 @@ def encode_fingerprint(state: Fingerprint, **fields: object) -> Iterator[bytes]:
 
 
 def read_header(file: BinaryIO) -> tuple[dict[str, Any], Fingerprint]:
-    """The fields of the first line, and the fingerprint without its records and keys."""
-    header: dict[str, Any] = json.loads(file.readline(_LONGEST_HEADER))
-    if header["format"] != _FORMAT:
-        raise ValueError("another release of backstay wrote the file")
-    return header, Fingerprint(
-        revision=int(header["revision"]),
-        compact_revision=int(header["compact_revision"]),
-        raft_index=header["raft_index"],
-        recoveries=tuple(map(record_from_json, header["recoveries"])),
-        encryption=header["encryption"],
-        previous_revision=int(header.get("previous_revision", 0)),
-    )
+    """The fields of the first line, and the fingerprint without its records and keys. Raises `ValueError` if it is damaged."""
+    with decoding_json():
+        header: dict[str, Any] = json.loads(file.readline(_LONGEST_HEADER))
+        if header["format"] != _FORMAT:
+            raise ValueError("another release of backstay wrote the file")
+        return header, Fingerprint(
+            revision=int(header["revision"]),
+            compact_revision=int(header["compact_revision"]),
+            raft_index=None if header["raft_index"] is None else int(header["raft_index"]),
+            recoveries=tuple(map(record_from_json, header["recoveries"])),
+            encryption=header["encryption"],
+        )
 
 
 def read_fingerprint(file: BinaryIO) -> Fingerprint:
-    """The whole fingerprint. Raises `ValueError` or `EOFError` if the arrays are damaged."""
+    """The whole fingerprint. Raises `ValueError` if the file is damaged."""
     header, state = read_header(file)
-    records = RecordIndex()
-    keys = KeyTable()
-    for length, column in _columns(records, keys):
-        column.fromfile(file, header[length])
+    records, keys = RecordIndex(), KeyTable()
+    with decoding_json():
+        lengths, checksum = {name: int(header[name]) for name in ("records", "keys")}, header["crc32"]
+        if "resources" in header:
+            keys.resources = {name: int(count) for name, count in dict(header["resources"]).items()}
+    columns = _columns(records, keys)
+    # The size is checked first, because a damaged length must not make us allocate more than the file has.
+    size = sum(lengths[name] * column.itemsize for name, column in columns) + lengths["keys"]
+    if min(lengths.values()) < 0 or size != os.fstat(file.fileno()).st_size - file.tell():
+        raise ValueError("the size is wrong")
+    for name, column in columns:
+        column.fromfile(file, lengths[name])
         if sys.byteorder == "big":
             column.byteswap()
     keys.kinds += file.read()
-    if _checksum(records, keys) != header["crc32"]:
+    if _checksum(records, keys) != checksum:
         raise ValueError("the checksum is wrong")
     return replace(state, records=records, keys=keys)
+
+
+@contextmanager
+def decoding_json() -> Iterator[None]:
+    """Raise `ValueError` if a field that the `with` block converts is missing, or has another type."""
+    try:
+        yield
+    except (KeyError, TypeError, OverflowError) as problem:
+        raise ValueError(f"a field of the first line is missing or invalid: {problem}") from problem
 
 
 def _columns(records: RecordIndex, keys: KeyTable) -> list[tuple[str, array[int]]]:

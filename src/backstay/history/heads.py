@@ -7,22 +7,22 @@ from __future__ import annotations
 
 import math
 from collections.abc import Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 
-from backstay.history.breaks import has_lost_keys
 from backstay.history.fingerprint import Fingerprint
+from backstay.history.key_loss import has_keys_back, has_lost_keys
 from backstay.history.relation import Relation, compare, missing_keys
 
 
 @dataclass(slots=True, kw_only=True, eq=False)
 class KnownState:
-    """A state, and what is known about its origin."""
+    """A state of an etcd that a recovery could use, and what is known about its origin."""
 
     fingerprint: Fingerprint
     base: Fingerprint | None = None
     """The backup from which a log or an archive leads to this state. That proves their relation even without a witness."""
     is_backup: bool = False
-    """A loss of keys between two backups has caused a hold."""
+    """Whether it is a backup. Then a loss of keys between it and the next backup has caused a hold."""
     compared_since: int | None = None
     """For a backup of this host: the revision from which on the host has compared each backup with the next."""
     is_before_loss: bool = False
@@ -34,7 +34,7 @@ class KnownState:
     _relations: dict[KnownState, Relation] = field(default_factory=dict, init=False)
 
     def relation_to(self, other: KnownState) -> Relation:
-        """`compare`, computed once."""
+        """What this state is to `other`, as `compare` finds it. It is computed once."""
         if other not in self._relations:
             relation = compare(self.fingerprint, other.fingerprint)
             if relation is Relation.UNKNOWN and self.base and compare(self.base, other.fingerprint).contains:
@@ -50,10 +50,9 @@ class KnownState:
             return missing_keys(self.fingerprint, other.fingerprint) == 0
         was_compared = other.is_backup or (self.compared_since or math.inf) <= other.fingerprint.revision
         is_settled = self.is_backup and was_compared and not other.is_before_loss
-        earlier = other.fingerprint
-        if other.is_before_loss:  # the loss is known, so new keys do not make up for it
-            earlier = replace(earlier, previous_revision=earlier.revision)
-        return is_settled or not has_lost_keys(self.fingerprint, earlier, max_key_loss)
+        if other.is_before_loss and not has_keys_back(self.fingerprint, other.fingerprint, max_key_loss):
+            return False
+        return is_settled or not has_lost_keys(self.fingerprint, other.fingerprint, max_key_loss)
 
 
 def find_heads(states: Sequence[KnownState], max_key_loss: float) -> list[KnownState]:
@@ -71,6 +70,16 @@ def find_heads(states: Sequence[KnownState], max_key_loss: float) -> list[KnownS
             if missing_keys(furthest.fingerprint, state.fingerprint):
                 heads.append(state)
     return heads
+
+
+def without_suspicions(heads: Sequence[KnownState]) -> list[KnownState]:
+    """The first of `heads` alone, if the cluster went to it from all others; otherwise all of them.
+
+    The others are then heads only because many keys were deleted after them. That is a suspicion, which must not stop a recovery
+    that discards no write.
+    """
+    is_newest = bool(heads) and not (heads[0].is_partial or heads[0].is_doubtful or heads[0].fingerprint.is_empty)
+    return list(heads[:1] if is_newest and contained_in(heads[0], heads) >= set(heads) else heads)
 
 
 def contained_in(head: KnownState, states: Sequence[KnownState]) -> set[KnownState]:

@@ -12,7 +12,7 @@ from __future__ import annotations
 import contextlib
 import hashlib
 import logging
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import asdict, dataclass, replace
 from datetime import datetime
 from pathlib import Path
@@ -23,13 +23,15 @@ from backstay.durable import Disk, durable_file, make_directories, translated
 from backstay.formats.comparison import Comparison, Outcome, series_of
 from backstay.formats.membership import Member
 from backstay.history.fingerprint import Fingerprint
-from backstay.history.fingerprint_file import encode_fingerprint, read_fingerprint, read_header
+from backstay.history.fingerprint_file import decoding_json, encode_fingerprint, read_fingerprint, read_header
+from backstay.history.key_loss import KeyCount, with_count
 from backstay.history.proof import StoredBackup
+from backstay.history.relation import may_continue
 from backstay.text.values import MemberId
 
 _MOST_KEPT = 8
 _PENDING = "pending"
-_UNREADABLE = (OSError, EOFError, ValueError, KeyError, TypeError, AttributeError, OverflowError, MemoryError)
+_UNREADABLE = (OSError, ValueError)
 _log = logging.getLogger(__name__)
 
 
@@ -54,14 +56,30 @@ class LastBackup:
     series: str = ""
     number: int = 0
     """As in `Comparison`. Both are missing if an earlier release or another host has made the backup."""
+    endpoint: str = ""
+    """The client URL from which the backup was taken; empty if it is unknown. Two etcds can agree in everything else."""
+    key_counts: tuple[KeyCount, ...] = ()
+    """The counts of this backup and the earlier ones in its destination, for another destination that was away meanwhile."""
 
     @property
     def next_series(self) -> str:
         """The series of the backup after this one. A host that is reverted to this one must arrive at the same id."""
         return self.series or series_of(self.id)
 
+    @property
+    def address(self) -> str:
+        """This backup as --from takes it. In a repository, a backup has no other name than its id."""
+        return f"{self.location}@{self.id}" if self.name == self.id else f"{self.location.rstrip('/')}/{self.name}"
+
+    def is_from_same_address(self, other: LastBackup) -> bool:
+        """Whether both backups were taken from one address. Earlier releases noted only the addresses of the members."""
+        if self.endpoint and other.endpoint:
+            return self.endpoint == other.endpoint
+        own, theirs = ({url for member in one.members for url in member.client_urls} for one in (self, other))
+        return not own.isdisjoint(theirs)
+
     def fingerprint(self) -> Fingerprint:
-        """`state` with its records and keys. They stay unknown if the file is damaged."""
+        """The whole fingerprint: `state` with its records and keys. They stay unknown if the file is damaged."""
         if self.path is None:
             return self.state
         try:
@@ -135,6 +153,7 @@ class LastBackups:
         inherit: Callable[[], LastBackup | None] = lambda: None,
     ) -> None:
         self._inherit = inherit
+        self._state_directory = state_directory
         digest = hashlib.sha256(ascii(destination).encode()).hexdigest()[:16]
         self._directory = state_directory / "history" / cluster / digest
         self._disk = disk
@@ -146,7 +165,7 @@ class LastBackups:
         return [replace(inherited, series=series_of(f"{self._directory.name} {inherited.id}"), number=0)]
 
     def recall(self, find_own: Callable[[Sequence[LastBackup]], Iterable[StoredBackup]]) -> Memory:
-        """The memory, checked against the destination. Raises the errors of `find_own`.
+        """What this host remembers, checked against the destination. Raises the errors of `find_own`.
 
         `find_own` gets the last backup and the pending one, as far as they exist, and returns this host's backups since then.
         """
@@ -155,6 +174,27 @@ class LastBackups:
         # Another process of this host may have made one of these meanwhile. It is pending first, and then remembered.
         pending = self._pending()
         return check_memory(self.read(), pending, own)
+
+    def counts_elsewhere(self, state: Fingerprint, since: datetime) -> Iterator[KeyCount]:
+        """The counts of the backups that this host has made in other destinations after `since`, if `state` continues them."""
+        for backups in all_last_backups(self._state_directory):
+            last = backups[-1]
+            is_sibling = last.path is not None and last.path.parent.parent == self._directory.parent
+            if is_sibling and last.time > since and may_continue(state, last.fingerprint()):
+                yield from (count for count in last.key_counts if count.time > since)
+
+    def under_former_names(self, configured: Collection[str]) -> list[LastBackup]:
+        """The last backup of the same etcd in this destination under each cluster name that is no longer `configured`."""
+        own, cluster = self.read()[-1:], self._directory.parent
+        with contextlib.suppress(OSError):
+            others = (
+                path for path in sorted(cluster.parent.iterdir()) if path != cluster and path.name not in configured
+            )
+            former = (last for path in others for last in _read_directory(path / self._directory.name)[-1:])
+            return [
+                last for last in former if any(last.time < new.time and last.is_from_same_address(new) for new in own)
+            ]
+        return []
 
     def begin(self, backup: LastBackup) -> None:
         """Note a backup before it is stored. Its `time` is that of the stored backup. Raises the errors of writing."""
@@ -166,10 +206,13 @@ class LastBackups:
 
     def add(self, backup: LastBackup, continued: LastBackup | None) -> None:
         """Remember `backup`, and forget the backup that it has `continued`. Raises the errors of writing."""
+        counts: Sequence[KeyCount] = ()
         for last in self.read()[-1:]:
+            counts = last.key_counts
             number = max(backup.number, last.number) if last.series == backup.series else backup.number
             backup = replace(backup, compared_since=last.compared_since, number=number)
-        backup = replace(backup, compared_since=min(filter(None, (backup.compared_since, backup.state.revision))))
+        since = min(filter(None, (backup.compared_since, backup.state.revision)))
+        backup = replace(backup, compared_since=since, key_counts=with_count(counts, backup.time, backup.state))
         with translated(self._directory):
             make_directories(self._disk, self._directory, 0o700)
             older = _numbered(self._directory)
@@ -201,10 +244,7 @@ class LastBackups:
                 path.unlink()
 
     def _pending(self) -> LastBackup | None:
-        path = self._directory / _PENDING
-        with contextlib.suppress(*_UNREADABLE), path.open("rb") as file:
-            return _read_backup(file, path)
-        return None
+        return _read_file(self._directory / _PENDING)
 
 
 def all_last_backups(state_directory: Path) -> list[list[LastBackup]]:
@@ -220,12 +260,21 @@ def _numbered(directory: Path) -> list[Path]:
 
 
 def _read_directory(directory: Path) -> list[LastBackup]:
-    backups = []
     with contextlib.suppress(OSError):
-        for path in _numbered(directory):
-            with contextlib.suppress(*_UNREADABLE), path.open("rb") as file:
-                backups.append(_read_backup(file, path))
-    return backups
+        return list(filter(None, map(_read_file, _numbered(directory))))
+    return []
+
+
+def _read_file(path: Path) -> LastBackup | None:
+    """The backup in a file; None if it cannot be read. That backup then gets no proof, so it stays, and `status` reports it."""
+    try:
+        with path.open("rb") as file:
+            return _read_backup(file, path)
+    except FileNotFoundError:
+        return None
+    except _UNREADABLE as problem:
+        _log.info("%s cannot be used: %s", path, problem)
+        return None
 
 
 def _encode(backup: LastBackup) -> Iterator[bytes]:
@@ -239,26 +288,32 @@ def _encode(backup: LastBackup) -> Iterator[bytes]:
         members=[asdict(member) for member in backup.members],
         compared_since=backup.compared_since,
         **({"cluster_id": backup.cluster_id} if backup.cluster_id else {}),
+        **({"endpoint": backup.endpoint} if backup.endpoint else {}),
+        **({"key_counts": [(time.isoformat(), keys) for time, keys in backup.key_counts]} if backup.key_counts else {}),
         **({"series": backup.series, "number": backup.number} if backup.series else {}),
     )
 
 
 def _read_backup(file: BinaryIO, path: Path) -> LastBackup:
     header, state = read_header(file)
-    return LastBackup(
-        id=header["id"],
-        name=header["name"],
-        cluster=header["cluster"],
-        location=header["location"],
-        time=datetime.fromisoformat(header["time"]),
-        members=tuple(map(_member_of, header["members"])),
-        state=state,
-        path=path,
-        compared_since=header.get("compared_since"),
-        cluster_id=header.get("cluster_id", ""),
-        series=header.get("series", ""),
-        number=int(header.get("number", 0)),
-    )
+    with decoding_json():
+        counts = header.get("key_counts", ())
+        return LastBackup(
+            id=header["id"],
+            name=header["name"],
+            cluster=header["cluster"],
+            location=header["location"],
+            time=datetime.fromisoformat(header["time"]),
+            members=tuple(map(_member_of, header["members"])),
+            state=state,
+            path=path,
+            compared_since=header.get("compared_since"),
+            cluster_id=header.get("cluster_id", ""),
+            series=header.get("series", ""),
+            number=int(header.get("number", 0)),
+            endpoint=header.get("endpoint", ""),
+            key_counts=tuple(KeyCount(datetime.fromisoformat(time), int(keys)) for time, keys in counts),
+        )
 
 
 def _member_of(fields: dict[str, Any]) -> Member:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections import Counter
 
-from backstay.history.fingerprint import Fingerprint, KeyKind, kind_of
+from backstay.history.fingerprint import Fingerprint, KeyKind, is_counted
 from backstay.sources.selection import Selection
 from backstay.sources.source import Source
 from backstay.text.values import Revision
@@ -33,7 +33,7 @@ def revision_before_deletion(source: Source, state: Fingerprint, since: int, max
 
 
 def may_have_mass_deletion(state: Fingerprint, since: int, max_key_loss: float) -> bool:
-    """False if the fingerprint shows too few deletions after the revision `since`."""
+    """Whether a mass deletion after the revision `since` is possible. False if the fingerprint shows too few deletions."""
     assert state.records is not None
     if since >= state.revision:
         return False
@@ -42,17 +42,17 @@ def may_have_mass_deletion(state: Fingerprint, since: int, max_key_loss: float) 
 
 
 def _allowed_loss(state: Fingerprint, max_key_loss: float) -> float:
-    """A few keys that came and went while the store was young are not a mass deletion."""
+    """How many keys may be deleted. A few that came and went while the store was young are not a mass deletion."""
     assert state.keys is not None
-    return max_key_loss * state.keys.count(KeyKind.USER)
+    return max_key_loss * (state.keys.count(KeyKind.USER) if state.counted_keys is None else state.counted_keys)
 
 
 def _lives_of_deleted_keys(source: Source, start: Revision) -> list[tuple[int, int]]:
-    """The revisions at which each lasting key of users that no longer exists was last created, and deleted."""
+    """The revisions at which each counted key that no longer exists was last created, and deleted."""
     existing: dict[bytes, int] = {
         entry.key: entry.create_revision
         for entry in source.keys(Selection(), start, sizes=False)
-        if kind_of(entry.key, entry.lease) is KeyKind.USER
+        if is_counted(entry.key, entry.lease)
     }
     deleted: dict[bytes, tuple[int, int]] = {}
     for revision, item in source.records(Selection(), Revision(start + 1)):
@@ -60,6 +60,6 @@ def _lives_of_deleted_keys(source: Source, start: Revision) -> list[tuple[int, i
         deleted.pop(item.key, None)
         if revision.tombstone and created is not None:
             deleted[item.key] = (created, revision.main)
-        elif not revision.tombstone and kind_of(item.key, item.lease) is KeyKind.USER:
+        elif not revision.tombstone and is_counted(item.key, item.lease):
             existing[item.key] = item.create_revision
     return list(deleted.values())

@@ -58,7 +58,7 @@ def compare(state: Fingerprint, other: Fingerprint) -> Relation:
 
 
 def may_continue(state: Fingerprint, earlier: Fingerprint) -> bool:
-    """False if it is proven that the cluster did not go from `earlier` to `state`."""
+    """Whether the cluster may have gone from `earlier` to `state`. False only if the opposite is proven."""
     return state.revision >= earlier.revision and compare(state, earlier) not in (Relation.DIVERGED, Relation.UNRELATED)
 
 
@@ -93,13 +93,17 @@ class _Overlap:
     """The records of two states up to the revision of the earlier one. The arrays have positions in a `RecordIndex`."""
 
     has_witness: bool = False
+    """Whether both have the same write of a user, which proves a common past."""
     rewritten: int = 0
+    """How many revisions have the same key in both, but another value."""
     has_other_keys: bool = False
+    """Whether one revision has written different keys."""
     only_earlier: array[int] = field(default_factory=lambda: array("Q"))
     only_later: array[int] = field(default_factory=lambda: array("Q"))
 
 
 def _overlap(later: Fingerprint, earlier: Fingerprint) -> _Overlap:
+    """Compare the records of two states, revision by revision."""
     overlap = _Overlap()
     old, new = earlier.records, later.records
     if old is None or new is None:
@@ -146,6 +150,7 @@ def _has_revision_of(later: Fingerprint, earlier: Fingerprint) -> bool:
 
 
 def _may_follow(later: Fingerprint, earlier: Fingerprint, overlap: _Overlap) -> bool:
+    """Whether writes, compactions and recorded recoveries can have turned `earlier` into `later`."""
     if overlap.rewritten or overlap.has_other_keys:
         return False
     if not _revisions_fit(later, earlier) or not _compaction_explains(later, earlier, overlap):

@@ -1,12 +1,18 @@
-"""Applies the rule of `proof` to a repository. Nothing here needs a key. All functions raise the errors of the storage."""
+"""Applies the rules of `proof` and `chain` to a repository, without a key. All functions raise the errors of the storage."""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Sequence
 from contextlib import suppress
 from datetime import datetime
+from itertools import takewhile
 
+from backstay.errors.findings import Finding
+from backstay.errors.suggest import advice
 from backstay.formats.comparison import Outcome
+from backstay.history.chain import before_gaps
+from backstay.history.findings import uncompared_finding
+from backstay.history.last_backups import LastBackup
 from backstay.history.proof import Releases, StoredBackup, before_breaks, uncompared
 from backstay.repository.archive.reader import has_taken_over
 from backstay.repository.lineage.catalogue import DAMAGE, Catalogue, read_catalogue
@@ -95,6 +101,73 @@ def left_behind(repository: Repository, catalogue: Catalogue) -> dict[str, str]:
     return dict(reversed(found.items()))
 
 
+def points_before_gaps(
+    repository: Repository, catalogue: Catalogue, cluster: str, remembered: Sequence[LastBackup] = ()
+) -> list[Manifest]:
+    """The backups of `cluster` that nothing was compared with, although the backups have gone on. Held ones are left out.
+
+    A gap after a backup that this host has `remembered` closes with its next backup.
+    """
+    points = {point.id: point for point in catalogue.points if point.cluster == cluster}
+    admitted = [writer.key for writer in repository.trust.writers]
+
+    def is_successor(later: StoredBackup, last: StoredBackup) -> bool:
+        if later.signer == last.signer or is_revoked(repository, last.signer):
+            return True
+        is_newer_host = later.signer in admitted[admitted.index(last.signer) :] if last.signer in admitted else True
+        return is_newer_host and later.lineage != last.lineage and not is_explained(last)
+
+    def is_explained(last: StoredBackup) -> bool:
+        """This host was set up by a recovery. Whether the host of `last` still runs is unknown until it is revoked."""
+        return any(recovery.covers(last.id) for own in remembered[-1:] for recovery in own.state.recoveries)
+
+    def time_of_deleted(name: str, last: StoredBackup) -> datetime | None:
+        """A sweep deletes the oldest manifests of a lineage first."""
+        return last.time if name.startswith(last.lineage) else None
+
+    backups = stored_backups(catalogue, cluster)
+    # The manifests alone show that most repositories have no gap. Only otherwise are the holds and the releases read.
+    unproven = (uncompared(backups, Releases()) & points.keys()) - {backup.id for backup in remembered}
+    if not (found := before_gaps(backups, unproven, is_successor=is_successor, time_of_deleted=time_of_deleted)):
+        return []
+    held = _points_of(hold for hold in _break_holds(repository) if hold.release is None)
+    waiting = uncompared_points(repository, catalogue) - held
+    return [points[backup.id] for backup in found if backup.id in waiting]
+
+
+def gap_findings(
+    repository: Repository, catalogue: Catalogue, name: str, cluster: str, remembered: Sequence[LastBackup] = ()
+) -> tuple[Finding, ...]:
+    """A finding for each of the `points_before_gaps`. `name` is the repository as the user types it."""
+    release = "run `backstay hold remove {} {} --reason TEXT`"
+    return tuple(
+        uncompared_finding(name, point.id, point.time, release=advice(release, name, point.id))
+        for point in points_before_gaps(repository, catalogue, cluster, remembered)
+    )
+
+
+def lineages_of_spares(repository: Repository, points: Sequence[Manifest], remembered: Collection[str]) -> set[str]:
+    """The lineages among `points` that belong to another installation than the backups which this host has `remembered`.
+
+    A recovery on a spare machine begins a lineage in which only newly admitted hosts write. If these have replaced this host,
+    its key is revoked.
+    """
+    signers: dict[str, set[str]] = {}
+    for point in points:
+        signers.setdefault(point.lineage, set()).add(point.writer)
+    own = set[str]().union(*(signers.get(name.partition("-")[0], ()) for name in remembered))
+    if all(is_revoked(repository, key) for key in own):
+        return set()
+    newer = set(takewhile(lambda key: key not in own, (writer.key for writer in reversed(repository.trust.writers))))
+    return {lineage for lineage, keys in signers.items() if keys <= newer}
+
+
+def is_revoked(repository: Repository, key: str) -> bool:
+    """Whether a person has declared that the host with this signing key makes no more backups."""
+    writer = repository.trust.writer(key)
+    return writer is not None and writer.revoked is not None
+
+
 def proofs_of(catalogue: Catalogue, points: Iterable[Manifest]) -> frozenset[str]:
     """The ids of the backups whose manifests show that one of `points` was compared. A sweep keeps these manifests."""
     originals = ((point.id, point.original) for point in points)
@@ -103,19 +176,23 @@ def proofs_of(catalogue: Catalogue, points: Iterable[Manifest]) -> frozenset[str
     return frozenset(backup.id for backup in backups if backup.comparison and backup.comparison.other in names)
 
 
-def stored_backups(catalogue: Catalogue) -> list[StoredBackup]:
-    """Every backup that has a manifest, also if it has expired."""
+def stored_backups(catalogue: Catalogue, cluster: str = "") -> list[StoredBackup]:
+    """Every backup of `cluster`, or of all clusters, that has a manifest, also if it has expired."""
     manifests = (manifest for lineage in catalogue.lineages for manifest in lineage.manifests)
-    return [stored_backup(manifest) for manifest in manifests if manifest.kind == BACKUP]
+    return [
+        stored_backup(manifest)
+        for manifest in manifests
+        if manifest.kind == BACKUP and cluster in ("", manifest.cluster)
+    ]
 
 
 def stored_backup(point: Manifest) -> StoredBackup:
-    """What the rule needs of a manifest."""
+    """The public facts of a manifest that the rules need."""
     return StoredBackup(point.id, point.lineage, point.writer, point.time, point.comparison)
 
 
 def _break_holds(repository: Repository) -> list[Hold]:
-    """A damaged hold stops retention, and `status` reports it. Until it is repaired, nothing counts as accepted."""
+    """All holds for breaks; none while one is damaged, so that nothing counts as accepted. `status` reports the damage."""
     with suppress(*DAMAGE):
         return read_break_holds(repository)
     return []

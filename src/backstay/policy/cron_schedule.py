@@ -20,6 +20,7 @@ _DAY = timedelta(days=1)
 _HOURS_OF_A_DAY = 24
 _YEARS = range(2024, 2033)
 """The years in which pauses are measured. They are fixed, so that a promise does not change with the date."""
+_DAYS = range(date(_YEARS[0], 1, 1).toordinal(), date(_YEARS[-1], 12, 31).toordinal())
 _LEAST_MARGIN, _MOST_MARGIN = timedelta(minutes=2), timedelta(hours=1)
 
 
@@ -45,6 +46,16 @@ class CronSchedule:
         days = (first + number * _DAY for number in count())
         starts = (min((start for start in self._starts(day) if start > time), default=None) for day in days)
         return next(filter(None, starts))
+
+    @cached_property
+    def starts_a_day(self) -> float:
+        """The average number of starts in a day."""
+        return len(self.cron.times) * len(self._days) / len(_DAYS)
+
+    @property
+    def is_every_day(self) -> bool:
+        """Whether all days have the same starts."""
+        return len(self._days) == len(_DAYS)
 
     @property
     def shortest_pause(self) -> timedelta:
@@ -85,9 +96,12 @@ class CronSchedule:
                 yield max(civil.astimezone(UTC), civil.replace(fold=1).astimezone(UTC))
 
     @cached_property
+    def _days(self) -> list[int]:
+        return [number for number in _DAYS if self.cron.matches(date.fromordinal(number))]
+
+    @cached_property
     def _pauses(self) -> frozenset[timedelta]:
-        times, numbers = self.cron.times, range(date(_YEARS[0], 1, 1).toordinal(), date(_YEARS[-1], 12, 31).toordinal())
-        days = [number for number in numbers if self.cron.matches(date.fromordinal(number))]
+        times, days = self.cron.times, self._days
         nights = {later - earlier for earlier, later in pairwise(days)}
         within_a_day = [later - earlier for earlier, later in pairwise(times)] if days else []
         return frozenset((*within_a_day, *(number * _DAY + times[0] - times[-1] for number in nights)))

@@ -31,6 +31,7 @@ from backstay.deploy.systemd import systemd_units
 from backstay.deploy.systemd_install import UNITS, changed_units, enabled_units, install, start
 from backstay.durable import rewrite
 from backstay.etcd.client import Client
+from backstay.formats.break_kind import BreakKind
 from backstay.host import systemd
 from backstay.host.discovery import systemd_syntax
 from backstay.remote.hosts import Hosts
@@ -242,9 +243,13 @@ def store_trust(session: Session, setup: Setup, name: str, number: int, document
     with local.open(name) as (repository, state):
         saved = read_catalogue(repository).points if holds_newest else ()
         if points := [point for point in saved if point.cluster == local.cluster.name]:
-            why = "only new hosts were set up, which cannot tell whether etcd still has this data"
             put_break_hold(
-                repository, points[-1:], why, state.signing_key(), now=session.clock.now(), entropy=os.urandom
+                repository,
+                points[-1:],
+                BreakKind.NEW_HOSTS,
+                state.signing_key(),
+                now=session.clock.now(),
+                entropy=os.urandom,
             )
 
 

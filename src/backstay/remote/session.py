@@ -24,13 +24,13 @@ import typing
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import ExitStack
 from functools import partial
-from typing import Any
 
 import backstay
 from backstay import errors
 from backstay.durable import LocalDisk
 from backstay.errors import BackstayError
 from backstay.host import LocalHost
+from backstay.remote.session_cipher import SessionCipher
 from backstay.remote.tunnel import FRAME, Tunnel
 from backstay.resolve.clusters import host_root
 from backstay.runtime.clock import SystemClock
@@ -105,7 +105,7 @@ def name_of(function: Callable[..., object]) -> str:
 def serve(session: Session, functions: Iterable[Callable[..., object]], calls: int) -> None:
     """Answer the calls that arrive on the descriptor `calls`, until the caller is gone."""
     by_name = {name_of(function): function for function in functions}
-    requests = session.lines
+    requests, cipher = session.lines, SessionCipher()
 
     def receive() -> None:
         with session.while_connected, contextlib.suppress(OSError):
@@ -117,10 +117,10 @@ def serve(session: Session, functions: Iterable[Callable[..., object]], calls: i
         requests.put(None)
 
     threading.Thread(target=receive, name="backstay-session", daemon=True).start()
-    session.send(backstay=backstay.__version__, time=session.clock.now().timestamp())
+    session.send(backstay=backstay.__version__, time=session.clock.now().timestamp(), key=cipher.public_key)
     with session.until_exit:
         while (line := requests.get()) is not None:
-            result = outcome(partial(_run, session, by_name, line))
+            result = outcome(partial(_run, session, by_name, cipher, line))
             if isinstance(result, BackstayError):
                 _log.info("the call failed: %s", result.kind.code)
                 fields = {"what": result.what, "where": result.where, "why": result.why, "next_step": result.next_step}
@@ -136,11 +136,13 @@ def _lines(descriptor: int) -> Iterator[bytes]:
         yield from lines
 
 
-def _run(session: Session, functions: Mapping[str, Callable[..., object]], line: bytes) -> Any:
+def _run(session: Session, functions: Mapping[str, Callable[..., object]], cipher: SessionCipher, line: bytes) -> str:
+    """Make the call in `line`, and return its encrypted result."""
     request = json.loads(line)
     function = functions[request["call"]]
     _log.info("call %s", function.__name__)
     kinds = typing.get_type_hints(function)
     _, *names = inspect.signature(function).parameters
-    arguments = [from_json(kinds[name], value) for name, value in zip(names, request["arguments"], strict=True)]
-    return to_json(function(session, *arguments))
+    values = cipher.decrypt(request["arguments"], request["key"])
+    arguments = [from_json(kinds[name], value) for name, value in zip(names, values, strict=True)]
+    return cipher.encrypt(to_json(function(session, *arguments)), request["key"])

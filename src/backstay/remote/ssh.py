@@ -23,6 +23,7 @@ import backstay
 from backstay import errors
 from backstay.errors.suggest import OWN, on_host, suggest
 from backstay.remote.session import HEARTBEAT_SECONDS, Session, name_of
+from backstay.remote.session_cipher import SessionCipher
 from backstay.runtime.clock import Clock
 from backstay.runtime.closeable import Closing
 from backstay.runtime.workers import outcome
@@ -97,19 +98,26 @@ class RemoteHost(Closing):
         self._stderr_reader = self._start(self._read_stderr)
         self._start(self._read_stdout)
         try:
-            self.clock_offset: float = self._log_in()["time"] - caller.clock.now().timestamp()
+            greeting = self._log_in()
         except BaseException:
             self.close()
             raise
+        self.clock_offset: float = greeting["time"] - caller.clock.now().timestamp()
+        self._cipher = SessionCipher()
+        self._host_key: str = greeting.get("key", "")
         self._start(self._send_heartbeats)
 
     def call(self, function: Callable[[Session, *Arguments], Result], *arguments: *Arguments) -> Result:
         """Run `function` on the host. Raises its error with the name of the host, and `HOST_UNREACHABLE`."""
-        self._write(json.dumps({"call": name_of(function), "arguments": to_json(arguments)}))
+        if not self._host_key:  # it has this version's number, but would take secrets only in the clear
+            raise self._other_version(f"an earlier build of backstay {backstay.__version__}")
+        encrypted = self._cipher.encrypt(to_json(arguments), self._host_key)
+        self._write(json.dumps({"call": name_of(function), "arguments": encrypted, "key": self._cipher.public_key}))
         failure = None
         while (message := self._messages.get()) is not None:
             match message:
-                case {"result": value}:
+                case {"result": text}:
+                    value = self._cipher.decrypt(text, self._host_key)
                     result: Result = from_json(typing.get_type_hints(function)["return"], value)
                     return result
                 case {"error": fields}:

@@ -23,6 +23,8 @@ from backstay.repository.lineage.maintenance_changes import RECALL, Expiry, Fade
 from backstay.repository.lineage.manifest import Manifest, encode_manifest
 from backstay.repository.losses import ManifestRange
 from backstay.repository.notes.write_offs import put_write_off
+from backstay.repository.record.entries import WRITTEN_OFF
+from backstay.repository.record.events import record_deletions
 from backstay.repository.repository import Entropy, Repository, sha256_text
 from backstay.repository.retention.holds import put_hold
 from backstay.retention.mark import commit_change
@@ -127,4 +129,5 @@ def write_off_backups(repository: Repository, plan: RepairPlan, key: SigningKey,
             )
             commits.append(commit)
             since = commit.sequence
+    record_deletions(repository, plan.write_off, key, now=now, result=WRITTEN_OFF)
     return commits

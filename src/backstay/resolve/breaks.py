@@ -12,12 +12,16 @@ from backstay.telemetry import Reporter
 
 
 def warn_of(breaks: Iterable[Finding], reporter: Reporter) -> None:
-    """Print each break with its next step."""
+    """Print each finding as a warning, with its next step."""
     for finding in breaks:
         reporter.warn(f"{finding.sentence}; {finding.remedy}", code=finding.code)
 
 
 def warn_of_breaks(repository: Repository, access: Access, cluster: str, reporter: Reporter) -> None:
     """Print the breaks of `cluster`, or of all clusters, about which nobody has decided. Raises the errors of the storage."""
-    name = access.named.entry.name if access.named is not None else repository.store.location
-    warn_of(break_findings(repository, name, cluster), reporter)
+    warn_of(break_findings(repository, name_of(repository, access), cluster), reporter)
+
+
+def name_of(repository: Repository, access: Access) -> str:
+    """The repository as the user types it."""
+    return access.named.entry.name if access.named is not None else repository.store.location

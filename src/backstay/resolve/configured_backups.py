@@ -12,9 +12,11 @@ from backstay.config.model import Cluster, Configuration, Form, RepositoryEntry
 from backstay.config.parser import load
 from backstay.config.search_path import SYSTEM, VARIABLE
 from backstay.errors.suggest import Command, fragment, options
+from backstay.etcd.connection_options import Endpoint
 from backstay.host import Host
-from backstay.host.discovery import discover, systemd_syntax
+from backstay.host.discovery import systemd_syntax
 from backstay.host.silent_mounts import Mount, is_below
+from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.repository.object_names import DESCRIPTION
 from backstay.resolve.repository_names import configuration_file
 
@@ -69,20 +71,20 @@ def find_configured_backups(urls: Iterable[str], environment: Mapping[str, str],
     )
 
 
+def configured_key_loss(endpoints: Iterable[Endpoint], environment: Mapping[str, str]) -> float:
+    """`max_key_loss` of the cluster that backstay.toml has at one of `endpoints`; otherwise the default."""
+    with contextlib.suppress(errors.BackstayError, OSError):  # a mistake in backstay.toml must not stop a backup
+        if (file := configuration_file("", environment, Path())) is not None:
+            wanted = set(endpoints)
+            own = (one for one in load(file).clusters.values() if wanted & set(map(Endpoint.parse, one.endpoints)))
+            return min((cluster.max_key_loss for cluster in own), default=MAX_KEY_LOSS)
+    return MAX_KEY_LOSS
+
+
 def clusters_at(configuration: Configuration, urls: Iterable[str]) -> list[Cluster]:
     """The clusters that have one of `urls` among their endpoints."""
     wanted = set(map(_plain, urls))
     return [cluster for cluster in configuration.clusters.values() if wanted & set(map(_plain, cluster.endpoints))]
-
-
-def possible_clusters(configuration: Configuration, urls: Sequence[str], host: Host) -> list[Cluster]:
-    """The clusters at `urls`. An address may change, so without these, all that do not belong to another etcd of `host`."""
-    found = discover(host.root, endpoints=urls)
-    others = found.others_than(found.chosen) if found.chosen is not None and found.is_selected else ()
-    taken = clusters_at(configuration, [url for other in others for url in (*other.client_urls, other.lasting_url)])
-    return clusters_at(configuration, urls) or [
-        cluster for cluster in configuration.clusters.values() if cluster not in taken
-    ]
 
 
 def folder_of(entry: RepositoryEntry) -> Path | None:

@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
@@ -56,18 +57,21 @@ def for_each_cluster(
 ) -> list[Result]:
     """The result of `work` for `cluster`, or for every cluster. Raises `USAGE`, and the errors of reading the `files`."""
     jobs = []
-    for file in files:
-        configuration = load(file)
+    configurations = {file: load(file) for file in files}
+    names = Counter(name for configuration in configurations.values() for name in configuration.clusters)
+    for file, configuration in configurations.items():
         if cluster and len(files) > 1 and cluster not in configuration.clusters:
             continue
         own = replace(access, config=str(file)).of(configuration)
         chosen = [named_cluster(configuration, cluster, file)] if cluster else list(configuration.clusters.values())
         if not chosen:
             reporter.warn(f"{file} has no cluster to check; add a section [clusters.NAME] for each cluster")
-        wiring = Wiring(access=own, reporter=reporter, tools=usual_tools(own, reporter), reads_only_new=True)
+        wiring = Wiring(own, reporter, usual_tools(own, reporter), reads_only_new=True, clusters=configuration.clusters)
         with typed_in(current_shell()._replace(config=str(file) if access.config else "")):  # not their directory
             of_cluster = with_known_values(work)
-        jobs += [partial(of_cluster, configured, wiring) for configured in chosen]
+        for configured in chosen:
+            config = str(file) if names[configured.name] > 1 else ""
+            jobs.append(partial(of_cluster, configured, replace(wiring, config=config)))
     if cluster and not jobs:
         raise errors.USAGE.error(
             f"none of the configuration files has a cluster called `{cluster}`",
@@ -116,7 +120,7 @@ def cluster_status(
         lacking=tuple(_lacking(cluster, memory, host_root(wiring.access.environment))),
         is_running=is_running,
     )
-    return judge(cluster.name, promise, statuses, now, next_start, host)
+    return replace(judge(cluster.name, promise, statuses, now, next_start, host), config=wiring.config)
 
 
 def problems_of_host(cluster: Cluster, state: Path, memory: RunMemory, *, is_running: bool) -> tuple[Problem, ...]:

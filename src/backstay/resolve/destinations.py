@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import math
 import os
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from contextlib import AbstractContextManager, contextmanager
 from dataclasses import field
-from datetime import timedelta
+from datetime import datetime, timedelta
+from functools import partial
 from pathlib import Path
 from typing import TypeAlias
 
@@ -22,6 +23,7 @@ from backstay.config.objectives import promise_of
 from backstay.crypto import read_recipients
 from backstay.crypto.signatures import SigningKey
 from backstay.durable import LocalDisk
+from backstay.history.key_loss import KeyCount
 from backstay.policy.three_two_one import CopyStorage
 from backstay.repository.record.entries import Promise
 from backstay.repository.repository import Documents, Repository
@@ -32,6 +34,7 @@ from backstay.rotate.compress_encrypt import Sealing
 from backstay.rotate.destination import Destination
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.quick_dataclass import dataclass
+from backstay.runtime.workers import ThreadedWorkers
 from backstay.telemetry import Reporter
 
 ConfiguredCopy: TypeAlias = RepositoryCopy | PlainCopy
@@ -55,6 +58,10 @@ class Wiring:
     """What the run has read, by the location of the repository. The next run reads and checks everything again."""
     reads_only_new: bool = False
     """For `status`: see `opened_repository`."""
+    clusters: Collection[str] | None = None
+    """The names of all clusters in backstay.toml, if they are known."""
+    config: str = ""
+    """As in `ClusterStatus`."""
 
     def copies(self, cluster: Cluster, promise: Promised) -> list[ConfiguredCopy]:
         """Every copy of `cluster`, in the order of the configuration."""
@@ -67,6 +74,7 @@ class Wiring:
         # Limit the time that a run waits for one storage. Otherwise the next run, and with it all copies, would be late.
         seconds = min(LONGEST_PATIENCE_SECONDS, promise.copy_timeout.total_seconds() / 4)
         retry_policy = RetryPolicy(attempts=ATTEMPTS, total_seconds=seconds)
+        counts_elsewhere = partial(self._counts_elsewhere, cluster, promise, entry.name)
         if entry.form is Form.PLAIN:
 
             def sealing() -> Sealing:
@@ -88,6 +96,8 @@ class Wiring:
                 policy=promise.retention if entry.keep is None and cluster.tier.thinning is not None else None,
                 state_directory=self.access.state_directory,
                 max_key_loss=cluster.max_key_loss,
+                counts_elsewhere=counts_elsewhere,
+                configured=self.clusters,
             )
 
         def opener(repository: RepositoryEntry) -> Callable[[], AbstractContextManager[Repository]]:
@@ -120,7 +130,20 @@ class Wiring:
             has_archive=promise.has_archive,
             documents=self.documents.setdefault(entry.location, {}),
             max_key_loss=cluster.max_key_loss,
+            counts_elsewhere=counts_elsewhere,
+            configured=self.clusters,
         )
+
+    def _counts_elsewhere(self, cluster: Cluster, promise: Promised, own: str, since: datetime) -> Iterator[KeyCount]:
+        """The counts of keys in the other copies that answer soon. Without them, a gradual change may be reported as a loss."""
+
+        def read(copy: ConfiguredCopy) -> list[KeyCount]:
+            with copy.open() as opened:
+                return opened.key_counts(since)
+
+        jobs = {copy.name: partial(read, copy) for copy in self.copies(cluster, promise) if copy.name != own}
+        for counts in ThreadedWorkers().work(jobs, promise.reach.total_seconds()).values():
+            yield from counts if isinstance(counts, list) else ()
 
     @contextmanager
     def _open_destination(self, location: str, retry_policy: RetryPolicy) -> Iterator[Destination]:

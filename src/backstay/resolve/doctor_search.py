@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from datetime import datetime
 from functools import partial
 from operator import methodcaller
 from pathlib import Path
@@ -16,10 +17,12 @@ from backstay.errors.findings import Finding
 from backstay.errors.suggest import advice
 from backstay.etcd.connection_options import ConnectionOptions, Endpoint
 from backstay.history.fingerprint import Fingerprint
+from backstay.history.key_loss import KeyCount
 from backstay.history.last_backups import LastBackup
 from backstay.host import Host
 from backstay.host.discovery import Installation, discover
 from backstay.policy.key_loss import MAX_KEY_LOSS
+from backstay.repository.retention.break_holds import Suspicion
 from backstay.resolve.clusters import reach
 from backstay.resolve.configured_backups import (
     ConfiguredBackups,
@@ -96,7 +99,7 @@ def search_for(
     if places.configuration is not None:
         access = access.of(places.configuration)
     cluster = places.cluster
-    remembered = own_backups(discovery.chosen, access, host.root, cluster.name if cluster else "")
+    remembered = own_backups(discovery.chosen, access, host, cluster.name if cluster else "")
     last_backups = tuple(backups[-1] for backups in remembered) or _before_upgrade(cluster, access)
     if connection.names_etcd and not _reaches(options, discovery.chosen):
         last_backups = ()  # the user has named another etcd
@@ -111,9 +114,10 @@ def search_for(
         remembered_members=remembered_members(remembered),
         former_members=former_members(remembered),
         max_key_loss=cluster.max_key_loss if cluster else MAX_KEY_LOSS,
-        read_breaks=partial(_ask_copies, cluster, access, host, methodcaller("breaks")) if cluster else tuple,
+        read_breaks=partial(_proven_breaks, cluster, access, host) if cluster else tuple,
         read_released=partial(_ask_copies, cluster, access, host, methodcaller("released")) if cluster else tuple,
-        read_troubles=partial(_read_troubles, cluster, access, host) if cluster else tuple,
+        counts_since=partial(_counts_since, cluster, access, host),
+        read_troubles=partial(_read_troubles, places, last_backups, access, host),
     )
 
 
@@ -127,11 +131,31 @@ def _reaches(options: ConnectionOptions | None, etcd: Installation | None) -> bo
     return options is not None and etcd is not None and options.endpoints[0] in map(Endpoint.parse, etcd.client_urls)
 
 
-def _read_troubles(cluster: Cluster, access: Access, host: Host) -> tuple[Finding, ...]:
+def _proven_breaks(cluster: Cluster, access: Access, host: Host) -> tuple[Finding, ...]:
+    breaks: tuple[Finding, ...] = _ask_copies(cluster, access, host, methodcaller("breaks"))
+    return tuple(finding for finding in breaks if not isinstance(finding, Suspicion))
+
+
+def _counts_since(cluster: Cluster | None, access: Access, host: Host, time: datetime) -> Iterator[KeyCount]:
+    if cluster is not None:
+        yield from _ask_copies(cluster, access, host, methodcaller("key_counts", time))
+
+
+def _read_troubles(
+    places: ConfiguredBackups, last_backups: Iterable[LastBackup], access: Access, host: Host
+) -> tuple[Finding, ...]:
+    """With a configuration, a place that it no longer names was given up."""
+    if (cluster := places.cluster) is None:
+        from backstay.resolve.remembered_status import remembered_troubles
+
+        return remembered_troubles(last_backups, access, host)
     from backstay.resolve.configured_status import cluster_status
     from backstay.resolve.destinations import Wiring, promised_to, usual_tools
 
-    wiring = Wiring(access, SilentReporter(), usual_tools(access, SilentReporter()), reads_only_new=True)
+    clusters = places.configuration.clusters if places.configuration is not None else None
+    wiring = Wiring(
+        access, SilentReporter(), usual_tools(access, SilentReporter()), reads_only_new=True, clusters=clusters
+    )
     silence = errors.STORAGE_UNREACHABLE.error("the server of its file system does not answer")
     silent = dict.fromkeys(silent_repositories(cluster, host), silence)
     return cluster_status(cluster, promised_to(cluster), wiring, unreachable=silent).troubles

@@ -15,7 +15,6 @@ from pathlib import Path
 from backstay.crypto.signatures import SigningKey
 from backstay.durable import LocalDisk, scratch_directory
 from backstay.errors import BackstayError, KeyUnavailable
-from backstay.formats.comparison import Outcome
 from backstay.history.breaks import find_break
 from backstay.history.fingerprint import Fingerprint, fingerprint_of
 from backstay.history.last_backups import LastBackup
@@ -23,7 +22,7 @@ from backstay.history.retained import uncompared_points
 from backstay.host.discovery import discover
 from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.recover.bootstrap.old_cluster import own_member
-from backstay.repository.lineage.catalogue import DAMAGE, facts_of, listed_manifests, read_catalogue, read_manifest
+from backstay.repository.lineage.catalogue import DAMAGE, facts_of, listed_manifests, read_catalogue
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.notes.releases import Release, put_release
 from backstay.repository.points.reader import PointReader
@@ -119,7 +118,7 @@ def release_continued(
         later = [at for at, other in enumerate(catalogue.points) if at > position and other.cluster == point.cluster]
         for at in dict.fromkeys((*later[:1], *later[-1:])):
             earlier = state_in(position)
-            if earlier and (state := state_in(at)) and find_break(state, earlier, point.id, limit) is None:
+            if earlier and (state := state_in(at)) and find_break(state, earlier, "", limit) is None:
                 release = Release(clock.now(), (point.id,), compared_with=catalogue.points[at].id)
                 put_release(repository, release, key, os.urandom)
                 released.append(point.id)
@@ -140,16 +139,5 @@ def _read(repository: Repository, point: Manifest, scratch: Path, clock: Clock, 
                 location=repository.store.location,
                 time=point.time,
                 members=members_of(store),
-                state=replace(fingerprint_of(store), previous_revision=_previous_revision(repository, point)),
+                state=fingerprint_of(store),
             )
-
-
-def _previous_revision(repository: Repository, point: Manifest) -> int:
-    """The revision of the backup that `point` continues; 0 if that is unknown."""
-    comparison = point.comparison
-    if comparison is None or comparison.outcome is not Outcome.CONTINUES:
-        return 0
-    lineage, _, sequence = comparison.other.partition("-")
-    with suppress(KeyUnavailable, *DAMAGE):
-        return facts_of(repository, read_manifest(repository, lineage, int(sequence), None)).revision
-    return 0

@@ -12,6 +12,7 @@ from pathlib import Path
 from backstay import errors
 from backstay.backup import init
 from backstay.backup.init import Founded, InitOptions, new_recipient
+from backstay.blobs.capability_probe import STORE_KEEPS_OBJECTS
 from backstay.blobs.location import create_sftp_directory, parse_location
 from backstay.crypto.key_slots import AgeIdentity, identity_of
 from backstay.durable import LocalDisk, write_durable
@@ -39,8 +40,11 @@ def make_repositories(
     *,
     recipients: Sequence[tuple[str, str]] = (),
     single_writer: bool = False,
-) -> None:
-    """Create the repositories, all for the same new identity. Each key is saved before its repository exists."""
+) -> list[str]:
+    """Create the repositories, all for the same new identity. Each key is saved before its repository exists.
+
+    Returns the names of those in which the storage has refused to delete.
+    """
     disk, own = LocalDisk(), identity_of(os.urandom(32))
     options = InitOptions(
         writer_label=socket.gethostname() or "this host",
@@ -50,6 +54,7 @@ def make_repositories(
     # If a later place failed, the keys and repositories of the earlier ones would prevent a second attempt.
     for location in repositories.values() if len(repositories) > 1 else ():
         _prepare_storage(location, options, access, reporter)
+    undeletable = []
     for name, location in repositories.items():
 
         def keep(made: Founded, kit: str, path: Path = keys.recovery[name]) -> None:
@@ -57,7 +62,9 @@ def make_repositories(
                 write_durable(disk, keys.operator, identity_text(made, own))
             write_durable(disk, path, kit.encode())
 
-        make_repository(location, options, access, reporter, keep)
+        made = make_repository(location, options, access, reporter, keep)
+        undeletable += [name] if any(found.code == STORE_KEEPS_OBJECTS.code for found in made.findings) else []
+    return undeletable
 
 
 def has_repositories(locations: Iterable[str], recipients: Iterable[str], access: Access) -> bool:

@@ -20,11 +20,11 @@ from backstay.resolve.clusters import reach
 from backstay.resolve.configured_backups import (
     clusters_at,
     host_configuration,
-    possible_clusters,
     silent_repositories,
     with_saved_variables,
 )
 from backstay.resolve.destinations import ConfiguredCopy, Wiring, promised_to, usual_tools
+from backstay.resolve.own_backups import possible_clusters
 from backstay.resolve.repositories import Access
 from backstay.resolve.repository_names import connection_to
 from backstay.resolve.sources import Sources
@@ -87,7 +87,7 @@ def _configured(sources: Sources, host: Host, data_dir: Path | None) -> tuple[Ac
     etcd = discover(host.root, data_dir=data_dir).chosen
     urls = (*etcd.client_urls, etcd.lasting_url) if etcd is not None else ()
     is_only = len(configuration.clusters) == 1
-    clusters = possible_clusters(configuration, urls, host) if is_only else clusters_at(configuration, urls)
+    clusters = possible_clusters(configuration, urls, host, access) if is_only else clusters_at(configuration, urls)
     # A backup needs no identity, and the user's may have come through a pipe.
     return replace(access.of(configuration), identity_files=(), passphrase=""), clusters
 

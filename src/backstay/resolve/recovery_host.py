@@ -112,7 +112,7 @@ class RecoveryHost:
         etcd = replace(etcd, credentials=self.tools.credentials.with_defaults(etcd.credentials))
         if is_recovered:
             return observe_cluster(etcd, self.tools.clock)
-        backups = own_backups(etcd, self.sources.access, self.tools.host.root)
+        backups = own_backups(etcd, self.sources.access, self.tools.host)
         remembered = [one for one in remembered_members(backups) if one.name not in former_members(backups)]
         state = observe_cluster(etcd, self.tools.clock, remembered, [series[-1] for series in backups])
         return with_hashes(state, etcd, self.tools.clock)

@@ -52,11 +52,10 @@ from backstay.resolve.configured_backups import (
     config_of_host,
     folder_of,
     host_configuration,
-    possible_clusters,
     with_saved_variables,
 )
 from backstay.resolve.identities import given_identities
-from backstay.resolve.own_backups import own_backups, state_directory_below
+from backstay.resolve.own_backups import own_backups, possible_clusters, state_directory_below
 from backstay.resolve.point_in_time import backup_after, dated_revision, opened_objects
 from backstay.resolve.repositories import (
     Access,
@@ -143,7 +142,7 @@ class RecoverySources(Closing):
                     cluster = configured.name
                     self.max_key_loss = configured.max_key_loss
         self.state_directory = state_directory_below(self._host.root, access)
-        self.own_backups = own_backups(etcd, access, self._host.root, cluster)
+        self.own_backups = own_backups(etcd, access, self._host, cluster)
 
     def known(self, found: EtcdHost, urls: Sequence[str], own: MemberFiles | None) -> list[Candidate]:
         """The backups that this host knows for the etcd at `urls`, whose data is in `own`."""
@@ -170,7 +169,7 @@ class RecoverySources(Closing):
         self._progress.begin("looking for snapshot files", None)
         return [
             *candidates,
-            *snapshot_files.find_files(self._host, folders, own.directory if own else None, self.silent),
+            *snapshot_files.find_files(self._host, folders, own.directory if own else None, self.silent, found.chosen),
         ]
 
     def attach_fingerprints(self, candidates: Sequence[Candidate]) -> None:
@@ -260,7 +259,7 @@ class RecoverySources(Closing):
             points = _of_cluster(points, configured.name)
         backups = self._backups(name, repository, points, access)
         if at:
-            state = self._state(backups, at)
+            state = self._state(backups.without_spares(unless=at), at)
             others = replace(backups, points=_of_cluster(points, state.point.cluster)).candidates()
             return Found([backups.candidate(state)], is_exact=True, others=list(others))
         choose_point(repository, points, LATEST)  # refuses a repository without backups, or with several clusters
@@ -290,7 +289,7 @@ class RecoverySources(Closing):
         if not configuration.clusters:
             entries = configuration.repositories.values()
             return [_Place(Named(entry, configuration, file), self._sources.cluster) for entry in entries]
-        possible = possible_clusters(configuration, urls, self._host)
+        possible = possible_clusters(configuration, urls, self._host, access)
         if not possible and not self._sources.cluster:
             return []
         cluster = self._own_cluster(list(configuration.clusters.values()), possible)
@@ -351,7 +350,8 @@ class RecoverySources(Closing):
                 f"{place.named.entry.name} has backups of {len(clusters)} clusters",
                 next_step="choose one with --cluster",
             )
-        return clusters[0].candidate(self._state(clusters[0], self._sources.at))
+        own = clusters[0].without_spares(unless=self._sources.at)
+        return own.candidate(self._state(own, self._sources.at))
 
     def _repository(self, location: str, access: Access, retry_policy: RetryPolicy | None) -> Repository:
         opened = opened_repository(
@@ -376,7 +376,7 @@ class RecoverySources(Closing):
             explain=explain,
             clock=self._clock,
             progress=self._progress,
-            remembered={backup.id for backups in self.own_backups for backup in backups},
+            remembered=[backup for backups in self.own_backups for backup in backups],
             rolled_back={
                 one.record.member
                 for one in earlier_recoveries(self._host, None)

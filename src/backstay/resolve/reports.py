@@ -8,6 +8,7 @@ there, and says so.
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import replace
 from datetime import datetime
 from functools import partial
 from pathlib import Path
@@ -17,7 +18,7 @@ from backstay import errors
 from backstay.agent.destination import CopyState
 from backstay.agent.report import Report, make_report, with_recorded_troubles
 from backstay.agent.repository_destination import RepositoryCopy
-from backstay.agent.repository_state import newest_time, read_heads
+from backstay.agent.repository_state import copy_state_of, read_heads
 from backstay.agent.status import judge
 from backstay.blobs.wrappers.cache import ListingCacheStore
 from backstay.config.model import Cluster
@@ -40,6 +41,13 @@ _MOST_UNREAD = 12
 """If more manifests of a remote repository are not in the cache, the report does not fetch them."""
 
 
+class ReportPeriod(NamedTuple):
+    """The period of a report. Without `until`, it ends now."""
+
+    since: datetime
+    until: datetime | None = None
+
+
 class _Reading(NamedTuple):
     """`glance` has only the newest backup and the record. `is_expensive` tells whether the whole state costs many requests."""
 
@@ -49,14 +57,14 @@ class _Reading(NamedTuple):
 
 
 def configured_reports(
-    files: Sequence[Path], cluster: str, since: datetime, access: Access, reporter: Reporter
+    files: Sequence[Path], cluster: str, period: ReportPeriod, access: Access, reporter: Reporter
 ) -> list[Report]:
     """The report on `cluster` in the configuration `files`, or on all their clusters if it is empty."""
-    return for_each_cluster(files, cluster, access, reporter, partial(_of_cluster, since))
+    return for_each_cluster(files, cluster, access, reporter, partial(_of_cluster, period))
 
 
 def repository_reports(
-    location: str, cluster: str, since: datetime, access: Access, reporter: Reporter
+    location: str, cluster: str, period: ReportPeriod, access: Access, reporter: Reporter
 ) -> list[Report]:
     """The reports on the clusters in one repository. Those that backstay.toml has for it include their other repositories.
 
@@ -66,7 +74,7 @@ def repository_reports(
     named = access.named
     users = named.configuration.clusters_of(named.entry.name) if named is not None else ()
     if named is not None and (names := [user.name for user in users if cluster in ("", user.name)]):
-        return [report for name in names for report in configured_reports([named.file], name, since, access, reporter)]
+        return [report for name in names for report in configured_reports([named.file], name, period, access, reporter)]
     with opened_repository(location, access, reporter, reads_only_new=True) as repository:
         records = {name: record for name, record in read_records(repository).items() if cluster in ("", name)}
         verdicts = {name: checked for name, record in records.items() if (checked := _last_verdict([record]))}
@@ -74,7 +82,13 @@ def repository_reports(
             glances = {name: _glance(repository, name, record, now) for name, record in records.items()}
             statuses = [judge(name, None, [unconfigured_copy(location, glances[name])], now) for name in records]
             return [
-                make_report(with_recorded_troubles(status, checked), {location: record}, since, checked=checked)
+                make_report(
+                    with_recorded_troubles(status, checked),
+                    {location: record},
+                    period.since,
+                    checked=checked,
+                    until=period.until,
+                )
                 for status, record, checked in zip(statuses, records.values(), verdicts.values(), strict=True)
             ]
     statuses = read_status(location, cluster, access, SilentReporter()).clusters
@@ -82,10 +96,13 @@ def repository_reports(
         raise errors.POINT_NOT_FOUND.error(
             f"the repository has no backup of a cluster called `{cluster}`", where=location
         )
-    return [make_report(status, {location: records.get(status.cluster, Record())}, since) for status in statuses]
+    return [
+        make_report(status, {location: records.get(status.cluster, Record())}, period.since, until=period.until)
+        for status in statuses
+    ]
 
 
-def _of_cluster(since: datetime, cluster: Cluster, wiring: Wiring) -> Report:
+def _of_cluster(period: ReportPeriod, cluster: Cluster, wiring: Wiring) -> Report:
     promise, now = promised_to(cluster), SystemClock().now()
     jobs = {copy.name: partial(_read, copy, now) for copy in wiring.copies(cluster, promise)}
     answers = ThreadedWorkers().work(jobs, ASKING_SECONDS)
@@ -97,11 +114,11 @@ def _of_cluster(since: datetime, cluster: Cluster, wiring: Wiring) -> Report:
     checked = _last_verdict(reading.record for reading in readings.values())
     if checked is None or not any(reading.is_expensive for reading in readings.values()):
         status = cluster_status(cluster, promise, wiring, unreachable=failures)
-        return make_report(status, records, since, recorded_promise(cluster, promise))
+        return make_report(status, records, period.since, recorded_promise(cluster, promise), until=period.until)
     states = failures | {name: reading.glance for name, reading in readings.items()}
     copies = [copy_status(copy, states[copy.name]) for copy in promise_of(cluster).copies]
-    status = with_recorded_troubles(judge(cluster.name, None, copies, now), checked)
-    return make_report(status, records, since, recorded_promise(cluster, promise), checked)
+    status = with_recorded_troubles(replace(judge(cluster.name, None, copies, now), config=wiring.config), checked)
+    return make_report(status, records, period.since, recorded_promise(cluster, promise), checked, period.until)
 
 
 def _read(copy: ConfiguredCopy, now: datetime) -> _Reading:
@@ -114,8 +131,12 @@ def _read(copy: ConfiguredCopy, now: datetime) -> _Reading:
 
 
 def _glance(repository: Repository, cluster: str, record: Record, now: datetime) -> CopyState:
-    newest = newest_time(read_heads(repository, now, cluster), now)
-    return CopyState(point="", newest=newest, verified=None, rebuilt=None, recent=record.entries)
+    """The state by the newest backups alone. If the last one is dated in the future, the record has the time of an earlier one."""
+    state = copy_state_of(read_heads(repository, now, cluster).newest, (), now)
+    own = (entry.time for entry in record.entries if entry.kind is Kind.BACKUP and entry.subject and entry.time <= now)
+    return replace(
+        state, newest=state.newest or (max(own, default=None) if state.future else None), recent=record.entries
+    )
 
 
 def _is_expensive(repository: Repository) -> bool:

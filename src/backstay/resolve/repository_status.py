@@ -7,9 +7,8 @@ from typing import NamedTuple
 
 from backstay import errors
 from backstay.agent.destination import CopyState
-from backstay.agent.repository_state import copy_state_of, recent_entries
+from backstay.agent.repository_state import copy_state_of, recent_entries, with_comparisons
 from backstay.agent.status import ClusterStatus, CopyStatus, judge
-from backstay.history.retained import left_behind
 from backstay.policy.three_two_one import CopyStorage
 from backstay.repository.archive.timeline import Timeline
 from backstay.repository.lineage.catalogue import Catalogue, read_catalogue
@@ -53,15 +52,20 @@ def read_status(location: str, cluster: str, access: Access, reporter: Reporter)
         store_keys = {name: newest_store_keys(repository, own) for name, own in points.items()}
         breaks = {name: tuple(break_findings(repository, location, name)) for name in names}
         damaged = damaged_points(repository, catalogue.points)
-        staying = left_behind(repository, catalogue)
+        remembered = {name: state_of(access, repository).last_backups(name).read() for name in names}
+        states = {
+            name: with_comparisons(
+                copy_state_of(own, facts, now), repository, catalogue, location, name, remembered[name]
+            )
+            for name, own in points.items()
+        }
         recent = {name: recent_entries(repository, name, now) for name in names}
     found = []
     for name, own in points.items():
         state = replace(
-            copy_state_of(own, facts, now), points=len(own), name_conflict=shared.get(name, ""),
+            states[name], points=len(own), name_conflict=shared.get(name, ""),
             archived=ends[name].time, archive_gap=ends[name].problem, store_keys=store_keys[name], breaks=breaks[name],
             damaged=tuple(point.id for point in damaged if point.cluster == name), recent=recent[name],
-            left_behind=tuple((point.id, staying[point.id]) for point in own if point.id in staying),
         )  # fmt: skip
         found.append(judge(name, None, [unconfigured_copy(location, state)], now))
     return RepositoryStatus(found, catalogue, told)

@@ -16,7 +16,7 @@ from backstay.errors import BackstayError
 from backstay.host import DiskSpace, Host
 from backstay.host.silent_mounts import Mount, is_below
 from backstay.rotate.file_names import record_name
-from backstay.rotate.metadata_file import LONGEST_BYTES, BackupRecord, decode_record, origin_of
+from backstay.rotate.metadata_file import LONGEST_BYTES, BackupRecord, decode_record, endpoint_of, origin_of
 from backstay.snapshot.opened import open_file
 from backstay.snapshot.opened.file_type import HEAD_BYTES, UNFINISHED, is_database, packing
 
@@ -54,6 +54,8 @@ class BackupFile:
     """The id of its cluster from the `.json` beside it, "" if unknown."""
     saved: datetime | None = None
     """When the backup was saved, from the `.json`. `modified` may be later, because copying a file can change that time."""
+    endpoint: str = ""
+    """The client URL from which it was taken, from the `.json`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,23 +97,23 @@ def _files(directory: Path, silent: Sequence[Mount]) -> tuple[BackupFile, ...]:
     for number, (status, path) in enumerate(statuses[:MOST_FILES]):
         problem, revision = _check(path, with_digest=number == 0)
         changed = datetime.fromtimestamp(status.st_mtime, UTC)
-        cluster, record = _read_record(path)
+        cluster, endpoint, record = _read_record(path)
         saved = None
         if record is not None:
             saved, revision = record.saved, record.revision if revision is None and not problem else revision
-        found.append(BackupFile(path, changed, status.st_size, problem, revision, cluster, saved))
+        found.append(BackupFile(path, changed, status.st_size, problem, revision, cluster, saved, endpoint))
     return tuple(found)
 
 
-def _read_record(path: Path) -> tuple[str, BackupRecord | None]:
-    """The content of the `.json` beside a backup: the id of its cluster, and the record if it is complete."""
+def _read_record(path: Path) -> tuple[str, str, BackupRecord | None]:
+    """The content of the `.json` beside a backup: the id of its cluster, its endpoint, and the record if it is complete."""
     try:
         with path.with_name(record_name(path.name)).open("rb") as file:
             data = file.read(LONGEST_BYTES)
     except OSError:
-        return "", None
+        return "", "", None
     record = decode_record(data)
-    return origin_of(data).cluster, record if isinstance(record, BackupRecord) else None
+    return origin_of(data).cluster, endpoint_of(data), record if isinstance(record, BackupRecord) else None
 
 
 def _files_below(directory: Path, silent: Sequence[Mount]) -> Iterator[Path]:

@@ -11,7 +11,8 @@ Without a policy, it refuses to delete more than a fifth of all points. In a cop
 deletes only objects that sweeps of the original repository have named.
 
 If a sweep is killed, it has deleted nothing that a point needs. The next sweep also deletes the objects that were named but not
-deleted. Objects that the storage has locked stay, and the result lists them; a locked object is not an error.
+deleted. Objects that the storage has locked stay, and the result lists them; a locked object is not an error. A refusal
+without a lock is a finding. A point counts as deleted, and is recorded, only after the storage has deleted its files.
 """
 
 from __future__ import annotations
@@ -24,6 +25,7 @@ from datetime import datetime, timedelta
 from backstay import errors
 from backstay.blobs.interface import Blob
 from backstay.crypto.signatures import SigningKey
+from backstay.errors.findings import Finding, Severity, declare
 from backstay.errors.suggest import advice
 from backstay.history.retained import proofs_of, uncompared_points
 from backstay.policy.retention.decide import Kept
@@ -50,12 +52,20 @@ from backstay.retention.reachability import FOREIGN_AGE, GRACE, Inventory, Linea
 from backstay.runtime.clock import Clock
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.telemetry import Progress, SilentProgress
+from backstay.text.plural import counted
 
 _log = logging.getLogger(__name__)
 
 BATCH = 100
 _ATTEMPTS = 5
-_LOCKED = (errors.BlobLocked, errors.StorageDenied)
+
+DELETION_REFUSED = declare(
+    "deletion-refused",
+    Severity.WARNING,
+    "The storage has refused to delete the files of expired backups, and no lock explains that. The repository grows for ever.",
+    "allow this host to delete there; for S3, that is s3:DeleteObject. Or remove `maintain = true` from backstay.toml, and let "
+    "another host delete",
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -116,6 +126,13 @@ class SweepResult:
     """The state of merged runs, which the host should remember."""
     waiting: tuple[tuple[str, str], ...] = ()
     """The id of each marked point that stays, with the reason."""
+    refused: tuple[str, ...] = ()
+    """Those of the `locked` objects that no known lock protects."""
+
+    def refusals(self, repository: str) -> tuple[Finding, ...]:
+        """A finding if the storage of `repository` has refused a deletion."""
+        evidence = f"the storage has refused to delete {counted(len(self.refused), 'expired file')}"
+        return (DELETION_REFUSED.at(repository, evidence),) if self.refused else ()
 
 
 def plan_sweep(
@@ -198,10 +215,9 @@ def sweep(
                     raise
         _log_plan(plan)
         sweeper = _Sweeper(repository, lease, progress or SilentProgress(), only_declared=key is None)
-        deleted = [point for lineage in plan.lineages for point in lineage.undeclared_points]
-        is_recorded = key is None or record_deletions(repository, deleted, key, now=clock.now())
         result = sweeper.execute(plan)
-        if key is not None and not is_recorded:  # a full storage has room now
+        if key is not None:
+            deleted = [point for point in plan.remove_points if point.id in result.points]
             record_deletions(repository, deleted, key, now=clock.now())
         compact_record(repository, key)
         keep_room(repository.store)
@@ -241,6 +257,8 @@ class _Sweeper:
         self._removed = 0
         self._freed_bytes = 0
         self._locked: list[str] = []
+        self._refused: list[str] = []
+        self._deleted: set[str] = set()
 
     def execute(self, plan: SweepPlan) -> SweepResult:
         # A reader may have pinned a point since the plan was made. It needs the point's runs, manifests and key slots.
@@ -261,7 +279,7 @@ class _Sweeper:
             others = plan.orphans if pinned_lineages else (*plan.orphans, *plan.leftovers)
             self._remove(dict.fromkeys(others, 0))
             remove_stale_pins(self._repository.store, self._lease.now())
-            removed_points = tuple(point.id for lineage in plan.lineages for point in lineage.undeclared_points)
+            removed_points = tuple(point.id for lineage in plan.lineages for point in self._deleted_points(lineage))
         return SweepResult(
             points=removed_points,
             removed=self._removed,
@@ -270,7 +288,18 @@ class _Sweeper:
             manifests=removed_manifests,
             merges=plan.merges,
             waiting=plan.waiting,
+            refused=tuple(self._refused),
         )
+
+    def _deleted_points(self, lineage: LineagePlan) -> Iterator[Manifest]:
+        """The points whose deletion this sweep has completed. A run that later points need stays, and is not waited for."""
+        staying = {run.name for run in lineage.remove_runs} - self._deleted
+        retried = self._deleted.difference(lineage.undeclared_runs)
+        undeclared = {point.id for point in lineage.undeclared_points}
+        for point in lineage.remove_points:
+            runs = {run.name for run in point.runs}
+            if runs.isdisjoint(staying) and (point.id in undeclared or not runs.isdisjoint(retried)):
+                yield point
 
     def _runs_of(self, point_ids: Collection[str]) -> set[str]:
         if not point_ids:
@@ -302,12 +331,15 @@ class _Sweeper:
                 self._lease.check()
             try:
                 self._repository.store.delete(name)
-            except _LOCKED:
+            except (errors.BlobLocked, errors.StorageDenied) as problem:
                 self._locked.append(name)
+                if isinstance(problem, errors.StorageDenied):
+                    self._refused.append(name)
                 if stop_at_locked:
                     return
                 continue
             self._progress.advance(size)
+            self._deleted.add(name)
             self._removed += 1
             self._freed_bytes += size
 

@@ -8,26 +8,39 @@ from __future__ import annotations
 
 import contextlib
 import logging
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import partial
 from pathlib import Path
+from typing import NamedTuple
 
 from backstay import errors
+from backstay.blobs.interface import read_all
 from backstay.durable import Disk
 from backstay.errors.findings import Finding
+from backstay.formats.break_kind import BreakKind, encode_hold_reason, is_suspicion_hold
 from backstay.formats.comparison import NOT_COMPARED, Outcome
 from backstay.formats.membership import Member
-from backstay.history.breaks import Break, BreakKind, find_break, is_accepted, revert_break, with_previous_revision
+from backstay.history.breaks import (
+    Break,
+    ends_suspicion,
+    find_break,
+    is_accepted,
+    is_released_by_recovery,
+    revert_break,
+)
+from backstay.history.chain import before_gaps, has_witness
+from backstay.history.findings import uncompared_finding
 from backstay.history.fingerprint import Fingerprint, file_digest
+from backstay.history.key_loss import KeyCount
 from backstay.history.last_backups import LastBackup, LastBackups, Memory
 from backstay.history.proof import StoredBackup, before_breaks
-from backstay.history.relation import may_continue
 from backstay.policy.plain_retention import Retention, Whose
-from backstay.repository.retention.break_holds import AFTER_UNHELD_BREAK, HISTORY_BREAK
+from backstay.repository.retention.break_holds import AFTER_UNHELD_BREAK, HISTORY_BREAK, suspicion_finding
 from backstay.rotate.destination import (
     Destination,
+    Holdings,
     comparison_at,
     examine,
     origin_at,
@@ -36,7 +49,7 @@ from backstay.rotate.destination import (
     uncompared_files,
 )
 from backstay.rotate.file_names import HOLD_SUFFIX, PREFIX, RELEASE_SUFFIX, parse_name
-from backstay.rotate.metadata_file import BackupRecord, with_comparison
+from backstay.rotate.metadata_file import LONGEST_BYTES, BackupRecord, with_comparison
 from backstay.rotate.origin import ANY, Origin
 from backstay.rotate.upload import Parcel, bring
 
@@ -52,6 +65,16 @@ class SavedState:
     members: tuple[Member, ...]
     state_directory: Path | None
     max_key_loss: float
+    endpoint: str = ""
+    counts_elsewhere: Callable[[datetime], Iterable[KeyCount]] = lambda _: ()
+    """Yields the counts of keys that the repositories of the cluster have recorded after a time."""
+
+
+class StoredFile(NamedTuple):
+    """`broken` is the break for which a backup was held. `failure` has prevented the comparison or a hold."""
+
+    broken: Break | None
+    failure: errors.BackstayError | None
 
 
 def store_compared(
@@ -63,15 +86,15 @@ def store_compared(
     retention: Retention,
     disk: Disk,
     verify_copy: bool = False,
-) -> errors.BackstayError | None:
+) -> StoredFile:
     """Compare the backup with the one before it, and store it. Raises as `bring` does.
 
-    Returns the error that has prevented the comparison or a hold. The backup is stored all the same, and the next one tries again.
+    If the comparison or a hold fails, the backup is stored all the same, and the next one tries again.
     """
     record, location = parcel.record, destination.store.location
     cluster = parcel.cluster.name or parcel.cluster.cluster
     host = LastBackups(saved.state_directory, cluster, location, disk) if saved.state_directory and cluster else None
-    memory, comparison, failure = Memory(), NOT_COMPARED, None
+    memory, comparison, broken, failure = Memory(), NOT_COMPARED, None, None
     held: tuple[str, ...] = ()
     new = LastBackup(
         id=digest_of(record),
@@ -81,10 +104,11 @@ def store_compared(
         time=record.saved.replace(microsecond=0),
         members=saved.members,
         state=saved.fingerprint,
+        endpoint=saved.endpoint,
     )
     try:
         memory = Memory() if host is None else _finish_interrupted(host, destination)
-        previous, broken, held = _hold_before_break(destination, parcel, saved, memory)
+        previous, broken, held = _hold_before_break(destination, parcel, saved, memory, host)
     except errors.BackstayError as problem:
         failure = problem
     if host is not None and failure is None:
@@ -92,13 +116,12 @@ def store_compared(
             previous, is_break=bool(previous and broken), seed=f"{saved.state_directory} {record}"
         )
         new = replace(new, series=found.series, number=found.number)
-        earlier = [backup.state for backup in memory.remembered]
-        continues = bool(earlier) and may_continue(new.state, earlier[-1])
-        new = replace(new, state=with_previous_revision(new.state, earlier, continues=continues))
         with _only_logged():
             host.begin(new)
             comparison = found
-    parcel = replace(parcel, record_bytes=with_comparison(parcel.record_bytes, comparison, held))
+    parcel = replace(
+        parcel, record_bytes=with_comparison(parcel.record_bytes, comparison, held, new.state.counted_keys)
+    )
     bring(destination, parcel, now, retention, verify_copy=verify_copy)
     if host is not None and saved.state_directory is not None and comparison.series:
         with _only_logged():
@@ -106,7 +129,7 @@ def store_compared(
             _compare_across_disks(destination, absent, memory, saved)
         with _only_logged():
             host.add(replace(new, time=now), _continued(memory, comparison.outcome))
-    return failure
+    return StoredFile(broken if held else None, failure)
 
 
 @contextlib.contextmanager
@@ -168,13 +191,21 @@ def _own_files_since(destination: Destination, known: Sequence[LastBackup]) -> I
 
 
 def _hold_before_break(
-    destination: Destination, parcel: Parcel, saved: SavedState, memory: Memory
+    destination: Destination, parcel: Parcel, saved: SavedState, memory: Memory, host: LastBackups | None
 ) -> tuple[str, Break | None, tuple[str, ...]]:
     """Returns the name of the backup with which the new one was compared, the break after it, and the backups that are held now."""
     state, limit = saved.fingerprint, saved.max_key_loss
+
+    def counts_since(time: datetime) -> Iterator[KeyCount]:
+        yield from stored_counts(destination, parcel.cluster, time)
+        yield from host.counts_elsewhere(state, time) if host is not None else ()
+        yield from saved.counts_elsewhere(time)
+
     last = next(reversed(memory.remembered), None)
     previous = last.name if last is not None else ""
-    broken = find_break(state, last.fingerprint(), last.id, limit) if last is not None else None
+    broken = (
+        find_break(state, last.fingerprint(), last.id, limit, counts_since(last.time)) if last is not None else None
+    )
     if last is not None and broken is None and memory.forgotten is None and not state.recoveries:
         return previous, None, ()
     earlier = _earlier_records(destination, parcel)
@@ -185,10 +216,9 @@ def _hold_before_break(
     elif last is None and earlier and state.revision < earlier[-1].revision:
         # Without a fingerprint, only a lower revision shows a break.
         broken = find_break(state, Fingerprint(revision=earlier[-1].revision), digest_of(earlier[-1]), limit)
-    is_new = last is None or bool(state.recoveries_since(last.state))
-    _release_accepted(destination, earlier, saved, previous, is_new=is_new)
-    if broken is None:
-        return previous, None, ()
+    _release_accepted(destination, earlier, saved, previous, memory.remembered)
+    if broken is None or (memory.forgotten is not None and _has_witness(destination, parcel.cluster, previous)):
+        return previous, broken, ()
     names = _names_of_undone(memory.remembered, state)
     reported = _reported(destination, _by_name(parcel.cluster), is_reverted=broken.kind is BreakKind.REVERTED)
     if previous not in reported:
@@ -199,9 +229,64 @@ def _hold_before_break(
             names |= {record.file for record in earlier[-1:] if record.revision > state.revision} - reported
     held = tuple(record.file for record in earlier if record.file in names)
     for name in held:
-        with contextlib.suppress(errors.BlobExists):
-            destination.store.put(name + HOLD_SUFFIX, f"after this backup, {broken}\n".encode())
+        _put_hold(destination, name, broken)
     return previous, broken, held
+
+
+def stored_counts(destination: Destination, cluster: Origin, since: datetime) -> Iterator[KeyCount]:
+    """The counts of keys in the backups of `cluster` after `since`, by all hosts. Raises the errors of the storage."""
+    for backup in examine(destination, cluster).backups:
+        if backup.file.whose is Whose.OWN and backup.file.saved > since and backup.recorded.keys is not None:
+            yield KeyCount(backup.file.saved, backup.recorded.keys)
+
+
+def _has_witness(destination: Destination, cluster: Origin, forgotten: str) -> bool:
+    backups = stored_backups(examine(destination, cluster).backups)
+    return any(has_witness(backups, backup) for backup in backups if backup.id == forgotten)
+
+
+def files_before_gaps(holdings: Holdings, cluster: Origin, remembered: Sequence[LastBackup] = ()) -> list[str]:
+    """The names of the backups of `cluster` that nothing was compared with, as `points_before_gaps`."""
+    own = {one.file.name: one for one in holdings.backups if _by_name(cluster).whose(one.origin) is not Whose.ANOTHER}
+    held = {name for name, backup in own.items() if backup.file.is_held}
+    waiting = uncompared_files(holdings.backups, holdings.released) - held - {backup.name for backup in remembered}
+
+    def is_successor(later: StoredBackup, last: StoredBackup) -> bool:
+        """Files have no signer, so the member from which a backup was taken stands for its host."""
+        new, old = own[later.id].origin, own[last.id].origin
+        if new.cluster == old.cluster:
+            return new.members == old.members
+        record = own[last.id].record
+        recoveries = (recovery for backup in remembered[-1:] for recovery in backup.state.recoveries)
+        return record is None or not any(recovery.covers(digest_of(record)) for recovery in recoveries)
+
+    def time_of_deleted(name: str, _: StoredBackup) -> datetime | None:
+        return parsed.saved if (parsed := parse_name(name)) is not None else None
+
+    backups = stored_backups(own.values())
+    return [one.id for one in before_gaps(backups, waiting, is_successor=is_successor, time_of_deleted=time_of_deleted)]
+
+
+def gap_findings(
+    holdings: Holdings, name: str, cluster: Origin, remembered: Sequence[LastBackup]
+) -> tuple[Finding, ...]:
+    """A finding for each of the `files_before_gaps`. `name` is the destination for people."""
+    before = files_before_gaps(holdings, cluster, remembered)
+    return tuple(
+        uncompared_finding(
+            name, file.name, file.saved, release=f"create the empty file {file.name}{RELEASE_SUFFIX} beside it"
+        )
+        for file in (backup.file for backup in holdings.backups)
+        if file.name in before
+    )
+
+
+def is_held_on_suspicion(destination: Destination, backup: str) -> bool:
+    """Whether the hold of `backup` rests only on the number of keys. Raises the errors of the storage."""
+    with contextlib.suppress(errors.BlobNotFound, errors.BlobTooLarge):
+        reason = read_all(destination.store, backup + HOLD_SUFFIX, limit_bytes=LONGEST_BYTES)
+        return is_suspicion_hold(reason.decode(errors="replace"))
+    return False
 
 
 def _reported(destination: Destination, cluster: Origin, *, is_reverted: bool) -> set[str]:
@@ -209,6 +294,20 @@ def _reported(destination: Destination, cluster: Origin, *, is_reverted: bool) -
     holdings = examine(destination, cluster)
     held = {name for backup in holdings.backups for name in backup.recorded.held}
     return {*holdings.released, *(held if is_reverted else before_breaks(stored_backups(holdings.backups), held))}
+
+
+def compare_renamed(destination: Destination, former: LastBackup, saved: SavedState) -> None:
+    """Compare a new backup with the last one under a `former` name of its cluster, once. Raises the errors of the storage."""
+    if not _exists(destination, former.name) or _exists(destination, former.name + RELEASE_SUFFIX):
+        return
+    if broken := find_break(saved.fingerprint, former.fingerprint(), former.id, saved.max_key_loss):
+        _put_hold(destination, former.name, broken)
+    destination.store.put(former.name + RELEASE_SUFFIX, b"this backup may expire, unless it has a hold\n")
+
+
+def _put_hold(destination: Destination, name: str, broken: Break) -> None:
+    with contextlib.suppress(errors.BlobExists):
+        destination.store.put(name + HOLD_SUFFIX, f"{encode_hold_reason(broken.kind)} ({broken.evidence})\n".encode())
 
 
 def released_files(destination: Destination, cluster: Origin = ANY) -> frozenset[str]:
@@ -227,6 +326,8 @@ def revert_findings(destination: Destination, name: str, host: LastBackups) -> l
         *_reported(destination, ANY, is_reverted=True),
     }:
         return []
+    if _has_witness(destination, ANY, forgotten.id):
+        return []
     evidence = f"after the backup {forgotten.id}, {BreakKind.REVERTED.value}; the next backup holds it"
     return [HISTORY_BREAK.at(name, evidence, remedy=AFTER_UNHELD_BREAK)]
 
@@ -234,16 +335,23 @@ def revert_findings(destination: Destination, name: str, host: LastBackups) -> l
 def break_findings(destination: Destination, name: str, cluster: Origin) -> list[Finding]:
     """A finding for each held backup of `cluster`. `name` is the destination for people. Raises the errors of the storage."""
     return [
-        HISTORY_BREAK.at(
-            name,
-            f"the backup {backup} is held: after this backup, etcd was emptied, restored or reverted, or has lost more "
-            "keys than `max_key_loss` allows",
-            remedy="to get the data back, run `sudo backstay doctor` on etcd's host; if the change was intended, delete the file "
-            f"{backup}{HOLD_SUFFIX} beside the backup",
-        )
+        _break_finding(destination, name, backup)
         for backup in _held_backups(destination)
         if _by_name(cluster).whose(origin_at(destination, backup)) is not Whose.ANOTHER
     ]
+
+
+def _break_finding(destination: Destination, name: str, backup: str) -> Finding:
+    if_intended = f"delete the file {backup}{HOLD_SUFFIX} beside the backup"
+    if is_held_on_suspicion(destination, backup):
+        evidence = f"the backup {backup} is held: {encode_hold_reason(BreakKind.KEYS_LOST)}"
+        folder, mark, parameters = destination.store.location.partition("?")
+        return suspicion_finding(name, evidence, f"{folder.rstrip('/')}/{backup}{mark}{parameters}", if_intended)
+    return HISTORY_BREAK.at(
+        name,
+        f"the backup {backup} is held: after this backup, etcd was emptied, restored or reverted",
+        remedy=f"to get the data back, run `sudo backstay doctor` on etcd's host; if the change was intended, {if_intended}",
+    )
 
 
 def digest_of(record: BackupRecord) -> str:
@@ -275,18 +383,33 @@ def _held_backups(destination: Destination) -> list[str]:
 
 
 def _release_accepted(
-    destination: Destination, records: list[BackupRecord], saved: SavedState, previous: str, *, is_new: bool
+    destination: Destination,
+    records: list[BackupRecord],
+    saved: SavedState,
+    previous: str,
+    remembered: Sequence[LastBackup],
 ) -> None:
-    """End the holds about which a recovery has decided. If it `is_new`, also release the last backups of other hosts."""
-    if not saved.fingerprint.recoveries:
+    """End the holds about which a recovery has decided, and release the uncompared backups that it has compared or named.
+
+    A host that remembers no backup from before the recovery may be a spare machine, and ends no hold.
+    """
+    state, limit = saved.fingerprint, saved.max_key_loss
+    if not state.recoveries:
         return
-    decided = {
-        record.file for record in records if is_accepted(saved.fingerprint, digest_of(record), saved.max_key_loss)
-    }
-    for name in decided.intersection(_held_backups(destination)):
+    digests = {record.file: digest_of(record) for record in records}
+    is_new_host = not any(state.recoveries_since(backup.state) for backup in remembered)
+
+    def is_settled(held: str) -> bool:
+        if not is_held_on_suspicion(destination, held):
+            return is_accepted(state, digests[held], limit)
+        own = (backup.fingerprint() for backup in remembered if backup.name == held)
+        return ends_suspicion(state, digests[held], next(own, None), limit)
+
+    for name in () if is_new_host else filter(is_settled, digests.keys() & _held_backups(destination)):
         destination.store.delete(name + HOLD_SUFFIX)
-    if is_new:
+    if all(state.recoveries_since(last.state) for last in remembered[-1:]):
         holdings = examine(destination)
-        for name in decided & uncompared_files(holdings.backups, holdings.released) - {previous}:
-            with contextlib.suppress(errors.BlobExists):
-                destination.store.put(name + RELEASE_SUFFIX, b"a recovery has decided about this backup\n")
+        for name in digests.keys() & uncompared_files(holdings.backups, holdings.released) - {previous}:
+            if is_released_by_recovery(state, digests[name], limit, is_new_host=is_new_host):
+                with contextlib.suppress(errors.BlobExists):
+                    destination.store.put(name + RELEASE_SUFFIX, b"a recovery has decided about this backup\n")

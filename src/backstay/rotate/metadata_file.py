@@ -46,6 +46,8 @@ class RecordedComparison(NamedTuple):
 
     comparison: Comparison | None = None
     held: tuple[str, ...] = ()
+    keys: int | None = None
+    """How many keys of the backup count for `max_key_loss`."""
 
 
 def encode_record(
@@ -83,10 +85,12 @@ def encode_record(
     return json.dumps(value, indent=1).encode() + b"\n"
 
 
-def with_comparison(data: bytes, comparison: Comparison, held: tuple[str, ...]) -> bytes:
-    """Add a comparison to an encoded record. Each place has its own."""
+def with_comparison(data: bytes, comparison: Comparison, held: tuple[str, ...], keys: int | None = None) -> bytes:
+    """Add a comparison and the number of counted `keys` to an encoded record. Each place has its own."""
     value = json.loads(data)
     value["backstay"]["comparison"] = {**comparison._asdict(), "outcome": comparison.outcome.value, "held": held}
+    if keys is not None:
+        value["backstay"]["comparison"]["keys"] = keys
     return json.dumps(value, indent=1).encode() + b"\n"
 
 
@@ -96,7 +100,9 @@ def comparison_of(data: bytes) -> RecordedComparison:
         fields = _decoded(data)["backstay"]["comparison"]
         other, series, number = _text(fields["other"]), _text(fields["series"]), _count(fields["number"]) or 0
         held = tuple(map(_text, fields["held"]))
-        return RecordedComparison(Comparison(Outcome(fields["outcome"]), other, series, number), held)
+        return RecordedComparison(
+            Comparison(Outcome(fields["outcome"]), other, series, number), held, _count(fields.get("keys"))
+        )
     except (KeyError, TypeError, ValueError):
         return RecordedComparison()
 
@@ -112,6 +118,11 @@ def origin_of(data: bytes) -> Origin:
     ours = _ours(_decoded(data)) or {}
     cluster, member, name = (_text(ours.get(key)) for key in ("cluster", "member", "cluster_name"))
     return Origin(cluster, frozenset({member} - {""}), name)
+
+
+def endpoint_of(data: bytes) -> str:
+    """The client URL from which the backup was taken; empty if the record in `data` does not say."""
+    return _text((_ours(_decoded(data)) or {}).get("endpoint"))
 
 
 def decode_record(data: bytes) -> BackupRecord | str:

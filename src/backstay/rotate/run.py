@@ -11,13 +11,14 @@ from pathlib import Path
 from backstay import errors
 from backstay.durable import Disk, scratch_directory
 from backstay.errors.findings import Finding
+from backstay.history.breaks import with_evidence
 from backstay.history.fingerprint import fingerprint_of
 from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.policy.plain_retention import Retention
-from backstay.rotate.breaks import SavedState, break_findings, store_compared
+from backstay.rotate.breaks import SavedState, break_findings, gap_findings, store_compared
 from backstay.rotate.cleanup import Cleanup, clean
 from backstay.rotate.compress_encrypt import Sealing
-from backstay.rotate.destination import Destination
+from backstay.rotate.destination import Destination, examine
 from backstay.rotate.file_names import PREFIX, free_time
 from backstay.rotate.metadata_file import BackupRecord
 from backstay.rotate.upload import Parcel, pack
@@ -38,6 +39,7 @@ class RotateOptions:
     verify_copies: bool = False
     state_directory: Path | None = None
     """Where this host remembers its last backup, to compare the next one with it."""
+    max_key_loss: float = MAX_KEY_LOSS
 
 
 @dataclass(frozen=True, slots=True)
@@ -107,7 +109,8 @@ def rotate(
                 fingerprint=fingerprint_of(store),
                 members=members_of(store),
                 state_directory=options.state_directory,
-                max_key_loss=MAX_KEY_LOSS,
+                max_key_loss=options.max_key_loss,
+                endpoint=report.endpoint,
             )
         arrivals = tuple(
             Arrival(storage.store.location, failure=unreachable[number])
@@ -123,7 +126,7 @@ def _store(
 ) -> Arrival:
     location = destination.store.location
     try:
-        uncompared = store_compared(
+        broken, uncompared = store_compared(
             destination,
             parcel,
             saved,
@@ -137,7 +140,8 @@ def _store(
     if uncompared is not None:
         return Arrival(location, cleanup_failure=uncompared)
     try:
-        breaks = tuple(break_findings(destination, location, parcel.cluster))
+        breaks = with_evidence(break_findings(destination, location, parcel.cluster), broken)
+        breaks += gap_findings(examine(destination, parcel.cluster), location, parcel.cluster, ())
         cleanup = clean(destination, clock.now(), options.retention, parcel.cluster, arrived=parcel.record.file)
     except errors.BackstayError as problem:
         return Arrival(location, cleanup_failure=problem)

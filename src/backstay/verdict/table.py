@@ -15,6 +15,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from backstay.history.heads import without_suspicions
 from backstay.verdict.membership import can_be_joined, find_stranger, is_majority, serving_clusters, with_equal_data
 from backstay.verdict.sources import best_sources, unread_sources
 from backstay.verdict.state import FIRST_REVISION, ClusterState, Data, MemberState, Source, Status, Unfinished
@@ -127,6 +128,8 @@ def _take_best_source(state: ClusterState, request: Request, conflict: Conflict,
     A source is taken only if it contains all others. Any other choice loses writes, so a person makes it.
     """
     best = _with_differing_members(state, best_sources(state))
+    if best and _group_serving(state, best[0]) is None:  # in an outage, a suspicion is no reason to ask
+        best = best[: len(without_suspicions([source.state for source in best if source.state is not None]))]
     served = _group_serving(state, best[0]) if len(best) == 1 else None
     if served is not None and _find_objection(state, served) is None:
         return _take(state, request, best[0])

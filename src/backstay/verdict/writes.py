@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from backstay.history.breaks import has_lost_keys
 from backstay.history.fingerprint import Fingerprint, KeyKind
+from backstay.history.key_loss import has_lost_keys
 from backstay.history.relation import Relation, compare, differing_values, may_continue
 from backstay.verdict.membership import have_equal_hashes, serve_together
 from backstay.verdict.sources import has_overruled, usable_sources
@@ -56,7 +56,7 @@ def has_voted_for(member: MemberState, serving: MemberState) -> bool:
 def has_open_break(state: ClusterState, serving: Members) -> bool:
     """Whether a backup has data that these serving members have lost, and nobody has accepted that.
 
-    A deletion that only etcd's own history shows is no break: a finished queue looks the same.
+    That many keys are gone is only a suspicion, because a finished queue looks the same. It is no break while any key is left.
     """
     if any(member.open_break for member in serving):
         return True
@@ -70,7 +70,7 @@ def has_open_break(state: ClusterState, serving: Members) -> bool:
 
 
 def _proves_break(backup: Source, served: Source, max_key_loss: float) -> bool:
-    """Whether `served` does not continue `backup`, or has lost most of its keys.
+    """Whether `served` does not continue `backup`, or has lost all of its keys.
 
     A file that merely lies on a host may be of any cluster, so it counts only against a cluster without keys.
     """
@@ -78,7 +78,11 @@ def _proves_break(backup: Source, served: Source, max_key_loss: float) -> bool:
     if not may_continue(served.fingerprint, backup.fingerprint):
         return backup.state.is_backup or backup.is_held or backup.is_archive or served.fingerprint.is_empty
     is_compared = backup.state.is_backup or backup.is_held
-    return is_compared and has_lost_keys(served.fingerprint, backup.fingerprint, max_key_loss)
+    return (
+        is_compared
+        and served.fingerprint.is_empty
+        and has_lost_keys(served.fingerprint, backup.fingerprint, max_key_loss)
+    )
 
 
 def _is_log_ahead(other: MemberState, serving: Members) -> bool:

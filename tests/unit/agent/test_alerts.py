@@ -20,10 +20,12 @@ from backstay.agent import alert_delivery
 from backstay.agent.alert_delivery import send
 from backstay.agent.alert_formats import Message, chat_body, hook_request
 from backstay.agent.alert_receivers import Receiver, Service, meant_receiver, read_receiver
-from backstay.agent.alerts import CHECKS, REMIND_AFTER, STALLED_ARCHIVE, Alarm, LastAlert, Topic, due_message
+from backstay.agent.alerts import BREAKS, CHECKS, REMIND_AFTER, STALLED_ARCHIVE, Alarm, LastAlert, Topic, due_message
 from backstay.agent.problems import Problem, Trouble
 from backstay.durable import LocalDisk
 from backstay.errors import BackstayError
+from backstay.repository.retention.break_holds import suspicion_finding
+from tests.support.alert_servers import web_hook
 
 NOW = datetime(2026, 12, 24, 18, 30, tzinfo=UTC)
 FAILS = Trouble.of([Problem(copy="far", code="storage-unreachable", evidence="it is down")])
@@ -307,3 +309,18 @@ def test_a_slow_receiver_is_given_up_and_its_token_is_not_shown(
             with pytest.raises(errors.AlertUnsent, match=r"within 0\.1 seconds") as raised:
                 send(read_receiver(text), MESSAGE, {"PATH": "/usr/bin:/bin"})
             assert "TOKEN" not in f"{raised.value} {raised.value.__cause__}"
+
+
+def test_a_suspicion_is_told_once_and_the_next_one_again(tmp_path: Path) -> None:
+    def suspicions(*backups: str) -> Trouble:
+        findings = (suspicion_finding("near", "many keys are gone", backup, "remove the hold") for backup in backups)
+        return Trouble.of(Problem.of_finding(finding, "near") for finding in findings)
+
+    alerts: list[object] = []
+    with web_hook(alerts) as hook:
+        alarm = Alarm(read_receiver(hook), tmp_path / "alert-breaks", "prod", LocalDisk(), BREAKS)
+        days = (suspicions("near@a-1"), suspicions("near@a-1"), None, suspicions("near@a-1", "near@a-9"))
+        begin = datetime(2030, 1, 1, tzinfo=UTC)
+        told = [alarm.tell(trouble, begin + timedelta(days=2 * day), {}) for day, trouble in enumerate(days)]
+    assert told == [True, False, False, True]
+    assert "lost data" not in str(alerts)

@@ -105,3 +105,25 @@ def test_an_event_in_two_repositories_is_listed_once() -> None:
     assert events(report) == [("failed-drill", 1, 1), ("break", 3, 3), ("recovery", 4, 4), ("trouble", 5, 7)]
     assert incidents_text(report) == "1 loss of data, 1 recovery, 1 failed drill, 1 other trouble"
     assert outcomes(report) == ["kept", "missed", "kept", "missed"]
+
+
+def test_a_recovery_that_discards_more_than_the_rpo_has_missed_it() -> None:
+    def after(discarded: timedelta) -> Report:
+        recovery = entry(Kind.RECOVERY, 5.5)
+        restored = replace(recovery, subject="8e9e", previous=recovery.time - discarded, made=recovery.time)
+        return report_of([*nights(ALL), recovery, restored])
+
+    kept, missed = (objectives(after(timedelta(hours=hours)))[0] for hours in (3, 27))
+    assert (kept.outcome.value, missed.outcome.value) == ("kept", "missed")
+    assert "27 h" in missed.happened
+
+
+def test_a_backup_that_is_written_off_has_missed_the_retention() -> None:
+    lost = replace(entry(Kind.DELETION, 5, "written-off"), subject="5d1c-2")
+    report = report_of([*nights(ALL), lost, replace(entry(Kind.DELETION, 7), subject="5d1c-2")], nights(ALL))
+    assert (incidents_text(report), objectives(report)[3].outcome.value) == ("1 lost backup", "missed")
+    assert not report.succeeded(Kind.DELETION)
+
+
+def test_the_headline_counts_all_gaps_as_one_number() -> None:
+    assert incidents_text(report_of(nights([0, 1, 3, 4, 5, 6, 7, 8, 9]), nights([0, 1, 3, 4, 5, 7, 8, 9]))) == "2 gaps"

@@ -36,7 +36,8 @@ def test_the_files_that_configurations_of_the_api_server_name_are_stored(tmp_pat
     flags = "--admission-control-config-file=/srv/admission.yaml, --authorization-webhook-config-file=/srv/broken.yaml"
     contents = {
         "/srv/admission.yaml": "plugins: [{path: rate.yaml}, {path: admission.yaml}, {configuration: {kubeConfigFile: /opt/hook}}]",
-        "/srv/rate.yaml": "limits: []",
+        "/srv/rate.yaml": "staticManifestsDir: /srv/policies",
+        "/srv/policies/deny.yaml": "kind: ValidatingAdmissionPolicy",
         "/srv/broken.yaml": "{",
         "/opt/hook": "users: [{user: {client-key: keys/hook.key, tokenFile: /opt/token}}]",
         "/opt/keys/hook.key": "key",

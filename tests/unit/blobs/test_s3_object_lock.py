@@ -73,7 +73,7 @@ def code(name: str) -> bytes:
     "bucket",
     [
         (404, code("ObjectLockConfigurationNotFoundError")), (501, code("NotImplemented")), (400, b""),
-        (500, code("InternalError")), (200, b"<ListBucketResult></ListBucketResult>"), (204, b""), (502, b"<html>a proxy</html>"),
+        (500, b""), (200, b"<ListBucketResult></ListBucketResult>"), (204, b""), (502, b"<html>a proxy</html>"),
     ],
 )  # fmt: skip
 def test_a_server_without_object_lock_is_detected_with_one_request(bucket: tuple[int, bytes]) -> None:
@@ -94,8 +94,9 @@ def test_missing_permission_to_query_locks_is_reported() -> None:
         assert raised.value.kind is errors.STORAGE_DENIED
 
 
-def test_a_busy_server_is_asked_again_and_one_that_is_not_reached_is_not() -> None:
-    server = Server((503, code("SlowDown")), (200, b""))
+@pytest.mark.parametrize("answer", [(503, code("SlowDown")), (500, code("InternalError"))])
+def test_a_busy_server_is_asked_again_and_one_that_is_not_reached_is_not(answer: tuple[int, bytes]) -> None:
+    server = Server(answer, (200, b""))
     with server.locks() as locks:
         for _ in range(2):
             with pytest.raises(BackstayError) as raised:

@@ -23,6 +23,7 @@ from backstay.console.text_format import ago, exact
 from backstay.kube.objects.revision_times import Moments
 from backstay.policy.three_two_one import CopyStorage
 from backstay.resolve.repositories import Access
+from backstay.resolve.repository_status import unconfigured_copy
 from tests.support.console_pages import text_of
 from tests.support.console_server import ConsoleClient, served, site_of
 from tests.support.console_sites import NOW, backups, site_with
@@ -134,7 +135,11 @@ def test_clusters_with_unverified_backups_are_not_called_good(tmp_path: Path) ->
 def test_a_backup_of_the_future_does_not_hide_that_later_ones_are_missing() -> None:
     found = backups(9)
     found[-1] = replace(found[-1], time=NOW + timedelta(days=1))
-    assert verdict(found, None, NOW).sentence == "The newest backup has a time in the future: a clock is wrong"
+    state = CopyState(
+        point="", newest=found[-2].time, verified=None, rebuilt=None, future=((found[-1].id, found[-1].time),)
+    )
+    status = judge("prod", None, [unconfigured_copy("near", state)], NOW)
+    assert verdict(found, status, NOW).sentence == "The newest backup has a time in the future: a clock is wrong"
 
 
 def test_an_age_is_written_in_words() -> None:

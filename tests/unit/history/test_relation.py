@@ -12,9 +12,10 @@ from pathlib import Path
 import pytest
 
 from backstay.durable import LocalDisk
+from backstay.formats.break_kind import BreakKind
 from backstay.formats.membership import Member
 from backstay.formats.recovery_record import RecoveryRecord, decode_recoveries, encode_recoveries
-from backstay.history.breaks import BreakKind, find_break, is_accepted, with_previous_revision
+from backstay.history.breaks import find_break, is_accepted
 from backstay.history.fingerprint import Fingerprint, fingerprint_of
 from backstay.history.heads import KnownState, find_heads
 from backstay.history.last_backups import LastBackup, LastBackups, all_last_backups
@@ -138,30 +139,6 @@ def test_built_in_keys_do_not_hide_the_loss_of_a_small_cluster(take: Take) -> No
     assert not is_accepted(recovered, "5d1c-7", 0.5)
 
 
-@pytest.mark.parametrize(("settings_gone", "is_break"), [(0, False), (3, False), (4, True)])
-def test_keys_that_replace_young_keys_are_no_loss(take: Take, settings_gone: int, is_break: bool) -> None:
-    cluster = filled(6)
-    previous_revision = cluster.revision
-    cluster.write([(b"/jobs/monday/%d" % number, b"x") for number in range(20)])
-    later = without(cluster, settings_gone)
-    later.delete(*(key for key in later.live() if key.startswith(b"/jobs/")))
-    later.write([(b"/jobs/tuesday/%d" % number, b"x") for number in range(20)])
-    earlier = replace(take(cluster), previous_revision=previous_revision)
-    assert bool(find_break(take(later), earlier, "5d1c-2")) is is_break
-
-
-@pytest.mark.parametrize(
-    ("source", "continues", "previous"), [(None, True, 3), (None, False, 0), (90, False, 40), (30, False, 30)]
-)
-def test_the_first_backup_after_a_recovery_knows_which_keys_are_old(
-    source: int | None, continues: bool, previous: int
-) -> None:
-    earlier = [Fingerprint(revision=50, previous_revision=40), Fingerprint(revision=3)]
-    recoveries = () if source is None else (RecoveryRecord(member="a", source_revision=source, raised_to=1000),)
-    state = Fingerprint(revision=1000, recoveries=recoveries)
-    assert with_previous_revision(state, earlier, continues=continues).previous_revision == previous
-
-
 def test_a_deletion_in_many_steps_is_undone_from_its_beginning(tmp_path: Path) -> None:
     cluster = filled(30)
     later = without(cluster, 25)
@@ -203,7 +180,10 @@ def test_the_golden_files_are_written_and_read(take: Take, tmp_path: Path) -> No
     backup = golden_backup(take)
     LastBackups(tmp_path, "shop", "near", LocalDisk()).add(backup, None)
     ((read,),) = all_last_backups(tmp_path)
-    assert read.path.read_bytes() == (GOLDEN / "fingerprint").read_bytes()
+    assert read.path.read_bytes() == (GOLDEN / "fingerprint-with-counts").read_bytes()
+    assert read.fingerprint().counted_keys == 4
+    read.path.write_bytes((GOLDEN / "fingerprint").read_bytes())
+    assert read.fingerprint().counted_keys is None
     assert (read.members, compare(read.fingerprint(), backup.state)) == (backup.members, Relation.SAME)
     assert encode_recoveries([RECOVERY]) == (GOLDEN / "recoveries.json").read_bytes()
     assert decode_recoveries((GOLDEN / "recoveries.json").read_bytes()) == (RECOVERY,)

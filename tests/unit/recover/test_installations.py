@@ -17,7 +17,8 @@ from backstay.host.discovery import discover
 from backstay.recover import RecoverOptions, gather_host, journal
 from backstay.recover.earlier_recoveries import earlier_recoveries
 from backstay.recover.lock import exclusive
-from backstay.resolve.configured_backups import possible_clusters
+from backstay.resolve.own_backups import possible_clusters
+from backstay.resolve.repositories import Access
 from backstay.runtime.clock import SystemClock
 from tests.support import golden
 from tests.support.kubelet import PKI, ControlPlane
@@ -84,7 +85,10 @@ def test_the_only_configured_cluster_does_not_belong_to_every_etcd(plane: Contro
         f'[clusters.eu]\nendpoints = ["{plane.endpoint}"]\ntier = "critical"\nrepositories = ["near"]\n'
     )
     configuration, host = load(tmp_path / "backstay.toml"), LocalHost(plane.root)
-    assert [len(possible_clusters(configuration, [url], host)) for url in (plane.endpoint, APPLICATION)] == [1, 0]
+    assert [
+        len(possible_clusters(configuration, [url], host, Access.from_arguments((), {})))
+        for url in (plane.endpoint, APPLICATION)
+    ] == [1, 0]
 
 
 def test_doctor_examines_the_selected_etcd_and_repeats_the_option(

@@ -65,11 +65,12 @@ def test_a_sweep_skips_and_counts_locked_objects_and_deletes_them_later(tmp_path
     swept = repo.sweep()
     kinds = {name.split("/")[2] for name in swept.locked if name.startswith("runs/")}
     assert kinds == {"base", "history", "entries"}
-    assert swept.points == (first.manifest.id,)
+    assert (swept.points, swept.refused) == ((), ())
     repo.pass_time(days=2)  # that of the history ends with the window in which every point is kept
     assert {name.split("/")[2] for name in repo.sweep().locked if name.startswith("runs/")} == {"base", "entries"}
     repo.pass_time(days=30)
-    assert not repo.sweep().locked
+    swept = repo.sweep()
+    assert (swept.points, swept.locked) == ((first.manifest.id,), ())
     assert repo.assert_all_restore() == 1
     assert len(repo.run_names()) == 3
 

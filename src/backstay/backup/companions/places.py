@@ -36,9 +36,11 @@ _ENCRYPTION_FLAG = "encryption-provider-config"
 _ENCRYPTION_SETTING = re.compile(rf"""^[^#\n]*?{_ENCRYPTION_FLAG}["']?(?:=|:?\s+)["']?(/[^\s"',\]}}]+)""", re.MULTILINE)
 _FILE_FLAG = re.compile(r"(?!log-|encryption-(?!provider)).*(?:file|config|-key|-certificate|-authority)")
 """The flags that name a file to store. Backups never contain the key with which `backstay serve` encrypts their values."""
+_DIRECTORY_FIELD = "staticManifestsDir"
+"""Names a directory of admission policies. The API server does not start without it."""
 _FILE_FIELDS = frozenset((
     "path", "kubeConfigFile", "kubeconfig", "certificate-authority", "client-certificate", "client-key", "tokenFile", "caBundle",
-    "clientCert", "clientKey",
+    "clientCert", "clientKey", _DIRECTORY_FIELD,
 ))  # fmt: skip
 """The fields that name a file in a kubeconfig, and in the configurations of admission, authorization, egress and the scheduler."""
 _PKI_ENDINGS = (".crt", ".key", ".pem", ".pub")
@@ -248,6 +250,9 @@ def _of_configuration(files: HostFiles, first: str, on_host: Callable[[str], str
             continue  # the program does not start with this file either
         for field, value in fields:
             named = posixpath.normpath(posixpath.join(posixpath.dirname(path), value))
+            if field == _DIRECTORY_FIELD:
+                yield Place(f"{on_host(named) or named}/**", CONFIGURATION)
+                continue
             if field == "tokenFile":
                 kind = TOKEN
             elif field in ("path", "kubeConfigFile", "kubeconfig"):

@@ -59,7 +59,7 @@ class ObjectLocks:
 
         The answer of the bucket is kept, so later calls send no request.
         Servers without locks answer this request in many ways. So every failure means "no locks", and all other operations still
-        work. Only a busy server is different: it raises `STORAGE_BUSY`.
+        work. Only a passing failure is different: it raises `STORAGE_BUSY`, and the next call asks again.
         """
         if not self._asked:
             self._refusal = self._find_refusal()
@@ -71,7 +71,7 @@ class ObjectLocks:
             answer = self._requests.ask("GET", "", "object-lock=")
         except errors.BackstayError as problem:
             return self._unsupported(f"it does not answer: {problem.why}")
-        if answer.status in BUSY:
+        if answer.status in BUSY or code_of(answer) == "InternalError":
             raise self._error(answer, "")
         if answer.status == 200 and b"<ObjectLockEnabled>Enabled<" in answer.body:
             self._default_mode = _mode_in(answer)

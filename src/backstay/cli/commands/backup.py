@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -31,7 +31,10 @@ from backstay.errors import ExitStatus
 from backstay.errors.findings import Finding
 from backstay.errors.suggest import OWN, suggest
 from backstay.formats.hashkv import HashKV
+from backstay.history.last_backups import LastBackup
+from backstay.history.retained import gap_findings
 from backstay.policy.key_loss import MAX_KEY_LOSS
+from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.lineage.manifest import require_cluster
 from backstay.repository.notes.tags import require_tag
 from backstay.repository.points.companions import CompanionSet, companion_recipients
@@ -40,7 +43,7 @@ from backstay.repository.record.events import record
 from backstay.repository.repository import Repository
 from backstay.repository.retention.break_holds import HISTORY_BREAK
 from backstay.repository.retention.holds import LONGEST_REASON, put_hold
-from backstay.resolve.breaks import warn_of_breaks
+from backstay.resolve.breaks import name_of, warn_of, warn_of_breaks
 from backstay.resolve.buckets import local_snapshot
 from backstay.resolve.clusters import host_root, reach
 from backstay.resolve.connection_options import ConnectionSettings
@@ -60,6 +63,8 @@ if TYPE_CHECKING:
 
 
 USUAL_CLUSTER = "etcd"
+_NEW_STATE = 3
+"""The state of a host is new for so many backups."""
 _WARNING_CODES = (create_backup.SLOT_MISSING.code, BACKUP_NOT_REMEMBERED.code, HISTORY_BREAK.code)
 
 
@@ -215,11 +220,27 @@ def command(
             if report.broken is not None:
                 call.reporting.warn(f"since the last backup, {report.broken}", code=HISTORY_BREAK.code)
                 warn_of_breaks(opened, call.access, options.cluster, call.reporting)
+            gaps = _gaps(opened, state.last_backups(options.cluster).read(), call.access, options.cluster)
+            warn_of(gaps, call.reporting)
     missing = [*locked, *(reported for reported in report.findings if reported.code in _WARNING_CODES)]
     for warning in missing:
         call.reporting.warn(warning.sentence, code=warning.code)
     call.show({**as_data(report), "held": is_held}, lambda: as_text(report) + (f"\n\nHeld: {why}" if is_held else ""))
-    return ExitStatus.WARNINGS if missing or report.broken or left_out or is_held != bool(why) else ExitStatus.OK
+    return (
+        ExitStatus.WARNINGS if missing or gaps or report.broken or left_out or is_held != bool(why) else ExitStatus.OK
+    )
+
+
+def _gaps(
+    repository: Repository, remembered: Sequence[LastBackup], access: Access, cluster: str
+) -> tuple[Finding, ...]:
+    """The backups that nothing was compared with. That takes all manifests, so it is left to `status` once the state is not new."""
+    if remembered and remembered[-1].number > _NEW_STATE:
+        return ()
+    try:
+        return gap_findings(repository, read_catalogue(repository), name_of(repository, access), cluster, remembered)
+    except errors.BackstayError:
+        return ()  # the backup exists, and `status` reports the error
 
 
 @contextmanager

@@ -170,8 +170,8 @@ def _warn_before_write_off(call: RepositoryCall, planned: PlannedRepair, *, vers
             "files are lost, but the storage may still have them as older versions, so nothing was changed",
             where=planned.repository.store.location,
             why=f"backstay cannot list the versions in this storage. It would do this:\n\n{_plan_text(planned)}",
-            next_step="bring the files back with the storage's own tools, or allow s3:ListBucketVersions in S3, and run the "
-            "command again. If the storage does not have them, add --versions-checked",
+            next_step="bring the files back with the storage's own tools, or in S3 allow s3:ListBucketVersions and "
+            "s3:GetObjectVersion, and run the command again. If the storage does not have them, add --versions-checked",
         )
     lost = {point.id for point in planned.plan.write_off}
     for hold in () if planned.plan.lost_holds else read_holds(planned.repository):

@@ -11,6 +11,7 @@ from backstay import errors
 from backstay.agent.report import Event, Report
 from backstay.agent.report_summary import caveats, event_text, objectives
 from backstay.agent.status import worst_status
+from backstay.cli.commands.explain.finding_modules import load_findings
 from backstay.cli.options.repository import RepositoryCall, repository_command
 from backstay.cli.options.shared import chosen_files, given_time
 from backstay.cli.output.findings import findings_plain
@@ -20,13 +21,13 @@ from backstay.cli.output.times import time_plain
 from backstay.durable import LocalDisk, write_durable
 from backstay.policy.retention.periods import Period
 from backstay.repository.record.entries import Entry, Promise
-from backstay.resolve.reports import configured_reports, repository_reports
+from backstay.resolve.reports import ReportPeriod, configured_reports, repository_reports
 
 
 @repository_command(
     examples="""
     backstay report --since 90d
-    backstay report --since 2026-01-01 --html backups-2026.html
+    backstay report --since 2026-07-01 --until 2026-09-30 --html backups-q3.html
     backstay report --config clusters/    # every configuration in a directory
     backstay report -o json | jq '.[0].events'
     """
@@ -36,7 +37,13 @@ from backstay.resolve.reports import configured_reports, repository_reports
     default="90d",
     show_default=True,
     metavar="PERIOD|DATE",
-    help="Where the report begins: a time ago, such as 90d or 1y, or a date in UTC. It ends now.",
+    help="Where the report begins: a time before its end, such as 90d or 1y, or a date in UTC.",
+)
+@click.option(
+    "--until",
+    default="",
+    metavar="PERIOD|DATE",
+    help="Where the report ends: a time ago, or a date in UTC, whose whole day is included. Default: now.",
 )
 @click.option("--cluster", default="", metavar="NAME", help="Only this cluster.")
 @click.option(
@@ -46,7 +53,7 @@ from backstay.resolve.reports import configured_reports, repository_reports
     help="Also write the report to FILE as a web page, to be printed or filed.",
 )
 @click.argument("repository", required=False, default="", metavar="[REPO]")
-def command(call: RepositoryCall, *, since: str, cluster: str, html: Path | None) -> int:
+def command(call: RepositoryCall, *, since: str, until: str, cluster: str, html: Path | None) -> int:
     """Compare what backstay.toml has promised (RPO, RTO, copies, retention) with what has happened, and list every gap, failed
     drill, loss of data and recovery.
 
@@ -56,43 +63,49 @@ def command(call: RepositoryCall, *, since: str, cluster: str, html: Path | None
 
     The exit status is that of `backstay status`: it tells of the present, and not of the past.
     """
-    begin = _beginning(since, call.now())
+    now = call.now()
+    end = _time_before(until, "--until", now) if until else None
+    last, limit = (now, "in the past") if end is None or end > now else (end, "before --until")
+    period = ReportPeriod(_time_before(since, "--since", last, limit), end)
     if call.location:
-        reports = repository_reports(call.location, cluster, begin, call.access, call.reporting)
+        reports = repository_reports(call.location, cluster, period, call.access, call.reporting)
     else:
-        reports = configured_reports(chosen_files(call.access.config), cluster, begin, call.access, call.reporting)
+        reports = configured_reports(chosen_files(call.access.config), cluster, period, call.access, call.reporting)
+    if any(report.incidents for report in reports):
+        load_findings()  # the record has only their codes
     reports.sort(key=lambda report: report.sort_key)
     if html is not None:
         from backstay.console.report_page import report_page
 
-        write_durable(LocalDisk(), html, report_page(reports, begin, call.now()), mode=0o644)
+        write_durable(LocalDisk(), html, report_page(reports, period.since, last, now), mode=0o644)
     call.show([as_plain(report) for report in reports], lambda: report_text(reports, verbose=call.reporting.verbose))
     return worst_status(report.status for report in reports)
 
 
-def _beginning(text: str, now: datetime) -> datetime:
-    """Raises `USAGE`."""
+def _time_before(text: str, option: str, end: datetime, limit: str = "in the past") -> datetime:
+    """The time that `option` names; a period counts back from `end`, and a date must be before it. Raises `USAGE`."""
     next_step = "write a period such as 90d, 6mo or 1y, or a date such as 2026-01-01"
     try:
-        begin = now - Period.parse(text).length
+        return end - Period.parse(text).length
     except (ValueError, OverflowError):
         try:
-            begin = given_time(text, "--since")
+            time = given_time(text, option)
         except errors.Usage as problem:
             raise errors.USAGE.error(
-                f"`{text}` is not a period or a date", where="--since", next_step=next_step
+                f"`{text}` is not a period or a date", where=option, next_step=next_step
             ) from problem
-    if begin >= now:
-        raise errors.USAGE.error(f"`{text}` is not in the past", where="--since", next_step=next_step)
-    return begin
+    if time >= end:
+        raise errors.USAGE.error(f"`{text}` is not {limit}", where=option, next_step=next_step)
+    return given_time(text, option, is_end=option == "--until")
 
 
 def as_plain(report: Report) -> dict[str, Plain]:
     """A report for JSON and YAML; keys are stable."""
     return {
         "cluster": report.status.cluster,
+        **({"config": report.status.config} if report.status.config else {}),
         "since": time_plain(report.since),
-        "until": time_plain(report.now),
+        "until": time_plain(report.until),
         "promise": _promise_plain(report.promise),
         "objectives": [
             {"name": name.lower(), "promised": promised, "outcome": outcome.value, "happened": happened}
@@ -128,6 +141,8 @@ def _event_plain(event: Event, report: Report) -> dict[str, Plain]:
         "results": list(event.results),
         "count": event.count,
         "seconds": event.seconds,
+        "restored_time": None if event.restored_time is None else time_plain(event.restored_time),
+        "last_discarded": None if event.last_discarded is None else time_plain(event.last_discarded),
         "text": event_text(event, report),
     }
 

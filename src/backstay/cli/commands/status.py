@@ -53,7 +53,8 @@ def command(call: RepositoryCall, *, cluster: str, scale: float, html: Path | No
 
     The first line says OK, or what is wrong. Then follow how much would be lost now (RPO), how long the last drill took (RTO),
     and the state of each repository. -v adds advice, and the next step for every problem.
-    With REPO, it shows the clusters in that repository; those that backstay.toml lacks have the RPO that their last run recorded.
+    With REPO, it shows the clusters in that repository, or directory of plain files; those that backstay.toml lacks have the RPO
+    that their last run recorded.
     --config also takes a directory of configurations. Of several clusters, the worst comes first.
 
     The command reads the repositories, so it works on any host that reaches them. The exit status is that of the worst
@@ -94,6 +95,8 @@ def as_plain(cluster: ClusterStatus) -> dict[str, Plain]:
     promise, rebuilt, lost = cluster.promised, cluster.rebuilt, cluster.lost_now
     return {
         "cluster": cluster.cluster,
+        **({"config": cluster.config} if cluster.config else {}),
+        "retired": None if cluster.retired is None else time_plain(cluster.retired.time),
         "now": time_plain(cluster.now),
         "rpo": {
             "promised_seconds": None if cluster.rpo is None else cluster.rpo.total_seconds(),

@@ -266,7 +266,12 @@ def reporting_parameters(*, hidden: bool = False) -> list[click.Parameter]:
     add = functools.partial(collecting, section=OUTPUT, hidden=hidden)
     logs, modes = [log_format.value for log_format in LogFormat], [mode.value for mode in ProgressMode]
     return [
-        add(["--quiet", "-q"], "quiet", kind=SwitchOption, help="No progress and no notes: results and errors only."),
+        add(
+            ["--quiet", "-q"],
+            "quiet",
+            kind=SwitchOption,
+            help="No progress and no notes: only results, warnings and errors.",
+        ),
         verbosity_parameter(hidden=hidden),
         add(["--log-format"], "log_format", type=click.Choice(logs), help="How messages on stderr are written."),
         add(["--progress"], "progress", type=click.Choice(modes), help="When to draw progress on stderr."),

@@ -15,6 +15,7 @@ from backstay.agent.report_summary import (
     present_text,
 )
 from backstay.cli.output.line_wrap import paragraph
+from backstay.cli.output.status import details_hint
 from backstay.cli.output.tables import Cell, columns, pairs, printable
 from backstay.cli.output.times import time_cell
 
@@ -22,9 +23,9 @@ from backstay.cli.output.times import time_cell
 def report_text(reports: Sequence[Report], *, verbose: bool) -> str:
     """One cluster in full, or one line for each of several. With `verbose`, all in full, and with every entry."""
     if len(reports) > 1 and not verbose:
-        rows = [(report.status.cluster, present_text(report), incidents_text(report)) for report in reports]
-        table = columns(("CLUSTER", "NOW", f"THE LAST {period_text(reports[0]).upper()}"), rows)
-        hint = "To see everything about one cluster, add --cluster NAME."
+        rows = [(report.status.label, present_text(report), incidents_text(report)) for report in reports]
+        table = columns(("CLUSTER", "NOW", period_text(reports[0]).removeprefix("in ").upper()), rows)
+        hint = details_hint([report.status for report in reports])
         return f"{paragraph(f'{overall_text(reports)}.')}\n\n{table}\n\n{hint}"
     return "\n\n".join(_cluster_text(report, verbose=verbose) for report in reports) or "No backups yet."
 
@@ -32,7 +33,7 @@ def report_text(reports: Sequence[Report], *, verbose: bool) -> str:
 def _cluster_text(report: Report, *, verbose: bool) -> str:
     codes = "".join(f" [{code}]" for code in dict.fromkeys(trouble.code for trouble in report.status.troubles))
     sentences = (
-        f"{report.status.cluster} in the last {period_text(report)}: {incidents_text(report)}.",
+        f"{report.status.label} {period_text(report)}: {incidents_text(report)}.",
         f"Now: {present_text(report)}{codes}.",
         *caveats(report),
     )

@@ -61,7 +61,7 @@ class Reporting:
         self._say("info", message, fields)
 
     def warn(self, message: str, **fields: object) -> None:
-        """Print a warning, on which the user should act."""
+        """Print a warning, on which the user should act. --quiet does not hide it."""
         self._say("warning", message, fields)
 
     def watch(self) -> Progress:
@@ -106,7 +106,7 @@ class Reporting:
     def _say(self, level: str, message: str, fields: dict[str, object]) -> None:
         is_defect = fields.get("code") == "unexpected"  # its text may quote a value
         printed_log.info("%s: %s", level, "an unexpected error" if is_defect else message)
-        if self.quiet:
+        if self.quiet and level == "info":
             return
         if self.log_format is LogFormat.JSON or self.json_phases:
             line = json.dumps({"level": level, "message": message, **fields}, ensure_ascii=False, default=str)

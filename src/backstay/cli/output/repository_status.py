@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from backstay import errors
 from backstay.agent.status import ClusterStatus
 from backstay.cli.output.backups import say_other_clusters
 from backstay.cli.output.reporter import Reporting
@@ -11,6 +12,7 @@ from backstay.errors.suggest import advice
 from backstay.resolve.repositories import Access
 from backstay.resolve.repository_status import read_status
 from backstay.resolve.retention_policy import with_entry_of
+from backstay.runtime.workers import outcome
 from backstay.telemetry import SilentReporter
 
 
@@ -19,7 +21,15 @@ def repository_statuses(location: str, cluster: str, access: Access, reporting: 
 
     A cluster for which backstay.toml names this repository gets the same verdict as without REPO, but only this copy is listed.
     """
-    status = read_status(location, cluster, access, reporting)
+    try:
+        status = read_status(location, cluster, access, reporting)
+    except errors.RepositoryMissing:
+        from backstay.resolve.plain_status import read_plain_status
+
+        plain = outcome(lambda: read_plain_status(location, cluster, access))
+        if not plain or isinstance(plain, errors.BackstayError):
+            raise
+        return _with_promises(plain, location, cluster, access)
     say_other_clusters(status.catalogue, cluster, reporting)
     if status.notice:
         reporting.warn(
@@ -29,12 +39,16 @@ def repository_statuses(location: str, cluster: str, access: Access, reporting: 
                 status.notice,
             )
         )
+    return _with_promises(status.clusters, location, cluster, access)
+
+
+def _with_promises(statuses: list[ClusterStatus], location: str, cluster: str, access: Access) -> list[ClusterStatus]:
     access = with_entry_of(location, access)
     if (named := access.named) is None:
-        return status.clusters
+        return statuses
     from backstay.resolve.configured_status import configured_statuses
 
-    verdicts = {found.cluster: found for found in status.clusters}
+    verdicts = {found.cluster: found for found in statuses}
     for configured in named.configuration.clusters_of(named.entry.name):
         if cluster in ("", configured.name):
             (whole,) = configured_statuses([named.file], configured.name, 1.0, access, SilentReporter())

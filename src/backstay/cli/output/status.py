@@ -7,7 +7,7 @@ from datetime import timedelta
 
 from backstay.agent.destination import Verified
 from backstay.agent.status import ATTEMPT_FAILED, ClusterStatus, CopyStatus
-from backstay.agent.status_summary import headline, summary, worst_first
+from backstay.agent.status_summary import headline, retirement_text, summary, worst_first
 from backstay.cli.output.backups import level_text
 from backstay.cli.output.findings import findings_table
 from backstay.cli.output.line_wrap import is_screen, paragraph
@@ -32,6 +32,12 @@ def status_text(clusters: Sequence[ClusterStatus], *, verbose: bool) -> str:
     return "\n\n".join(_cluster_text(cluster, verbose=verbose) for cluster in ordered) or "No backups yet."
 
 
+def details_hint(clusters: Sequence[ClusterStatus]) -> str:
+    """The sentence that says how to select one of `clusters`."""
+    choice = "give its file to --config" if any(cluster.config for cluster in clusters) else "add --cluster NAME"
+    return f"To see everything about one cluster, {choice}."
+
+
 def _label(problem: Finding) -> str:
     return "FAILED" if problem.code == ATTEMPT_FAILED.code else str(problem.severity).upper()
 
@@ -41,10 +47,10 @@ def _overview(clusters: Sequence[ClusterStatus]) -> str:
     troubled = [cluster for cluster in clusters if cluster.troubles]
     verdict = f"{headline(len(troubled), len(clusters))}."
     if not is_screen():
-        return f"{verdict}\n\n{_whole_table(clusters)}\n\nTo see everything about one cluster, add --cluster NAME."
+        return f"{verdict}\n\n{_whole_table(clusters)}\n\n{details_hint(clusters)}"
     if not troubled:
         return verdict
-    rows = [(cluster.cluster, _age(cluster), summary(cluster)) for cluster in troubled]
+    rows = [(cluster.label, _age(cluster), summary(cluster)) for cluster in troubled]
     others = len(clusters) - len(troubled)
     rest = f"\n{counted(others, 'other is', 'others are')} OK." if others else ""
     return f"{verdict}\n\n{columns(('CLUSTER', 'LAST BACKUP', 'PROBLEM'), rows)}{rest}"
@@ -57,10 +63,12 @@ def _age(cluster: ClusterStatus) -> str:
 def _whole_table(clusters: Sequence[ClusterStatus]) -> str:
     rows = [
         (
-            cluster.cluster,
-            "-" if cluster.lost_now is None else age_text(cluster.lost_now),
+            cluster.label,
+            "-" if cluster.lost_now is None or cluster.retired else age_text(cluster.lost_now),
             "-" if cluster.newest is None else time_cell(cluster.newest),
-            next(map(str, cluster.troubles), "OK"),
+            next(
+                map(str, cluster.troubles), retirement_text(cluster.retired, cluster.now) if cluster.retired else "OK"
+            ),
         )
         for cluster in clusters
     ]
@@ -92,6 +100,9 @@ def _verdict(cluster: ClusterStatus, problems: Sequence[Finding]) -> Iterator[st
             yield f"NEXT: {problem.remedy}"
     if problems:
         return
+    if cluster.retired is not None:
+        yield f"No backups are expected: the cluster was {retirement_text(cluster.retired, cluster.now)}."
+        return
     if cluster.newest is None:
         yield "No backups yet."
         return
@@ -101,8 +112,9 @@ def _verdict(cluster: ClusterStatus, problems: Sequence[Finding]) -> Iterator[st
 
 
 def _facts(cluster: ClusterStatus) -> Iterator[tuple[str, object]]:
-    yield "Cluster", cluster.cluster
-    yield "At risk", _at_risk(cluster)
+    yield "Cluster", cluster.label
+    if cluster.retired is None:
+        yield "At risk", _at_risk(cluster)
     yield "Last drill", _last_drill(cluster)
     if cluster.archived is not None:
         yield "Archive", f"every change up to {moment(cluster.archived, seconds=True)}"
@@ -117,7 +129,8 @@ def _facts(cluster: ClusterStatus) -> Iterator[tuple[str, object]]:
 
 def _at_risk(cluster: ClusterStatus) -> str:
     if cluster.lost_now is None:
-        return "unknown, because no backup was found"
+        is_undated = any(copy.state is not None and copy.state.future for copy in cluster.copies)
+        return f"unknown, because no backup {'has a known age' if is_undated else 'was found'}"
     limit = "" if cluster.rpo is None else f"; the limit is {span_text(cluster.rpo)} (RPO)"
     return f"the changes of the last {span_text(cluster.lost_now)}{limit}"
 

@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Sequence
 from functools import partial
+from pathlib import Path
 from typing import NamedTuple
 
 from backstay import errors
 from backstay.agent.status import ClusterStatus
 from backstay.agent.status_summary import headline
 from backstay.console.backup_list import Backup
-from backstay.console.backup_summary import Verdict, verdict
+from backstay.console.backup_summary import Headline, verdict
 from backstay.console.responses import Page
 from backstay.console.site import Dataset, Site
 from backstay.console.text_format import counted
@@ -21,7 +23,7 @@ class Line(NamedTuple):
     """One cluster. `newest` is its newest backup, and `tasks` is the number of its troubles."""
 
     dataset: Dataset
-    verdict: Verdict
+    verdict: Headline
     newest: Backup | None
     tasks: int
     status: ClusterStatus | None = None
@@ -30,7 +32,12 @@ class Line(NamedTuple):
 def page(site: Site) -> Page:
     """The page `/` of a console with several clusters."""
     lines = sorted(of_all_clusters(partial(_line, site, dataset) for dataset in site.datasets.values()), key=_sort_key)
-    return Page("clusters.html", {"lines": lines, "title": _title(lines), "now": site.clock.now()})
+    names = Counter(line.dataset.cluster for line in lines if line.dataset.config)
+    labels = {
+        own.name: f"{own.cluster} ({Path(own.config).stem})" if own.config and names[own.cluster] > 1 else own.name
+        for own in site.datasets.values()
+    }
+    return Page("clusters.html", {"lines": lines, "labels": labels, "title": _title(lines), "now": site.clock.now()})
 
 
 def _title(lines: Sequence[Line]) -> str:
@@ -63,10 +70,10 @@ def _overview(site: Site, dataset: Dataset) -> tuple[Sequence[Backup], ClusterSt
 
 def _line(site: Site, dataset: Dataset) -> Line:
     if not dataset.is_repository:
-        return Line(dataset, Verdict("A single state, without backups"), None, 0)
+        return Line(dataset, Headline("A single state, without backups"), None, 0)
     try:
         backups, status = _overview(site, dataset)
     except errors.BackstayError as problem:
-        return Line(dataset, Verdict(problem.what), None, 1)
+        return Line(dataset, Headline(problem.what), None, 1)
     newest, tasks = backups[-1] if backups else None, len(status.troubles) if status is not None else 0
     return Line(dataset, verdict(backups, status, site.clock.now()), newest, tasks, status)

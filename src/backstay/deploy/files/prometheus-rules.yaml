@@ -3,33 +3,34 @@
 # themselves.
 # A series that ends, because its host is gone, counts for seven more days as it last was: silence is an alarm.
 # A cluster that is given up needs a silence for these days.
+# The label `config` tells clusters of the same name apart. If your targets have a label `cluster`, set `honor_labels: true`.
 groups:
   - name: backstay
     rules:
       - alert: BackstayRPOBreached
-        expr: time() - max by (cluster) (last_over_time(backstay_last_success_timestamp_seconds[7d])) > on (cluster) max by (cluster) (last_over_time(backstay_promised_rpo_seconds[7d]))
+        expr: time() - max by (cluster, config) (last_over_time(backstay_last_success_timestamp_seconds[7d])) > on (cluster, config) max by (cluster, config) (last_over_time(backstay_promised_rpo_seconds[7d]))
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.cluster }}: more would be lost now than was promised"
+          summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: more would be lost now than was promised"
           description: "No copy has a recent backup. `backstay status --cluster '{{ $labels.cluster }}'` says why."
       - alert: BackstayNotRunning
-        expr: time() - max by (cluster) (last_over_time(backstay_next_run_timestamp_seconds[7d])) > 300 and on (cluster) (time() - max by (cluster) (last_over_time(backstay_last_success_timestamp_seconds[7d])) > on (cluster) max by (cluster) (last_over_time(backstay_promised_rpo_seconds[7d])))
+        expr: time() - max by (cluster, config) (last_over_time(backstay_next_run_timestamp_seconds[7d])) > 300 and on (cluster, config) (time() - max by (cluster, config) (last_over_time(backstay_last_success_timestamp_seconds[7d])) > on (cluster, config) max by (cluster, config) (last_over_time(backstay_promised_rpo_seconds[7d])))
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.cluster }}: a backup is overdue and no run has started"
+          summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: a backup is overdue and no run has started"
           description: "The timer, its host or its pod is gone. Start `backstay run --once --cluster '{{ $labels.cluster }}'` there."
       - alert: BackstayNothingSaved
-        expr: max by (cluster) (last_over_time(backstay_promised_rpo_seconds[7d])) unless on (cluster) last_over_time(backstay_last_success_timestamp_seconds[7d])
+        expr: max by (cluster, config) (last_over_time(backstay_promised_rpo_seconds[7d])) unless on (cluster, config) last_over_time(backstay_last_success_timestamp_seconds[7d])
         for: 30m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.cluster }}: nothing was ever saved"
+          summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: nothing was ever saved"
       - alert: BackstayTrouble
-        expr: max by (cluster, copy, code) (backstay_trouble) > 0
+        expr: max by (cluster, config, copy, code) (backstay_trouble) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.cluster }}: a promise does not hold: {{ $labels.code }} {{ $labels.copy }}"
+          summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: a promise does not hold: {{ $labels.code }} {{ $labels.copy }}"
           description: "`backstay status --cluster '{{ $labels.cluster }}'` has the details and the next step."
       - alert: BackstaySilent
         expr: absent(backstay_last_run_timestamp_seconds)
@@ -39,77 +40,77 @@ groups:
           summary: "no cluster says anything of its backups"
           description: "No agent runs, or nobody collects what it writes: see `metrics_dir` and `push_to` in backstay.toml."
       - alert: BackstayHostSilent
-        expr: max by (cluster, role) (last_over_time(backstay_last_run_timestamp_seconds[7d])) unless on (cluster, role) backstay_last_run_timestamp_seconds
+        expr: max by (cluster, config, role) (last_over_time(backstay_last_run_timestamp_seconds[7d])) unless on (cluster, config, role) backstay_last_run_timestamp_seconds
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.cluster }}: the {{ $labels.role }} says nothing any more"
+          summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: the {{ $labels.role }} says nothing any more"
           description: "Its host, its exporter or its timer is gone."
       - alert: BackstayClusterUnreadable
-        expr: backstay_source_up == 0 and on (cluster) backstay_trouble{code="attempt-failed"}
+        expr: backstay_source_up == 0 and on (cluster, config) backstay_trouble{code="attempt-failed"}
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.cluster }}: the cluster could not be read"
+          summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: the cluster could not be read"
           description: "Runs try again by themselves. `backstay doctor` on a control plane names the cause."
       - alert: BackstayCopyDown
-        expr: backstay_copy_up == 0 and on (cluster, copy) backstay_trouble{code="attempt-failed"}
+        expr: backstay_copy_up == 0 and on (cluster, config, copy) backstay_trouble{code="attempt-failed"}
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.cluster }}: the copy {{ $labels.copy }} accepts no backups"
+          summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: the copy {{ $labels.copy }} accepts no backups"
           description: "The others go on. `backstay run --now --cluster '{{ $labels.cluster }}'` names the error."
       - alert: BackstayTooFewCopies
-        expr: max by (cluster) (backstay_trouble{code="copies-missing"})
+        expr: max by (cluster, config) (backstay_trouble{code="copies-missing"})
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.cluster }}: fewer than two repositories are up to date"
+          summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: fewer than two repositories are up to date"
           description: "`backstay status --cluster '{{ $labels.cluster }}'` names what is missing."
       - alert: BackstayVerificationOld
-        expr: max by (cluster, copy) (backstay_trouble{code="verification-old"})
+        expr: max by (cluster, config, copy) (backstay_trouble{code="verification-old"})
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.cluster }}: no backup of {{ $labels.copy }} was verified for 30 days"
+          summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: no backup of {{ $labels.copy }} was verified for 30 days"
       - alert: BackstayNotMaintained
-        expr: max by (cluster) (backstay_trouble{code=~"drill-overdue|deletion-overdue"})
+        expr: max by (cluster, config) (backstay_trouble{code=~"drill-overdue|deletion-overdue"})
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.cluster }}: no host has made drills or deleted expired backups for days"
+          summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: no host has made drills or deleted expired backups for days"
           description: "Nothing is rebuilt, merged or swept. Start `backstay run --once` with an identity."
       - alert: BackstayRTOBreached
-        expr: max by (cluster) (backstay_trouble{code="rto-breached"})
+        expr: max by (cluster, config) (backstay_trouble{code="rto-breached"})
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.cluster }}: the last proven restore took longer than was promised"
+          summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: the last proven restore took longer than was promised"
       - alert: BackstayPointsDisputed
-        expr: max by (cluster, copy) (backstay_trouble{code="points-disputed"})
+        expr: max by (cluster, config, copy) (backstay_trouble{code="points-disputed"})
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.cluster }}: somebody has marked backups of {{ $labels.copy }} that the tier keeps"
+          summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: somebody has marked backups of {{ $labels.copy }} that the tier keeps"
           description: "They still exist. `backstay list REPO` names the host that did it, `backstay retention undelete` brings them back."
       - alert: BackstayPointsVanished
-        expr: max by (cluster, copy) (backstay_trouble{code="points-vanished"})
+        expr: max by (cluster, config, copy) (backstay_trouble{code="points-vanished"})
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.cluster }}: many backups of {{ $labels.copy }} have disappeared"
+          summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: many backups of {{ $labels.copy }} have disappeared"
           description: "Retention deletes at most a fifth at a time. Run `backstay check REPO` and `backstay list REPO --expired`."
       - alert: BackstayArchiveBehind
-        expr: max by (cluster, copy) (backstay_trouble{code=~"archive-behind|archive-failing"})
+        expr: max by (cluster, config, copy) (backstay_trouble{code=~"archive-behind|archive-failing"})
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.cluster }}: the archive in {{ $labels.copy }} has stored nothing for minutes"
+          summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: the archive in {{ $labels.copy }} has stored nothing for minutes"
           description: "The newest moments are only on the host of the archive, or lost. Its process names the problem."
       - alert: BackstayArchiveHole
-        expr: max by (cluster, copy) (backstay_trouble{code="archive-gap"})
+        expr: max by (cluster, config, copy) (backstay_trouble{code="archive-gap"})
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.cluster }}: the archive in {{ $labels.copy }} has a hole"
+          summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: the archive in {{ $labels.copy }} has a hole"
           description: "`backstay list REPO --archive` shows its ends. The archive goes on from the next backup."
       - alert: BackstayArchiveWaiting
-        expr: backstay_archive_waiting_bytes > 1073741824 and on (cluster, copy) backstay_trouble{code=~"archive-behind|archive-failing"}
+        expr: backstay_archive_waiting_bytes > 1073741824 and on (cluster, config, copy) backstay_trouble{code=~"archive-behind|archive-failing"}
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.cluster }}: more than 1 GiB of the archive cannot be sent to {{ $labels.copy }}"
+          summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: more than 1 GiB of the archive cannot be sent to {{ $labels.copy }}"
           description: "At 2 GiB all of it is dropped. Find out why the storage takes nothing."

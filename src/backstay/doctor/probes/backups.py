@@ -10,6 +10,7 @@ import contextlib
 import heapq
 from collections.abc import Callable, Collection, Iterable
 from dataclasses import replace
+from datetime import datetime
 from pathlib import Path
 
 from cryptography import x509
@@ -19,8 +20,9 @@ from backstay.doctor.facts import Answer, EarlierHistory, Facts, LargeKey, Store
 from backstay.doctor.probes import store
 from backstay.errors import BackstayError
 from backstay.etcd.client import Client
-from backstay.history.breaks import find_break, has_lost_keys
+from backstay.history.breaks import find_break
 from backstay.history.fingerprint import Fingerprint, KeyTable, fingerprint_of, recoveries_of
+from backstay.history.key_loss import KeyCount
 from backstay.history.last_backups import LastBackup
 from backstay.history.relation import may_continue
 from backstay.host.discovery import Installation
@@ -55,11 +57,15 @@ def large_keys(stored: StoredFacts | None, backups: Iterable[BackupFacts]) -> tu
 
 
 def earlier_history(
-    facts: Facts, max_key_loss: float = MAX_KEY_LOSS, read_released: Callable[[], Collection[str]] = tuple
+    facts: Facts,
+    max_key_loss: float = MAX_KEY_LOSS,
+    read_released: Callable[[], Collection[str]] = tuple,
+    counts_since: Callable[[datetime], Iterable[KeyCount]] = lambda _: (),
 ) -> EarlierHistory | None:
     """The backup of this cluster after which the running etcd has a break; None if there is none, or if etcd does not serve.
 
-    `read_released` returns the names of the backups after which a person has accepted a break, on any host.
+    `read_released` returns the names of the backups after which a person has accepted a break, on any host. `counts_since`
+    yields the counts of keys that other hosts have recorded.
     """
     own = facts.own_answer
     files = [file for file in facts.own_backups if not file.problem and (file.revision or 0) > FIRST_REVISION]
@@ -67,14 +73,20 @@ def earlier_history(
         return None
     running = _running_state(facts, own)
     if facts.last_backups:  # once a backup follows the break, its hold reports it
-        latest = _not_continued(facts.last_backups, max_key_loss)
+        latest = _not_continued(facts.last_backups)
         newest = max(latest, key=lambda backup: backup.time)
-        breaks = {last.location: find_break(running, saved, last.id, max_key_loss) for last, saved in latest.items()}
+        breaks = {
+            last.location: find_break(running, saved, last.id, max_key_loss, counts_since(last.time))
+            for last, saved in latest.items()
+        }
         # A backup of backstay 0.3.0 has no id here, so a deliberate restore after it cannot be told from a loss.
         if not all(breaks.values()) or (own.is_restored and not newest.id) or newest.name in read_released():
             return None
+        broken = breaks[newest.location]
+        assert broken is not None
+        source = f"{newest.name} in {newest.location}"
         return EarlierHistory(
-            newest.state.revision, f"{newest.name} in {newest.location}", str(breaks[newest.location])
+            newest.state.revision, source, str(broken), newest.address if broken.kind.is_suspicion else ""
         )
     is_empty = running.is_empty or running.revision <= FIRST_REVISION
     if own.is_restored and not is_empty:
@@ -96,16 +108,13 @@ def is_etcd_empty(facts: Facts) -> bool:
     return facts.own_answer is not None and _running_state(facts, facts.own_answer).is_empty
 
 
-def _not_continued(backups: Iterable[LastBackup], max_key_loss: float) -> dict[LastBackup, Fingerprint]:
+def _not_continued(backups: Iterable[LastBackup]) -> dict[LastBackup, Fingerprint]:
     """The `backups` that no other one continues. A storage that is out of reach keeps an older one, which shows fewer losses."""
     states = {backup: backup.fingerprint() for backup in backups}
 
     def is_continued(backup: LastBackup) -> bool:
         later = (state for state in states.values() if state.revision > backup.state.revision)
-        return any(
-            may_continue(state, states[backup]) and not has_lost_keys(state, states[backup], max_key_loss)
-            for state in later
-        )
+        return any(may_continue(state, states[backup]) for state in later)
 
     return {backup: state for backup, state in states.items() if not is_continued(backup)}
 

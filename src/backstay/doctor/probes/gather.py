@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass, replace
+from datetime import datetime
 from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple, TypeAlias
@@ -17,6 +18,7 @@ from backstay.errors.suggest import OWN, READ_ONLY, suggest
 from backstay.errors.unknown import Unknown, known
 from backstay.etcd.connection_options import ConnectionOptions
 from backstay.formats.membership import Member
+from backstay.history.key_loss import KeyCount
 from backstay.history.last_backups import LastBackup
 from backstay.host import Host
 from backstay.host.control_plane import KUBELET
@@ -64,6 +66,7 @@ class Search:
     max_key_loss: float = MAX_KEY_LOSS
     read_breaks: Callable[[], tuple[Finding, ...]] = tuple
     read_released: Callable[[], tuple[str, ...]] = tuple
+    counts_since: Callable[[datetime], Iterable[KeyCount]] = lambda _: ()
     read_troubles: Callable[[], tuple[Finding, ...]] = tuple
     probe: bool = False
     upgrade_to: str = ""
@@ -153,7 +156,7 @@ def _of_host(
         "large_keys": probes.start("the largest keys", lambda: backups.large_keys(stored, known(whole.backups))),
         "earlier": probes.start(
             "the origin of the backups",
-            lambda: backups.earlier_history(whole, search.max_key_loss, search.read_released),
+            lambda: backups.earlier_history(whole, search.max_key_loss, search.read_released, search.counts_since),
         ),
     }
     if whole.is_data_unmounted:

@@ -3,14 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import replace
 from datetime import timedelta
 
-from backstay.agent.status import ATTEMPT_FAILED
-from backstay.doctor.facts import Facts
+from backstay.agent.repository_state import is_in_future
+from backstay.agent.status import ATTEMPT_FAILED, future_finding
+from backstay.doctor.facts import EarlierHistory, Facts
 from backstay.doctor.rule import check
 from backstay.errors.findings import Finding, Severity, declare
 from backstay.errors.unknown import Unknown, known
+from backstay.repository.retention.break_holds import Suspicion, suspicion_finding
 
 OLD = timedelta(hours=26)
 """The newest backup is old after this time: a daily backup is then two hours late."""
@@ -51,6 +52,14 @@ BACKUP_AHEAD = declare(
     "list the missing objects with `sudo backstay kube lost --from FILE`, where FILE is the backup; if those objects belong to "
     "this cluster, restore some of them (`backstay kube restore --help`), or everything (`backstay recover`)",
 )
+KEYS_GONE = declare(
+    "keys-gone",
+    Severity.WARNING,
+    "The number of users' keys has fallen by more than `max_key_loss` allows. That may be an accident, or a planned deletion. The "
+    "last backup before it is held until you decide. `backstay status` calls this history-break.",
+    "see what is missing with `sudo backstay kube lost`; if that was intended, remove the hold that "
+    "`backstay hold list REPO` shows",
+)
 ON_DATA_DISK = declare(
     "backups-on-data-disk",
     Severity.NOTE,
@@ -71,9 +80,10 @@ PLAIN = declare(
 @check("backups", "age and state of the newest backup")
 def backups(facts: Facts) -> Iterator[Finding]:
     """Repositories are judged by the verdict of `backstay status`. Its errors are warnings here, because etcd is not broken."""
-    for trouble in known(facts.backup_troubles):
+    for trouble in (*known(facts.backup_troubles), *_unheld_suspicion(facts)):
         code = BACKUP_FAILING.code if trouble.code == ATTEMPT_FAILED.code else trouble.code
-        yield replace(trouble, code=code, severity=Severity.WARNING)
+        code = KEYS_GONE.code if isinstance(trouble, Suspicion) else code
+        yield Finding(code, min(trouble.severity, Severity.WARNING), trouble.subject, trouble.evidence, trouble.remedy)
     if facts.installation is None or isinstance(facts.backups, Unknown):
         return
     for found in (found for found in facts.backups if found.files):
@@ -92,7 +102,7 @@ def backups(facts: Facts) -> Iterator[Finding]:
                 f"files without encryption: {len(plain)} of {len(found.files)}, for example {plain[0].path.name}",
             )
     own, newest = facts.own_backups, facts.newest_backup
-    if not own and not facts.repositories:
+    if not own and not facts.repositories and not facts.last_backups:
         others = (
             f"only backups of other clusters were found, for example {file.path} (cluster {file.cluster})"
             for found in facts.backups
@@ -101,12 +111,40 @@ def backups(facts: Facts) -> Iterator[Finding]:
         yield NO_BACKUP.at("this host", next(others, "no backup in the usual directories"))
     if own and own[-1].problem:
         yield BACKUP_INVALID.at(str(own[-1].path), own[-1].problem)
-    if newest is None:
-        return
-    if facts.earlier is None and facts.revision is not None and (newest.revision or 0) > facts.revision:
+    if (
+        newest is not None
+        and facts.earlier is None
+        and facts.revision is not None
+        and (newest.revision or 0) > facts.revision
+    ):
         yield BACKUP_AHEAD.at(
             str(newest.path),
             f"the backup is at revision {newest.revision}, but etcd is only at revision {facts.revision}",
         )
-    if (age := facts.now - newest.modified) > OLD and not facts.repositories:
-        yield BACKUP_OLD.at(str(newest.path), f"the newest backup was saved {age // timedelta(hours=1)} hours ago")
+    if not facts.repositories:
+        yield from _age(facts)
+
+
+def _unheld_suspicion(facts: Facts) -> Iterator[Finding]:
+    """Many keys are gone since the last backup, and no backup has held it yet."""
+    if isinstance(earlier := facts.earlier, EarlierHistory) and earlier.suspected:
+        if_intended = "remove the hold that the next backup sets"
+        yield suspicion_finding(
+            "etcd", f"since the backup {earlier.source}, {earlier.why}", earlier.suspected, if_intended
+        )
+
+
+def _age(facts: Facts) -> Iterator[Finding]:
+    """The age of the backups that no promise covers. A copy of a file has a new time, so the time in its .json comes first."""
+    times = {last.address: last.time for last in facts.last_backups}
+    times |= {str(file.path): file.saved or file.modified for file in facts.own_backups if not file.problem}
+    dated = {name: time for name, time in times.items() if not is_in_future(time, facts.now)}
+    newest = max(dated, key=dated.__getitem__, default=None)
+    found = (str(file.path) for file in facts.own_backups if not file.saved)  # the troubles have the files with a .json
+    yield from (
+        future_finding(name, "the file", times[name], facts.now)
+        for name in found
+        if name in times.keys() - dated.keys()
+    )
+    if newest is not None and (age := facts.now - dated[newest]) > OLD:
+        yield BACKUP_OLD.at(newest, f"the newest backup was saved {age // timedelta(hours=1)} hours ago")

@@ -39,7 +39,7 @@ TWO_CLUSTERS = declare(
 CLUSTER_EMPTIED = declare(
     "cluster-emptied",
     Severity.ERROR,
-    "etcd has lost data: its disk was emptied or replaced by an older one, or somebody has deleted most keys. Kubernetes may "
+    "etcd has lost data: its disk was emptied or replaced by an older one, or somebody has deleted all keys. Kubernetes may "
     "look healthy, although its objects are gone. doctor has found this by comparing the running cluster with a backup.",
     "if the old cluster still works on other hosts, join it: `sudo backstay recover --join URL`. If it does not, run `sudo "
     "backstay recover` on a host that still has the old data. If no host has it, run `sudo backstay recover` here to restore "
@@ -209,7 +209,7 @@ def clusters(facts: Facts) -> Iterator[Finding]:
     own, etcd = facts.own_answer, facts.installation
     if len(serving := serving_clusters(state_of(facts).members)) > 1:
         yield TWO_CLUSTERS.at("the members", "; ".join(_described(cluster[0]) for cluster in serving[:2]))
-    elif own is not None and isinstance(earlier := facts.earlier, EarlierHistory):
+    elif own is not None and isinstance(earlier := facts.earlier, EarlierHistory) and not earlier.suspected:
         evidence = f"since the backup {earlier.source}, {earlier.why}"
         yield CLUSTER_EMPTIED.at(f"cluster {hex_id(own.cluster_id)}", evidence)
     yield from known(facts.breaks)

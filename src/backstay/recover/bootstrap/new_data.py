@@ -24,6 +24,7 @@ from backstay.recover.host import control_plane
 from backstay.recover.sources.candidate import LocalSource
 from backstay.recover.sources.choice import SourceChoice, why_not_all
 from backstay.recover.sources.reader import ONLY_A_BACKUP, reopened
+from backstay.recover.sources.rows import with_loss
 from backstay.recover.step_context import Result, Work
 from backstay.restore.restore import DataDirOptions
 from backstay.restore.server_check import count_restored
@@ -161,13 +162,17 @@ def _cluster(plan: RecoverPlan, recoveries: Sequence[RecoveryRecord]) -> NewClus
 
 
 def _record(plan: RecoverPlan, revision: int) -> RecoveryRecord:
-    return RecoveryRecord.of(
+    record = RecoveryRecord.of(
         plan.compared,
         member=plan.founder,
         source_revision=revision,
         raised_to=revision + plan.revision_after - plan.revision_before,
         keys=plan.lasting_keys,
     )
+    record = replace(
+        record, counted_keys=plan.counted_keys, continued=plan.continued_backups, given_up=plan.given_up_backups
+    )
+    return with_loss(record, plan.sources[0]) if plan.sources and plan.why_incomplete else record
 
 
 def _result(

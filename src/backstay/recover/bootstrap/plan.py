@@ -119,6 +119,10 @@ class RecoverPlan(new_host.InstallingPlan):
     newest_backup: str = ""
     compared: tuple[str, ...] = ()
     """The ids of the sources among which this one was chosen, for the `RecoveryRecord`."""
+    continued_backups: tuple[str, ...] = ()
+    given_up_backups: tuple[str, ...] = ()
+    counted_keys: int | None = None
+    """These three are as in the `RecoveryRecord`."""
     is_built: bool = False
     """Whether `snapshot` is the new data directory itself, which `new_data.build` writes before the journal begins."""
     is_timed_by_drill: bool = False
@@ -209,6 +213,9 @@ def make_plan(facts: RecoverFacts, options: RecoverOptions, began: datetime, hos
         missing_keys=choice.missing_keys,
         newest_backup=choice.newest_backup,
         compared=choice.compared,
+        continued_backups=choice.continued,
+        given_up_backups=choice.given_up,
+        counted_keys=choice.counted_keys,
         is_built=choice.unread is not None,
         is_timed_by_drill=options.drill_times is not None,
         drilled_sha256=facts.source.sha256 if options.is_drilled else "",

@@ -35,6 +35,7 @@ from backstay.recover.distributions.procedure import (
 from backstay.recover.host.eligibility import distribution_name
 from backstay.recover.sources.candidate import LocalSource, unpacking_for
 from backstay.recover.sources.member import local_member
+from backstay.recover.sources.rows import with_loss
 from backstay.repository.points.companions import CompanionFile
 from backstay.snapshot import restore as snapshot_restore
 from backstay.snapshot.restore import Target
@@ -121,6 +122,11 @@ def prepare(
             raised_to=facts.revision + bump,
             keys=choice.lasting_keys if choice is not None else 0,
         )
+        if choice is not None:
+            record = replace(
+                record, counted_keys=choice.counted_keys, continued=choice.continued, given_up=choice.given_up
+            )
+            record = with_loss(record, choice.rows[0]) if choice.why_incomplete else record
         cluster = replace(snapshot_restore.new_cluster(), recoveries=encode_recoveries([*recoveries_of(store), record]))
         changes = _WITHOUT_BUMP if distribution is Distribution.OPENSHIFT else replace(CHANGES, bump=bump)
         plan = snapshot_restore.make_plan(facts, changes, cluster, ())

@@ -131,13 +131,17 @@ class Candidate:
     """Set if this host has made this backup of its own etcd, and still has the fingerprint."""
     is_held: bool = False
     """Whether it is held as a backup from before a break."""
+    is_suspected: bool = False
+    """Whether that hold rests only on the number of keys."""
+    is_before_gap: bool = False
+    """Whether the backups have gone on without a comparison with this one."""
     is_released: bool = False
     """Whether a person has accepted a break after this backup."""
     is_before_deletion: bool = False
     is_set_aside: bool = False
     """Whether a recovery or a join has moved this directory aside."""
     is_last_resort: bool = False
-    """Whether it counts only if nothing else does: a person has accepted its loss, or it was saved under another name."""
+    """Whether it counts only if nothing else does: a person has accepted its loss, or it has another name or a spare's lineage."""
     history: Callable[[], Source] | None = None
     """For an archive: opens it with all its revisions, which the fetched file lacks."""
     at_revision: Callable[[int], Candidate] | None = None
@@ -148,6 +152,16 @@ class Candidate:
     """For a data directory: whether an etcd was seen to answer on it."""
     companions: Callable[[], Sequence[CompanionFile]] = tuple
     """Reads the certificates and the configuration that were stored with the backup."""
+
+    @property
+    def is_before_proven_break(self) -> bool:
+        """Whether it is held because etcd has left its history, or has lost everything."""
+        return self.is_held and not self.is_suspected
+
+    @property
+    def is_whole_backup(self) -> bool:
+        """Whether it is a stored backup, and not a moment in its history or its archive."""
+        return bool(self.id) and self.kind in (Kind.BACKUP, Kind.FILE) and self.backup is None
 
     @property
     def lineage(self) -> str:

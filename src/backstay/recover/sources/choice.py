@@ -6,7 +6,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import partial
@@ -92,6 +92,10 @@ class SourceChoice:
     newest_backup: str = ""
     compared: tuple[str, ...] = ()
     """The ids of all sources among which it was chosen."""
+    continued: tuple[str, ...] = ()
+    given_up: tuple[str, ...] = ()
+    counted_keys: int | None = None
+    """These three are for the `RecoveryRecord`."""
     highest_revision: int = 0
     """Of the sources that this host has saved."""
     rolled_file: Path | None = None
@@ -158,13 +162,19 @@ def choose(
     # Only a member's log can show what is lost, and only that claim is worth reading all other sources.
     has_log = own is not None and last_write(own) is not None
     usual = [one for one in reader.candidates if not one.is_last_resort]
-    comparison.add(one for one in usual if files or one.remembered or (has_log and not comparison.is_own(one)))
+    needed = (one for one in usual if files or one.remembered or one.is_held or one.is_before_gap)
+    comparison.add((*needed, *(one for one in usual if has_log and not comparison.is_own(one))))
     others = [other for other in comparison.not_contained_in(reading.state) if other is not reading.candidate]
     settled = elsewhere.contained if reading.local.reads_log_of(own) else ()
     lacks = [_describe_lack(comparison, other, reading.state) for other in others if other.shared_name not in settled]
     lacks += [elsewhere.why_not_newest] if elsewhere.why_not_newest and files is not None else []
+    continued = comparison.continued_by(reading.state)
+    # Only a person gives up a backup that could not be read. A suspicion is not decided by taking the newest data.
+    unread = (one for one in others if is_named and not (one.is_suspected and reading.local.reads_log_of(own)))
+    given_up = [one for one in {*filter(comparison.states.__contains__, others), *unread} if one.is_whole_backup]
     row, *runners_up = _rows(comparison, reading)
     notices = [*lacks[:RUNNERS_UP], *reading.notes, *_doubts(comparison, reading)]
+    notices += _fates(comparison, reading.candidate, released=(*continued, *given_up))
     if is_named and files is None and own is not None and has_log and reading.unread is None:
         row, notice = _preview(comparison, own, reading, row)
         notices.insert(0, notice)
@@ -189,6 +199,9 @@ def choose(
         missing_keys=missing_keys(state, comparison.states[newest].fingerprint) if newest else None,
         newest_backup=newest.name if newest else "",
         compared=(*(one.id for one in usual if one.id), *elsewhere.compared),
+        continued=tuple(one.id for one in continued),
+        given_up=tuple(sorted(one.id for one in given_up)),
+        counted_keys=state.counted_keys,
         highest_revision=max([elsewhere.highest_revision, *saved]),
         rolled_file=reading.store.place if reading.local.rolled_with is not None else None,
         companions=(reading.base or reading).candidate.companions,
@@ -318,9 +331,22 @@ def _doubts(comparison: SourceComparison, reading: Reading) -> Iterator[str]:
         yield Routine(f"the records of {reading.name} are not verified yet; if they are damaged, backstay plans again")
     if reading.damage:
         yield reading.damage
-    for held in comparison.reader.candidates:
-        if held.is_held and held is not reading.candidate:
-            yield f"{held.name} is held as a backup from before a loss of data; after this recovery, it expires as usual"
+
+
+def _fates(comparison: SourceComparison, chosen: Candidate, released: Collection[Candidate]) -> Iterator[str]:
+    """What becomes of each backup that waits for a decision. A recovery releases none that its plan has not named or compared."""
+    for backup in (one for one in comparison.reader.candidates if one is not chosen):
+        is_released = backup in released or backup.is_before_proven_break
+        fate = "after this recovery, it expires as usual" if is_released else "it stays until you release it"
+        if backup.is_suspected:
+            yield f"{backup.name} is held, because many of its keys were deleted since; {fate}"
+        elif backup.is_held:
+            yield f"{backup.name} is held as a backup from before a loss of data; {fate}"
+        elif backup.is_before_gap:
+            yield f"no later backup was compared with {backup.name}; {fate}"
+        elif backup.is_before_deletion and backup in comparison.states:
+            command = command_on_this_host(options_of(comparison, backup))
+            yield f"many keys were deleted after {backup.name}; to get that state instead, run `{command}`"
 
 
 def _why_foreign(member: LocalMember, reading: Reading) -> str:

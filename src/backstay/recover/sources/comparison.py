@@ -8,14 +8,14 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Iterable, Sequence
-from dataclasses import replace
 from functools import partial
 from itertools import chain
 
 from backstay.errors import BackstayError
-from backstay.history.breaks import has_data_of, has_lost_keys
+from backstay.history.breaks import has_data_of
 from backstay.history.fingerprint import LASTING
 from backstay.history.heads import KnownState, contained_in, find_heads
+from backstay.history.key_loss import has_keys_back, has_lost_keys
 from backstay.history.mass_deletion import may_have_mass_deletion, revision_before_deletion
 from backstay.history.relation import Relation, differing_values
 from backstay.recover.earlier_recoveries import EarlierRecovery
@@ -115,6 +115,19 @@ class SourceComparison:
             and (candidate in self.states or candidate.kind is not Kind.FILE or self.is_locked(candidate))
             and (candidate in self.states or candidate.successor is None)
         ]
+
+    def continued_by(self, chosen: KnownState) -> list[Candidate]:
+        """The backups that were compared, and whose data `chosen` has, as far as a recovery may release them for that."""
+
+        def has_keys_of(backup: Candidate) -> bool:
+            earlier = self.states[backup].fingerprint
+            if backup.is_held:
+                return has_keys_back(chosen.fingerprint, earlier, self.max_key_loss)
+            return not has_lost_keys(chosen.fingerprint, earlier, self.max_key_loss)
+
+        contained = contained_in(chosen, list(self.states.values()))
+        backups = (one for one, state in self.states.items() if one.is_whole_backup and state in contained)
+        return list(filter(has_keys_of, backups))
 
     def repair_values(self) -> None:
         """Within one history, equal revisions with different bytes are damage. A database has no checksums, but a backup has."""
@@ -246,7 +259,7 @@ class SourceComparison:
         state = self.states[candidate]
         if candidate.is_before_deletion or self.left_out.get(candidate, EMPTY) is not EMPTY:
             return
-        backups, held = self._backups_in(state)
+        _, held = self._backups_in(state)
         compared_since, since = self.settled_revisions(state)
         has_uncompared_past = max(1, state.fingerprint.compact_revision) < compared_since
         if (since >= state.fingerprint.revision and not has_uncompared_past) or candidate in self._searched:
@@ -262,10 +275,9 @@ class SourceComparison:
             revision = earlier if earlier is not None and earlier < compared_since else None
         if revision is not None:
             before = self.reader.rewind(candidate, revision, is_before_deletion=True)
-            # New keys must not hide the loss of those that had lasted. After a hold, all of them count.
-            lasted = revision if held else max((one.fingerprint.previous_revision for one in backups), default=0)
-            full = replace(self.reader.state_of(before).fingerprint, previous_revision=lasted)
-            if has_lost_keys(state.fingerprint, full, self.max_key_loss):
+            full = self.reader.state_of(before).fingerprint
+            is_reported = bool(held) and not has_keys_back(state.fingerprint, full, self.max_key_loss)
+            if is_reported or has_lost_keys(state.fingerprint, full, self.max_key_loss):
                 self._add(before)
 
 
@@ -273,4 +285,6 @@ def _has_seen(recovery: EarlierRecovery, candidate: Candidate, revision: int | N
     """Whether `candidate` existed when a person confirmed `recovery`."""
     if candidate.is_set_aside or (not recovery.is_recorded and revision is not None):
         return (revision or 0) < recovery.record.raised_to
+    if candidate.is_suspected or candidate.is_before_gap:  # only a recovery that has read or named it has decided
+        return candidate.id in (*recovery.record.continued, *recovery.record.given_up)
     return recovery.record.covers(candidate.id)

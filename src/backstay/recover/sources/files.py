@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime
 from functools import partial
@@ -10,13 +11,17 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.blobs import BlobStore
+from backstay.blobs.local import LocalStore
 from backstay.durable import LocalDisk, durable_file
 from backstay.history.fingerprint import file_digest
 from backstay.host import Host
+from backstay.host.discovery import Installation
+from backstay.host.discovery.identity import is_from_other_etcd
 from backstay.host.silent_mounts import Mount, is_below
 from backstay.policy.plain_retention import Whose
 from backstay.recover.sources.candidate import Candidate, Kind, LocalSource, NewDirectory, unreachable
 from backstay.restore import backup_files
+from backstay.rotate.breaks import files_before_gaps, is_held_on_suspicion
 from backstay.rotate.destination import Destination, examine
 from backstay.rotate.file_names import AGE, HOLD_SUFFIX
 from backstay.rotate.origin import Origin
@@ -30,15 +35,21 @@ _OLDER_FILES = 200
 
 
 def find_files(
-    host: Host, named: Iterable[Path], data_directory: Path | None, silent: Sequence[Mount]
+    host: Host, named: Iterable[Path], data_directory: Path | None, silent: Sequence[Mount], etcd: Installation | None
 ) -> Iterator[Candidate]:
-    """The snapshots in the usual directories and in the `named` ones. `silent` are mounts whose server does not answer."""
+    """The snapshots for `etcd` in the usual and the `named` directories. `silent` are mounts whose server does not answer."""
     named = tuple(named)
     for directory in dict.fromkeys([*named, *map(host.path, backup_files.USUAL_DIRECTORIES)]):
         if why := _why_unreadable(directory, silent, is_expected=directory in named):
             yield unreachable(str(directory), errors.SOURCE_UNREADABLE.error(why))
     for found in backup_files.look(host, named, data_directory, silent):
-        yield from _as_series([(_of_found_file(file), file.size) for file in found.files])
+        suspected, uncompared = _open_questions(found.directory)
+        foreign = [file for file in found.files if is_from_other_etcd(file.endpoint, etcd, host.addresses())]
+        own = (file for file in found.files if file not in foreign)
+        yield from _as_series([(_of_found_file(file, suspected, uncompared), file.size) for file in own])
+        for file in foreign[:1]:
+            why = f"it was taken from another etcd, at {file.endpoint}"
+            yield replace(_of_found_file(file, (), ()), problem=why, is_held=False, is_last_resort=True)
 
 
 def of_file(source: LocalSource, time: datetime | None) -> Candidate:
@@ -51,7 +62,9 @@ def find_plain_copies(store: BlobStore, location: str, cluster: str, unpacking: 
     """The plain copies in the `store` at `location`, except those of another cluster. Raises the errors of the store."""
     folder, mark, parameters = location.partition("?")
     files: list[tuple[Candidate, int]] = []
-    for copy in sorted(examine(Destination(store)).backups, key=lambda copy: copy.file.saved, reverse=True):
+    holdings = examine(Destination(store), Origin(name=cluster))
+    uncompared = files_before_gaps(holdings, Origin(name=cluster))
+    for copy in sorted(holdings.backups, key=lambda copy: copy.file.saved, reverse=True):
         address = f"{folder.rstrip('/')}/{copy.file.name}"
         size = copy.record.size if copy.record is not None else _READ_BYTES
         candidate = Candidate(
@@ -64,21 +77,37 @@ def find_plain_copies(store: BlobStore, location: str, cluster: str, unpacking: 
             revision=copy.file.revision,
             problem=copy.flaw if copy.has_record else "",
             is_held=copy.file.is_held,
+            is_suspected=copy.file.is_held and is_held_on_suspicion(Destination(store), copy.file.name),
+            is_before_gap=copy.file.name in uncompared,
         )
         if Origin(name=cluster).whose(copy.origin) is not Whose.ANOTHER and (
-            len(files) < _OLDER_FILES or copy.file.is_held
+            len(files) < _OLDER_FILES or copy.file.is_held or candidate.is_before_gap
         ):
             files.append((candidate, size))
     return _as_series(files)
 
 
-def _of_found_file(file: backup_files.BackupFile) -> Candidate:
+def _open_questions(directory: Path) -> tuple[set[str], list[str]]:
+    """The names of the files in `directory` that are held on suspicion, and of those that nothing was compared with."""
+    with suppress(errors.BackstayError):  # `find_files` reports a directory that cannot be read
+        destination = Destination(LocalStore(directory))
+        holdings = examine(destination)
+        held = (backup.file.name for backup in holdings.backups if backup.file.is_held)
+        clusters = {Origin(name=one.origin.name) if one.origin.name else one.origin for one in holdings.backups}
+        uncompared = [name for cluster in clusters for name in files_before_gaps(holdings, cluster)]
+        return {name for name in held if is_held_on_suspicion(destination, name)}, uncompared
+    return set(), []
+
+
+def _of_found_file(file: backup_files.BackupFile, suspected: Collection[str], uncompared: Collection[str]) -> Candidate:
     return replace(
         of_file(LocalSource(file.path), file.saved or file.modified),
         id=file_digest(file.path.name, file.size, file.revision),
         revision=file.revision,
         problem=file.problem,
         is_held=Path(f"{file.path}{HOLD_SUFFIX}").exists(),
+        is_suspected=file.path.name in suspected,
+        is_before_gap=file.path.name in uncompared,
     )
 
 
@@ -93,7 +122,7 @@ def _as_series(files: Sequence[tuple[Candidate, int]]) -> Iterator[Candidate]:
         if (
             later is not None
             and is_costly
-            and not candidate.is_held
+            and not (candidate.is_held or candidate.is_before_gap)
             and later.name.endswith(Path(candidate.name).suffix)
         ):
             is_linked = (candidate.revision or 0) <= (later.revision or 0) and size <= 2 * later_size

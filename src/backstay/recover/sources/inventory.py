@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 
 from backstay.history.breaks import has_data_of
 from backstay.history.fingerprint import Fingerprint
-from backstay.history.heads import KnownState
+from backstay.history.heads import KnownState, without_suspicions
 from backstay.history.relation import Relation, unique_keys
 from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.recover.bootstrap.survivors import uncommitted_entries
@@ -51,20 +51,21 @@ def sources_of(comparison: SourceComparison, candidates: Sequence[Candidate], ho
     accepted = [one for one in own if is_settled and _is_empty_on_purpose(comparison, one)]
     accepted = accepted or (_accepted_backup(comparison, heads) if is_settled else [])
     heads = accepted or heads or comparison.heads(candidates)
-    if len(heads) == 1:
-        heads += _unreachable_histories(comparison, heads[0])
+    newest = heads[: len(without_suspicions([comparison.states[head] for head in heads]))]
+    if len(newest) == 1 and (apart := _unreachable_histories(comparison, newest[0])):
+        heads = newest = [*heads, *apart]
     locked = [
         one
         for one in comparison.unreadable
         if comparison.is_locked(one) and one not in comparison.states and (not heads or one.successor is None)
-        if not (len(heads) == 1 and _is_outdone(comparison, one, heads[0]))
+        if not (len(newest) == 1 and _is_outdone(comparison, one, newest[0]))
     ]
     return {
         replace(
             _source(comparison, one, host),
             is_replaced=one in own and one not in heads,
             is_accepted=one in accepted,
-            is_held=one.is_held or (one not in own and _continues_held_backup(comparison, one)),
+            is_held=one.is_before_proven_break or (one not in own and _continues_held_backup(comparison, one)),
         ): one
         for one in dict.fromkeys((*own, *heads, *locked))
     }
@@ -117,7 +118,7 @@ def _source(comparison: SourceComparison, candidate: Candidate, host: str) -> So
         problem=row.problem if candidate in comparison.unreadable else "",
         shared_name=candidate.shared_name,
         is_locked=comparison.is_locked(candidate),
-        is_held=candidate.is_held,
+        is_held=candidate.is_before_proven_break,
         is_released=_is_released(comparison, candidate),
         is_archive=candidate.kind is Kind.ARCHIVE,
         is_set_aside=candidate.is_set_aside,
@@ -133,7 +134,7 @@ def _source(comparison: SourceComparison, candidate: Candidate, host: str) -> So
 
 def _continues_held_backup(comparison: SourceComparison, candidate: Candidate) -> bool:
     """The verdict does not get a backup that another source replaces, so that source stands for its open break."""
-    held = (state for one, state in comparison.states.items() if one.is_held)
+    held = (state for one, state in comparison.states.items() if one.is_before_proven_break)
     state = comparison.states.get(candidate)
     return state is not None and any(state.relation_to(backup).contains for backup in held)
 
@@ -191,12 +192,12 @@ def _unreachable_histories(comparison: SourceComparison, head: Candidate) -> lis
 
 def _is_outdone(comparison: SourceComparison, locked: Candidate, best: Candidate) -> bool:
     """Whether the member's whole log continues the series of backups to which `locked` belongs. The plan still names it."""
-    if locked.is_held or not comparison.is_own(best):
+    if locked.is_before_proven_break or locked.is_before_gap or not comparison.is_own(best):
         return False
     contained = set(comparison.states).difference(
         comparison.left_out, comparison.not_contained_in(comparison.states[best])
     )
     series = {candidate.lineage for candidate in contained if candidate.files is None}
     return not comparison.reader.read(best).why_incomplete and bool(
-        locked.lineage in series or (series and not locked.lineage)
+        locked.is_suspected or locked.lineage in series or (series and not locked.lineage)
     )

@@ -16,12 +16,14 @@ from backstay import errors
 from backstay.crypto.key_slots import AgeIdentity
 from backstay.crypto.object_encryption import ObjectClass
 from backstay.durable import LocalDisk
-from backstay.history.retained import released_backups
+from backstay.formats.break_kind import is_suspicion_hold
+from backstay.history.last_backups import LastBackup
+from backstay.history.retained import lineages_of_spares, points_before_gaps, released_backups
 from backstay.recover.sources.candidate import Candidate, Kind, LocalSource, NewDirectory, unreachable
 from backstay.recover.sources.unread_backup import open_unread
 from backstay.repository.archive.moments import open_chosen
 from backstay.repository.archive.timeline import State, Timeline
-from backstay.repository.lineage.catalogue import DAMAGE, facts_of, readable_facts
+from backstay.repository.lineage.catalogue import DAMAGE, facts_of, read_catalogue, readable_facts
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.points.companions import CompanionFile, companions_of, contents_of
 from backstay.repository.points.reader import PointReader
@@ -44,7 +46,7 @@ class Backups:
     """The backups of one cluster in an opened repository, oldest first. `name` is the repository as --from takes it.
 
     `identities` decrypt the companions. `explain` completes the error about a missing key.
-    `remembered` has the ids of the backups whose fingerprints this host has, and `rolled_back` the recoveries that it has undone.
+    `remembered` has the backups whose fingerprints this host has, and `rolled_back` the recoveries that it has undone.
     """
 
     name: str
@@ -54,31 +56,56 @@ class Backups:
     explain: Callable[[errors.BackstayError], None]
     clock: Clock
     progress: Progress
-    remembered: Collection[str] = ()
+    remembered: Sequence[LastBackup] = ()
     rolled_back: Collection[str] = ()
     is_last_resort: bool = False
 
     def candidates(self) -> Iterator[Candidate]:
         """The candidates, newest history first. Raises the errors of the storage."""
-        held, released = set[str](), released_backups(self.repository, rolled_back=self.rolled_back)
+        catalogue = read_catalogue(self.repository)
+        released = released_backups(self.repository, catalogue, rolled_back=self.rolled_back)
+        held, proven = set[str](), set[str]()
         with suppress(*DAMAGE):  # `status` reports that
             for hold in read_break_holds(self.repository):
                 if hold.release is None or recovery_that_released(hold) in self.rolled_back:
                     held.update(hold.points)
-        for number, history in enumerate(reversed(self._histories())):
+                    proven.update(() if is_suspicion_hold(hold.reason) else hold.points)
+        uncompared = {
+            point.id
+            for cluster in {point.cluster for point in self.points}
+            for point in points_before_gaps(self.repository, catalogue, cluster, self.remembered)
+        }
+        known = held | uncompared | ({backup.id for backup in self.remembered} - released)
+        of_spares = self._of_spares()
+        histories = sorted(self._histories(), key=lambda history: history[-1].lineage not in of_spares)
+        for number, history in enumerate(reversed(histories)):
             # If the last backup of a history was held, the cluster has left that history.
             is_settled = number > 0 and history[-1].id in released
-            backups = replace(self, is_last_resort=self.is_last_resort or is_settled)
+            backups = replace(
+                self, is_last_resort=self.is_last_resort or is_settled or history[-1].lineage in of_spares
+            )
             later: Candidate | None = None
             for age, point in enumerate(reversed(history)):
-                is_known = point.id in held or (point.id in self.remembered and point.id not in released)
-                if is_known or (age < BACKUPS_PER_HISTORY and number < MOST_HISTORIES):
+                if point.id in known or (age < BACKUPS_PER_HISTORY and number < MOST_HISTORIES):
                     later = replace(
-                        backups.candidate(State(point)), is_held=point.id in held, successor=None if is_known else later
+                        backups.candidate(State(point)),
+                        is_held=point.id in held,
+                        is_suspected=point.id in held - proven,
+                        is_before_gap=point.id in uncompared,
+                        successor=None if point.id in known else later,
                     )
-                    later.is_released = not later.is_held and any(one.id in released for one in history[-1 - age :])
+                    is_released = any(one.id in released for one in history[-1 - age :])
+                    later.is_released = is_released and not (later.is_held or later.is_before_gap)
                     yield from backups._archive(point, later) if later.is_held or not age else ()
                     yield later
+
+    def without_spares(self, *, unless: str) -> Backups:
+        """These backups without those of a spare machine, unless the value `unless` of --at names one of them."""
+        lineages = {lineage for lineage in self._of_spares() if not lineage.startswith(unless.partition("-")[0])}
+        return replace(self, points=[point for point in self.points if point.lineage not in lineages])
+
+    def _of_spares(self) -> set[str]:
+        return lineages_of_spares(self.repository, self.points, [backup.id for backup in self.remembered])
 
     def candidate(self, state: State, backup: Candidate | None = None) -> Candidate:
         """The candidate for one state. `backup` is the candidate of its backup, if there is one already."""

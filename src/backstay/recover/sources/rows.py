@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 
+from backstay.formats.recovery_record import RecoveryRecord
 from backstay.recover.sources.candidate import Candidate, Kind
 from backstay.recover.sources.comparison import SourceComparison
 from backstay.recover.sources.reader import Reading
@@ -33,6 +34,13 @@ class SourceRow:
     backup_time: str = ""
     added_log: str = ""
     """The data directory whose log was added to a backup."""
+
+
+def with_loss(record: RecoveryRecord, chosen: SourceRow) -> RecoveryRecord:
+    """`record` with what the `chosen` source discards or may discard, for the report."""
+    if chosen.lost_revisions == 0:
+        return record
+    return replace(record, source_time=chosen.time, lost_seconds=chosen.lost_seconds)
 
 
 def row_of(comparison: SourceComparison, candidate: Candidate, chosen: Reading | None = None) -> SourceRow:

@@ -1,7 +1,8 @@
-"""The entries of the record. They have times, names of hosts and repositories, ids and codes, but nothing of etcd's data."""
+"""The entries of the record. They have times, names of hosts and repositories, ids and codes, but no key or value of etcd."""
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from datetime import datetime, timedelta
 from enum import Enum
@@ -14,6 +15,12 @@ OK = "ok"
 """The result of anything that has succeeded."""
 JOINED, ROLLED_BACK = "joined", "rolled-back"
 """The results of a recovery that has added a member to a running cluster, and of one that was undone."""
+WRITTEN_OFF = "written-off"
+"""The result of the deletion of a backup that was damaged beyond repair."""
+RETIRED = "retired"
+"""The result of the verdict with which the promise to a cluster ends. For a renamed cluster, `subject` is its new name."""
+_KEYS = re.compile(r"([0-9]{1,18}) keys")
+"""Earlier releases refuse an unknown field, so a backup has its number of keys in the field `level`."""
 _LARGEST = 1 << 36
 """The limit of a duration, so that it can be added to any time of today."""
 
@@ -65,11 +72,21 @@ class Entry:
     level: str = ""
     """Of a drill: the level of verification that it has reached."""
     previous: datetime | None = None
-    """Of a backup: the time of the backup before it in its lineage. It shows whether the record lacks that one."""
+    """Of a backup: the time of the backup before it in its lineage. It shows whether the record lacks that one.
+
+    Of a recovery: the time of the restored data, if later writes were discarded or may have been.
+    """
+    keys: int | None = None
+    """Of a backup: how many of its keys count for `max_key_loss`."""
     made: datetime | None = None
-    """Of a deletion: the time of the deleted backup."""
+    """Of a deletion: the time of the deleted backup. Of a recovery: that of the last discarded write, if it is known."""
     promise: Promise | None = None
     troubles: tuple[RecordedTrouble, ...] = ()
+
+
+def retirement(time: datetime, new_name: str = "") -> Entry:
+    """The entry that ends the promise to a cluster."""
+    return Entry(kind=Kind.VERDICT, time=time, result=RETIRED, subject=new_name)
 
 
 def encode_entry(entry: Entry) -> dict[str, Any]:
@@ -82,7 +99,7 @@ def encode_entry(entry: Entry) -> dict[str, Any]:
         "repository": entry.repository,
         "subject": entry.subject,
         "milliseconds": entry.milliseconds,
-        "level": entry.level,
+        "level": entry.level if entry.keys is None else f"{entry.keys} keys",
         "previous": entry.previous and time_text(entry.previous),
         "made": entry.made and time_text(entry.made),
         "promise": entry.promise and _encode_promise(entry.promise),
@@ -96,6 +113,8 @@ def encode_entry(entry: Entry) -> dict[str, Any]:
 
 def decode_entry(fields: Fields) -> Entry:
     """Raises `OBJECT_DAMAGED`, and `REPOSITORY_NEWER` for an unknown field."""
+    level = _optional_text(fields, "level")
+    keys = _KEYS.fullmatch(level)
     entry = Entry(
         kind=Kind(fields.text("kind", _KINDS)),
         time=fields.time("time"),
@@ -104,7 +123,8 @@ def decode_entry(fields: Fields) -> Entry:
         repository=_optional_text(fields, "repository"),
         subject=_optional_text(fields, "subject"),
         milliseconds=fields.number("milliseconds", highest=_LARGEST) if fields.has("milliseconds") else None,
-        level=_optional_text(fields, "level"),
+        level="" if keys else level,
+        keys=int(keys[1]) if keys else None,
         previous=fields.time("previous") if fields.has("previous") else None,
         made=fields.time("made") if fields.has("made") else None,
         promise=_decode_promise(fields.object("promise")) if fields.has("promise") else None,

@@ -10,7 +10,7 @@ from backstay import errors
 from backstay.crypto.signatures import SigningKey
 from backstay.repository.lineage.catalogue import read_manifest
 from backstay.repository.lineage.manifest import BACKUP, Manifest
-from backstay.repository.record.entries import Entry, Kind
+from backstay.repository.record.entries import OK, Entry, Kind
 from backstay.repository.record.segments import append, delete_covered
 from backstay.repository.repository import Repository
 from backstay.runtime.workers import outcome
@@ -27,9 +27,15 @@ def record(repository: Repository, cluster: str, entries: Sequence[Entry], key: 
 
 
 def record_backup(
-    repository: Repository, backup: Manifest, key: SigningKey, *, seconds: float, others: Iterable[Entry] = ()
+    repository: Repository,
+    backup: Manifest,
+    key: SigningKey,
+    *,
+    seconds: float,
+    keys: int | None = None,
+    others: Iterable[Entry] = (),
 ) -> None:
-    """Record a new backup, and the `others` that it has brought to light."""
+    """Record a new backup with its number of counted `keys`, and the `others` that it has brought to light."""
     previous = outcome(lambda: _time_of_previous(repository, backup))
     entry = Entry(
         kind=Kind.BACKUP,
@@ -37,6 +43,7 @@ def record_backup(
         subject=backup.id,
         milliseconds=round(seconds * 1000),
         previous=previous if isinstance(previous, datetime) else None,
+        keys=keys,
     )
     record(repository, backup.cluster, [*others, entry], key)
 
@@ -46,14 +53,16 @@ def record_break(repository: Repository, last: Manifest, why: str, key: SigningK
     record(repository, last.cluster, [Entry(kind=Kind.BREAK, time=now, result=why, subject=last.id)], key)
 
 
-def record_deletions(repository: Repository, backups: Sequence[Manifest], key: SigningKey, *, now: datetime) -> bool:
-    """Record that `backups` are deleted. Returns whether all entries are stored."""
+def record_deletions(
+    repository: Repository, backups: Sequence[Manifest], key: SigningKey, *, now: datetime, result: str = OK
+) -> None:
+    """Record that `backups` are deleted, or written off."""
     entries: dict[str, list[Entry]] = {}
     for backup in backups:
-        entry = Entry(kind=Kind.DELETION, time=now, subject=backup.id, made=backup.time)
+        entry = Entry(kind=Kind.DELETION, time=now, result=result, subject=backup.id, made=backup.time)
         entries.setdefault(backup.cluster, []).append(entry)
-    stored = [record(repository, cluster, own, key) for cluster, own in entries.items()]
-    return all(stored)
+    for cluster, own in entries.items():
+        record(repository, cluster, own, key)
 
 
 def compact_record(repository: Repository, key: SigningKey | None) -> None:

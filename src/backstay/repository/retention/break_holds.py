@@ -7,12 +7,14 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
 from datetime import datetime
 
 from backstay import errors
 from backstay.crypto.signatures import SigningKey
 from backstay.errors.findings import Finding, Severity, declare
-from backstay.errors.suggest import OWN, suggest
+from backstay.errors.suggest import OWN, advice, suggest
+from backstay.formats.break_kind import BreakKind, encode_hold_reason, is_suspicion_hold
 from backstay.repository.lineage.catalogue import DAMAGE, read_manifest
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.record.events import record_break
@@ -24,9 +26,35 @@ HISTORY_BREAK = declare(
     Severity.WARNING,
     "A backup does not continue the backup before it: etcd was emptied or restored, its host was reverted, or somebody has "
     "deleted more keys than `max_key_loss` allows. The last backup before this break is kept until you decide.",
-    "to get the data back, run `sudo backstay doctor` on etcd's host. If the change was intended, remove the hold that "
-    "`backstay hold list REPO` shows",
+    "to get the data back, run `sudo backstay doctor` on etcd's host. If keys were deleted, first look at what is missing, with "
+    "`backstay kube lost`. If the change was intended, remove the hold that `backstay hold list REPO` shows",
 )
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Suspicion(Finding):
+    """A `HISTORY_BREAK` that rests only on the number of keys. It must not be called a loss of data, or lead to a recovery."""
+
+    backup: str
+    """The last backup with these keys, as --from takes it."""
+
+
+def suspicion_finding(subject: str, evidence: str, backup: str, if_intended: str) -> Suspicion:
+    """The finding about many keys that are gone since `backup`, which is named as --from takes it."""
+    look = advice(
+        "see what is missing: `sudo backstay kube lost --from {}`, or without Kubernetes `sudo backstay keys {}`",
+        backup,
+        backup,
+    )
+    return Suspicion(
+        HISTORY_BREAK.code,
+        HISTORY_BREAK.severity,
+        subject,
+        evidence,
+        f"{look}; if that was intended, {if_intended}",
+        backup=backup,
+    )
+
 
 AFTER_UNHELD_BREAK = (
     "to get the data back, run `sudo backstay recover` on etcd's host; if the change was intended, make a backup, and remove "
@@ -44,13 +72,19 @@ def recovery_that_released(hold: Hold) -> str:
 
 
 def put_break_hold(
-    repository: Repository, points: Sequence[Manifest], why: str, key: SigningKey, *, now: datetime, entropy: Entropy
+    repository: Repository,
+    points: Sequence[Manifest],
+    kind: BreakKind,
+    key: SigningKey,
+    *,
+    now: datetime,
+    entropy: Entropy,
 ) -> Hold:
     """Hold `points`, of which the first is the last backup before the break. Raises as `put_hold` does."""
     head = entropy(4).hex()
-    reason = f"after this backup, {why}"
+    reason = encode_hold_reason(kind)
     hold = put_hold(repository, points, reason, None, key, now=now, entropy=entropy, name=head + _mark(head))
-    record_break(repository, points[0], why, key, now=now)
+    record_break(repository, points[0], kind.value, key, now=now)
     return hold
 
 
@@ -101,11 +135,13 @@ def break_findings(repository: Repository, name: str, cluster: str = "") -> list
 def _findings(holds: Iterable[Hold], name: str) -> Iterable[Finding]:
     for hold in holds:
         remove = suggest(OWN, "backstay hold remove {} {} --reason TEXT", name, hold.id)
-        yield HISTORY_BREAK.at(
-            name,
-            f"the backup {', '.join(hold.points[:1])} is held since {hold.time:%Y-%m-%d %H:%M} UTC: {hold.reason}",
-            remedy=f"to get the data back, run `sudo backstay doctor` on etcd's host; if the change was intended, run `{remove}`",
-        )
+        held = "".join(hold.points[:1])
+        evidence = f"the backup {held} is held since {hold.time:%Y-%m-%d %H:%M} UTC: {hold.reason}"
+        if is_suspicion_hold(hold.reason):
+            yield suspicion_finding(name, evidence, f"{name}@{held}", f"run `{remove}`")
+        else:
+            remedy = f"to get the data back, run `sudo backstay doctor` on etcd's host; if the change was intended, run `{remove}`"
+            yield HISTORY_BREAK.at(name, evidence, remedy=remedy)
 
 
 def _cluster_of(repository: Repository, hold: Hold) -> str:

@@ -18,6 +18,7 @@ from backstay.config.problems import Mistake
 from backstay.config.toml_lines import line_of, lines_of_keys
 from backstay.errors import ExitStatus
 from backstay.errors.suggest import OWN, suggest
+from backstay.policy.effect import burst_warning
 from backstay.text.plural import counted
 
 
@@ -60,6 +61,9 @@ def _checked(path: Path, call: Call) -> Reading:
     reading = check_file(path)
     if reading.configuration is not None and (mistakes := tuple(_wrong_keys(path, reading.configuration, call))):
         return Reading(configuration=None, mistakes=mistakes)
+    for cluster in reading.configuration.clusters.values() if reading.configuration is not None else ():
+        if burst := burst_warning(cluster.tier):
+            call.reporting.warn(f"{path}: {cluster.name}: {burst}")
     return reading
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from datetime import UTC, datetime
 
 import click
 
@@ -10,9 +11,11 @@ from backstay.cli.context import Call, own_command
 from backstay.cli.options.shared import chosen_file, config_option
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.tables import columns, pairs
+from backstay.cli.output.times import time_plain
 from backstay.config.model import Cluster, Form
 from backstay.config.objectives import Copy, Promise, promise_of
 from backstay.config.parser import load
+from backstay.policy.effect import backups_a_day, describe_kept, describe_starts, kept_backups, next_starts
 from backstay.resolve.repository_names import named_cluster
 from backstay.text.values import span_text
 
@@ -41,16 +44,17 @@ def explain(call: Call, *, cluster: str, config: str) -> None:
     configuration = load(path)
     chosen = [named_cluster(configuration, cluster, path)] if cluster else list(configuration.clusters.values())
     promises = [(configured, promise_of(configured)) for configured in chosen]
+    now = call.now()
     call.show(
-        [_promise_plain(configured, promise) for configured, promise in promises],
+        [_promise_plain(configured, promise, now) for configured, promise in promises],
         lambda: (
-            "\n\n".join(_promise_text(configured, promise) for configured, promise in promises)
+            "\n\n".join(_promise_text(configured, promise, now) for configured, promise in promises)
             or f"{path} has no cluster"
         ),
     )
 
 
-def _promise_plain(cluster: Cluster, promise: Promise) -> dict[str, Plain]:
+def _promise_plain(cluster: Cluster, promise: Promise, now: datetime) -> dict[str, Plain]:
     """A promise for JSON and YAML."""
     tier = promise.tier
     return {
@@ -66,6 +70,9 @@ def _promise_plain(cluster: Cluster, promise: Promise) -> dict[str, Plain]:
         "schedule": None if tier.schedule is None else tier.schedule.cron.text,
         "timezone": str(tier.zone),
         "kept": tier.kept,
+        "kept_backups": kept_backups(tier.retention, backups_a_day(tier)),
+        "backups_a_day": round(backups_a_day(tier), 3),
+        "next_starts": [time_plain(start.astimezone(UTC)) for start in next_starts(tier, now)],
         "maintain": cluster.maintain,
         "interval_seconds": promise.interval.total_seconds(),
         "copies": [
@@ -87,7 +94,7 @@ def _promise_plain(cluster: Cluster, promise: Promise) -> dict[str, Plain]:
     }
 
 
-def _promise_text(cluster: Cluster, promise: Promise) -> str:
+def _promise_text(cluster: Cluster, promise: Promise, now: datetime) -> str:
     """A promise for people."""
     tier = promise.tier
     rows: list[tuple[str, object]] = [
@@ -97,7 +104,8 @@ def _promise_text(cluster: Cluster, promise: Promise) -> str:
         ("Lost at most", f"{tier.rpo} (RPO)"),
         ("Back within", f"{tier.rto} (RTO)"),
         ("Runs start", _starts(promise)),
-        ("Kept", tier.kept),
+        ("Backups", describe_starts(tier, now)),
+        ("Kept", describe_kept(tier)),
         ("Deleted by", _MAINTAINS if cluster.maintain else _DOES_NOT_MAINTAIN),
         *((("Any second", f"of the last {tier.archive}"),) if tier.archive is not None else ()),
         *((copy.name, rules) for copy in promise.copies if (rules := _rules(copy, promise))),

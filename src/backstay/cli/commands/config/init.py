@@ -6,6 +6,7 @@ import os
 import sys
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
+from datetime import datetime
 from pathlib import Path
 
 import click
@@ -36,6 +37,7 @@ from backstay.errors.findings import Finding, Severity
 from backstay.errors.suggest import OWN, Command, advice, fragment, options, suggest
 from backstay.etcd.transport.diagnosis import unexpected_tls
 from backstay.host import systemd
+from backstay.policy.effect import burst_warning, describe_kept, describe_starts
 from backstay.policy.tiers import BUILT_IN, Tier
 from backstay.resolve.clusters import Reached, host_root, reach
 from backstay.resolve.connection_options import ConnectionSettings
@@ -206,8 +208,11 @@ def command(
                 where=str(path),
                 next_step="specify another directory with --keys",
             )
+    if burst := burst_warning(chosen):
+        call.reporting.warn(burst)
+    undeletable: Sequence[str] = ()
     if not call.dry_run:
-        make_repositories(
+        undeletable = make_repositories(
             repositories, kept, access, call.reporting, recipients=recipients, single_writer=single_writer
         )
         tell_shared_disk(repositories, host_root(environment), call.reporting)
@@ -237,6 +242,8 @@ def command(
             kept,
             next_commands(file, cluster or _CLUSTER),
             dry_run=call.dry_run,
+            now=call.now(),
+            undeletable=undeletable,
         ),
     )
 
@@ -380,18 +387,22 @@ def as_text(
     following: Sequence[Command],
     *,
     dry_run: bool,
+    now: datetime,
+    undeletable: Sequence[str],
 ) -> str:
     """The result for people: the files, the keys to move away, and the next commands."""
+    when = f"every {tier.every}" if tier.schedule is None else str(tier.schedule)
+    effect = [("Backups", f"{when}: {describe_starts(tier, now)}"), ("Kept", describe_kept(tier))]
     if dry_run:
-        preview = pairs([(f"Would make {name}", location) for name, location in repositories.items()])
+        preview = pairs([(f"Would make {name}", location) for name, location in repositories.items()] + effect)
         return f"{text}\n{preview}\nNothing was written."
     rows = [
         ("Wrote", str(file)),
         ("etcd", ", ".join(endpoints)),
         *((f"Made {name}", location) for name, location in repositories.items()),
     ]
-    when = f"every {tier.every}" if tier.schedule is None else str(tier.schedule)
-    rows += [("Backups", when), ("Kept", f"{tier.kept}; this host deletes older ones, and runs a drill each day")]
+    deletes = f"may not delete in {' and '.join(undeletable)}, so allow that" if undeletable else "deletes older ones"
+    rows += [*effect, ("This host", f"runs a drill each day, and {deletes}")]
     away = [
         f"{keys.operator} opens every backup: move it to where you restore, and keep a copy",
         *(f"{path} is for emergencies: print it and lock it away" for path in keys.recovery.values()),

@@ -7,14 +7,13 @@ catalogue when its module is imported. No other code may depend on that side eff
 from __future__ import annotations
 
 import difflib
-import importlib
 from dataclasses import dataclass
 
 import click
 
 from backstay import errors
 from backstay.cli.commands.explain.etcd_messages import Message, find_message
-from backstay.cli.commands.explain.finding_modules import FINDING_MODULES
+from backstay.cli.commands.explain.finding_modules import load_findings
 from backstay.cli.context import Call, own_command
 from backstay.cli.output.line_wrap import paragraph
 from backstay.cli.output.tables import columns
@@ -70,8 +69,7 @@ def command(call: Call, *, code: str | None) -> None:
 
 def explanations() -> list[Explanation]:
     """Every error in the order of its declaration, then every finding by code."""
-    for module in FINDING_MODULES:
-        importlib.import_module(module)
+    load_findings()
     of_errors = [
         Explanation(
             code=kind.code,

@@ -5,6 +5,8 @@ A test compares this table with the source tree, so the build fails if a module 
 
 from __future__ import annotations
 
+import importlib
+
 FINDING_MODULES: tuple[str, ...] = (
     "backstay.blobs.capability_probe",
     "backstay.host.discovery.search",
@@ -41,6 +43,8 @@ FINDING_MODULES: tuple[str, ...] = (
     "backstay.agent.plain_destination",
     "backstay.agent.status",
     "backstay.retention.object_lock",
+    "backstay.history.findings",
+    "backstay.retention.sweep",
     "backstay.retention.merge",
     "backstay.retention.merge_proof",
     "backstay.agent.scheduled_retention",
@@ -61,3 +65,9 @@ FINDING_MODULES: tuple[str, ...] = (
     "backstay.repository.points.name_conflicts",
     "backstay.repository.retention.break_holds",
 )
+
+
+def load_findings() -> None:
+    """Import these modules, so that the catalogue has every finding."""
+    for module in FINDING_MODULES:
+        importlib.import_module(module)

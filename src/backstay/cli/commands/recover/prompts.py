@@ -194,7 +194,7 @@ class Conversation:
             return
         if founder:
             refuse_unknown_founder(
-                founder, facts, remembered_members(own_backups(facts.etcd, self.here.sources.access, host.root))
+                founder, facts, remembered_members(own_backups(facts.etcd, self.here.sources.access, host))
             )
             self.recovery.refuse_founding()
             if founder != facts.cluster_name and not self.here.tools.skip_preflight:

@@ -10,6 +10,7 @@ from backstay.cli.options.shared import switch_option
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.reporter import Reporting
 from backstay.errors import ExitStatus
+from backstay.resolve.breaks import warn_of
 from backstay.resolve.retention_policy import configured_policies, copied_points, with_entry_of
 from backstay.retention.merge_proof import MERGE_WRONG, MergeProofs
 from backstay.retention.sweep import ClusterPolicy, SweepPlan, SweepResult, plan_sweep, sweep
@@ -61,8 +62,8 @@ def sweep_marked(call: RepositoryCall, *, grace: str, allow_many: bool, only_dec
     marked backup only if the rules in that file do not keep it. If REPO is not in that file, the command refuses (exit status 9) to
     delete more than a fifth of all backups at once.
 
-    --identity is needed only to verify files that another host has merged. The exit status is 11 while another host has locked
-    the repository, and 6 when a merged file differs from the files that it replaces.
+    --identity is needed only to verify files that another host has merged. The exit status is 3 if the storage refuses to
+    delete, 11 while another host has locked the repository, and 6 when a merged file differs from the files that it replaces.
     """
     length = parse_period(grace, "--grace")
     clock, progress = call.clock, call.reporting.watch()
@@ -88,7 +89,8 @@ def sweep_marked(call: RepositoryCall, *, grace: str, allow_many: bool, only_dec
     finally:
         progress.finish()
     call.show(_swept_plain(swept), lambda: _swept_text(swept))
-    return report_merges(swept.merges, call.reporting)
+    warn_of(refusals := swept.refusals(call.location), call.reporting)
+    return report_merges(swept.merges, call.reporting) or (ExitStatus.WARNINGS if refusals else ExitStatus.OK)
 
 
 def _plan_plain(plan: SweepPlan) -> dict[str, Plain]:
@@ -128,6 +130,7 @@ def _swept_plain(swept: SweepResult) -> dict[str, Plain]:
         "freed_bytes": swept.freed_bytes,
         "waiting": [{"id": name, "why": why} for name, why in swept.waiting],
         "retained_by_lock": list(swept.locked),
+        "refused": list(swept.refused),
         "changed": swept.removed > 0 or bool(swept.points),
     }
 
@@ -135,11 +138,9 @@ def _swept_plain(swept: SweepResult) -> dict[str, Plain]:
 def _swept_text(swept: SweepResult) -> str:
     text = f"{len(swept.points)} backups were deleted; removed {swept.removed} objects, {size_text(swept.freed_bytes)}"
     lines = [text, *(f"{name} waits: {why}" for name, why in swept.waiting)]
-    if swept.locked:
-        lines.append(
-            f"{len(swept.locked)} objects stay because the storage has locked them; a later sweep deletes them"
-        )
-    elif not swept.points and not swept.waiting:
+    if locked := len(swept.locked) - len(swept.refused):
+        lines.append(f"{locked} objects stay because the storage has locked them; a later sweep deletes them")
+    elif not (swept.points or swept.waiting or swept.refused):
         lines.append(
             "No backup is marked for deletion. `backstay retention plan` shows why each one stays, and until when."
         )

@@ -206,6 +206,7 @@ class SingleRun:
             reporter=self._call.reporting,
             tools=usual_tools(self._access, self._call.reporting, self._options.scratch),
             keys=signing_keys(self._options.signing_keys, self._access.environment),
+            clusters=self._configuration.clusters,
         )
 
     def _copies_with_drill(self, wiring: Wiring) -> list[ConfiguredCopy]:
@@ -356,7 +357,8 @@ class SingleRun:
             with self._as_warning():
                 write_textfile(LocalDisk(), file, exposition(measured, without=left_out))
         if gateway := self._options.push_to or self._configuration.push_to:
-            is_whole = sum(sample.metric is LAST_SUCCESS for sample in measured) == len(storages)
+            # A maintainer may never know a last backup. Its group must be replaced, or a trouble would never end.
+            is_whole = role == MAINTAINER or sum(sample.metric is LAST_SUCCESS for sample in measured) == len(storages)
             with self._as_warning():
                 push(gateway, (("cluster", name), ("role", role)), exposition(measured), replace=is_whole)
 

@@ -12,6 +12,7 @@ from pathlib import Path
 
 import click
 
+from backstay import errors
 from backstay.blobs import open_store, parse_location
 from backstay.blobs.wrappers.request_log import with_request_log
 from backstay.blobs.wrappers.retry import RetryingStore
@@ -19,6 +20,8 @@ from backstay.cli.context import Call, own_command
 from backstay.cli.options.shared import ask_password, connection_options, switch_option
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.reporter import Reporting
+from backstay.config.problems import Wrong
+from backstay.config.values import share
 from backstay.crypto import read_recipients
 from backstay.durable import LocalDisk, scratch_place
 from backstay.errors import ExitStatus
@@ -28,6 +31,7 @@ from backstay.policy.plain_retention import DEFAULT_KEEP_LAST, Reason, Retention
 from backstay.policy.retention.periods import Period
 from backstay.resolve.breaks import warn_of
 from backstay.resolve.clusters import host_root, reach
+from backstay.resolve.configured_backups import configured_key_loss
 from backstay.resolve.connection_options import ConnectionSettings, duration_seconds
 from backstay.resolve.identities import with_recipient_files
 from backstay.resolve.repositories import Access
@@ -77,6 +81,13 @@ _FOREVER = timedelta(days=366_000)
     metavar="RECIPIENT",
     help="Encrypt the backup for this public key (age, SSH or gpg); may be repeated.",
 )
+@click.option(
+    "--max-key-loss",
+    default="",
+    metavar="PERCENT",
+    help="Hold the last backup if the number of users' keys falls by more than this. Default: `max_key_loss` of this etcd in "
+    "backstay.toml, or 50%.",
+)
 @switch_option("--compress", help="Compress with zstd.")
 @click.option(
     "--copy-to",
@@ -94,6 +105,7 @@ def command(
     keep_last: int,
     remove_unrecorded: bool,
     min_size: str,
+    max_key_loss: str,
     encrypt_to: tuple[str, ...],
     compress: bool,
     copy_to: tuple[str, ...],
@@ -112,6 +124,7 @@ def command(
     environment, clock = call.environment, call.clock
     retention = Retention(_kept_for(keep, call.reporting), keep_last, remove_unrecorded)
     sealing = Sealing(compress, read_recipients(with_recipient_files(encrypt_to), environment))
+    limit = _share(max_key_loss) if max_key_loss else None
     options = RotateOptions(retention, sealing, _size_bytes(min_size), verify_copy)
     with ExitStack() as stack:
         destinations = tuple(
@@ -133,7 +146,11 @@ def command(
             for destination in destinations
             if destination.directory is not None and destination.directory.is_dir()
         ]
-        options = replace(options, state_directory=Access.from_arguments((), environment).state_directory)
+        options = replace(
+            options,
+            state_directory=Access.from_arguments((), environment).state_directory,
+            max_key_loss=limit or configured_key_loss(reached.options.endpoints, environment),
+        )
         parent = local[0] if local else scratch_place(environment)
         with running_source(reached.options, clock=clock, with_others=True) as chosen:
             call.reporting.note(chosen.why, endpoint=str(chosen.endpoint))
@@ -154,6 +171,15 @@ def command(
     breaks = [finding for arrival in rotation.arrivals for finding in arrival.breaks]
     warn_of(breaks, call.reporting)
     return ExitStatus.WARNINGS if failed or breaks else ExitStatus.OK
+
+
+def _share(text: str) -> float:
+    try:
+        return share(text)
+    except Wrong as problem:
+        raise errors.USAGE.error(
+            f"`{text}` is not a percentage from 1% to 100%", where="--max-key-loss", next_step="write it as in 80%"
+        ) from problem
 
 
 def as_data(rotation: Rotation) -> dict[str, Plain]:

@@ -1,0 +1,33 @@
+"""The kinds of breaks, as the reason of a hold stores them (docs/formats/history.md)."""
+
+from __future__ import annotations
+
+from enum import Enum
+
+_BEFORE_KIND = "after this backup, "
+
+
+class BreakKind(Enum):
+    """What has happened after a backup. The texts are stored and public: they must not change, and have nothing of etcd's data."""
+
+    WENT_BACK = "etcd went back to an earlier revision: it was emptied or restored"
+    OTHER_HISTORY = "etcd has another history: it was emptied or restored"
+    KEYS_LOST = "etcd has lost many of its keys, more than `max_key_loss` allows"
+    ALL_KEYS_LOST = "etcd has lost all keys of its users, more than `max_key_loss` allows"
+    REVERTED = "the host that made it was reverted to an earlier state, and etcd may have gone back with it"
+    NEW_HOSTS = "only new hosts were set up, which cannot tell whether etcd still has this data"
+
+    @property
+    def is_suspicion(self) -> bool:
+        """Whether this may also be ordinary life. A suspicion keeps a backup, and does nothing else."""
+        return self is BreakKind.KEYS_LOST
+
+
+def encode_hold_reason(kind: BreakKind) -> str:
+    """The reason of the hold for a break."""
+    return _BEFORE_KIND + kind.value
+
+
+def is_suspicion_hold(reason: str) -> bool:
+    """Whether a hold with this stored `reason` rests only on a suspicion."""
+    return any(reason.startswith(encode_hold_reason(kind)) for kind in BreakKind if kind.is_suspicion)

@@ -1,0 +1,74 @@
+"""The chain of comparisons among the backups of one cluster. A link is a proof for all, whichever host has made it. Pure.
+
+Hosts take turns, so the last backup of each host waits for its proof, and that is normal. The chain is broken only if no
+comparison reaches from before a backup to after it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Sequence
+from datetime import datetime
+
+from backstay.formats.comparison import Outcome
+from backstay.history.proof import StoredBackup
+
+_COMPARED = (Outcome.CONTINUES, Outcome.BREAK)
+
+
+def before_gaps(
+    backups: Sequence[StoredBackup],
+    uncompared: Collection[str],
+    *,
+    is_successor: Callable[[StoredBackup, StoredBackup], bool],
+    time_of_deleted: Callable[[str, StoredBackup], datetime | None],
+) -> list[StoredBackup]:
+    """Those of the `uncompared` backups after which the chain has a gap: etcd may have lost data there, and nobody would know.
+
+    `is_successor(later, last)` tells whether the host of `later` has taken the place of that of `last`. Any other host may only
+    stand in for one that is away. `time_of_deleted(id, last)` dates a backup that a comparison names, and that `backups` lacks.
+    Imported backups and those of earlier releases were never part of a chain.
+    """
+    times = {backup.id: backup.time for backup in backups}
+
+    def is_bridged(last: StoredBackup, later: StoredBackup) -> bool:
+        if later.comparison is None or later.comparison.outcome not in _COMPARED:
+            return False
+        begin = times.get(later.comparison.other) or time_of_deleted(later.comparison.other, last)
+        return begin is not None and begin <= last.time
+
+    def has_gap(last: StoredBackup) -> bool:
+        later = [backup for backup in backups if backup.time > last.time and _is_made_by_host(backup)]
+        if any(is_bridged(last, backup) for backup in later):
+            return False
+        older_series = {_series(backup) for backup in backups if backup.time <= last.time} - {None}
+        new = (backup for backup in later if _series(backup) not in older_series)
+        # A reverted host has left the comparison to the host of `last`, which has missed its turn since.
+        reverted = {backup.id for backup in later if _outcome(backup) is Outcome.REVERTED}
+        is_overdue = any(backup.comparison and backup.comparison.other in reverted for backup in later)
+        return is_overdue or any(is_successor(backup, last) for backup in new)
+
+    return [backup for backup in backups if backup.id in uncompared and _is_made_by_host(backup) and has_gap(backup)]
+
+
+def has_witness(backups: Sequence[StoredBackup], forgotten: StoredBackup) -> bool:
+    """Whether another host has saved a later state of the same history than the backup that a reverted host has `forgotten`.
+
+    That host will compare etcd with its own, later backup. So a host that was reverted beside a sound majority raises no alarm. If
+    all hosts were reverted, the one with the last backup has no witness, and raises it.
+    """
+    later = [backup for backup in backups if backup.lineage == forgotten.lineage and backup.time > forgotten.time]
+    unreliable = {None, _series(forgotten), *(_series(one) for one in later if _outcome(one) is Outcome.REVERTED)}
+    return any(_outcome(backup) is Outcome.CONTINUES and _series(backup) not in unreliable for backup in later)
+
+
+def _is_made_by_host(backup: StoredBackup) -> bool:
+    return _outcome(backup) not in (None, Outcome.REPLACES)
+
+
+def _outcome(backup: StoredBackup) -> Outcome | None:
+    return backup.comparison.outcome if backup.comparison is not None else None
+
+
+def _series(backup: StoredBackup) -> tuple[str, str] | None:
+    """Identifies the state directory with which `backup` was made; None if it was made without one."""
+    return (backup.signer, backup.comparison.series) if backup.comparison and backup.comparison.series else None

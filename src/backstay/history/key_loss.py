@@ -1,0 +1,92 @@
+"""The one rule for a loss of keys: the number of users' lasting keys has fallen by more than a share. Pure.
+
+Which keys they are does not matter, so new keys that replace old ones are never a loss. The price is that a deletion goes
+unnoticed if as many new keys hide it. A fall is only a suspicion: a deleted namespace and a planned clean-up look alike.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from datetime import datetime
+from itertools import pairwise
+from typing import NamedTuple
+
+from backstay.history.fingerprint import Fingerprint, KeyKind
+from backstay.history.relation import missing_keys
+from backstay.policy.key_loss import MAX_KEY_LOSS
+
+_NAMED_RESOURCES = 3
+_MOST_COUNTS = 500
+_SMALL_CHANGE = 0.02
+"""A count that differs from the last one by less than this share is not stored, so that the stored ones span months."""
+
+
+class KeyCount(NamedTuple):
+    """How many counted keys a backup of this time had."""
+
+    time: datetime
+    keys: int
+
+
+def has_lost_keys(
+    state: Fingerprint, earlier: Fingerprint, max_key_loss: float = MAX_KEY_LOSS, between: Iterable[KeyCount] = ()
+) -> bool:
+    """Whether the number of counted keys has fallen by more than `max_key_loss` from `earlier` to `state`.
+
+    `between` has the counts of later backups, by any host and in any repository; it is read only after such a fall. If no single
+    step has lost that share, the cluster has shrunk gradually while this host or this repository was away.
+    """
+    if (counts := _comparable_counts(state, earlier)) is None or not _has_fallen(*counts, max_key_loss):
+        return False
+    steps = (count.keys for count in sorted(between if earlier.counted_keys is not None else ()))
+    return any(_has_fallen(before, after, max_key_loss) for before, after in pairwise((counts[0], *steps, counts[1])))
+
+
+def has_keys_back(state: Fingerprint, earlier: Fingerprint, max_key_loss: float) -> bool:
+    """Whether `state` has the very keys of `earlier`, apart from workloads and the allowed share.
+
+    This is for a loss that is already reported, which new keys must not undo.
+    """
+    if (missing := missing_keys(state, earlier)) is None or has_lost_keys(state, earlier, max_key_loss):
+        return False
+    assert earlier.keys is not None
+    of_users = earlier.keys.count(KeyKind.USER)
+    counted = of_users if earlier.counted_keys is None else earlier.counted_keys
+    return max_key_loss >= 1 or missing - (of_users - counted) <= max_key_loss * counted
+
+
+def describe_fall(state: Fingerprint, earlier: Fingerprint) -> str:
+    """What has shrunk, such as `users' keys fell from 300 to 20 (configmaps from 280 to 0)`."""
+    counts = _comparable_counts(state, earlier)
+    assert counts is not None and state.keys is not None
+    before, now = (earlier.keys and earlier.keys.resources) or {}, state.keys.resources or {}
+    fallen = [name for name in before if name and now.get(name, 0) < before[name]]
+    fallen.sort(key=lambda name: now.get(name, 0) - before[name])
+    largest = ", ".join(f"{name} from {before[name]} to {now.get(name, 0)}" for name in fallen[:_NAMED_RESOURCES])
+    return f"users' keys fell from {counts[0]} to {counts[1]}" + (f" ({largest})" if largest else "")
+
+
+def with_count(counts: Sequence[KeyCount], time: datetime, state: Fingerprint) -> tuple[KeyCount, ...]:
+    """The `counts` of a host's earlier backups, and that of its new backup `state`."""
+    keys = state.counted_keys
+    if keys is None or (counts and abs(keys - counts[-1].keys) <= _SMALL_CHANGE * counts[-1].keys):
+        return tuple(counts)
+    return (*counts, KeyCount(time, keys))[-_MOST_COUNTS:]
+
+
+def _has_fallen(before: int, after: int, max_key_loss: float) -> bool:
+    return before - after > max_key_loss * before
+
+
+def _comparable_counts(state: Fingerprint, earlier: Fingerprint) -> tuple[int, int] | None:
+    """The counts of `earlier` and of `state`; None if one is unknown.
+
+    Both are counted in the same way, or the first backup after an upgrade would look like a loss.
+    """
+    if state.keys is None:
+        return None
+    if earlier.keys is None:  # backstay 0.3.0 did not note which keys expire
+        return None if earlier.key_count is None else (earlier.key_count, len(state.keys.hashes))
+    if earlier.counted_keys is None or state.counted_keys is None:  # up to 0.5.0, workloads were counted too
+        return earlier.keys.count(KeyKind.USER), state.keys.count(KeyKind.USER)
+    return earlier.counted_keys, state.counted_keys

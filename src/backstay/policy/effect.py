@@ -1,0 +1,74 @@
+"""Describes a tier by its effect: when backups start, how many there are in a day, and how many stay. Pure."""
+
+from __future__ import annotations
+
+from datetime import datetime, timedelta
+
+from backstay.policy.retention.policy import DAY, Count, Policy
+from backstay.policy.schedule import usual_interval
+from backstay.policy.tiers import Tier
+from backstay.text.plural import counted
+from backstay.text.values import span_text
+
+_SHOWN_STARTS = 3
+_BURST = 10
+"""A schedule runs in bursts if its longest pause is more than so many times a pause of one minute."""
+
+
+def next_starts(tier: Tier, now: datetime) -> list[datetime]:
+    """The next starts of the tier's schedule, by the clocks of its zone; none if it has no fixed times."""
+    starts = [now]
+    while tier.schedule is not None and len(starts) <= _SHOWN_STARTS:
+        starts.append(tier.schedule.after(starts[-1]).astimezone(tier.schedule.zone))
+    return starts[1:]
+
+
+def backups_a_day(tier: Tier) -> float:
+    """The average number of backups in a day, while nothing fails."""
+    if tier.schedule is not None:
+        return tier.schedule.starts_a_day
+    return DAY / usual_interval(tier.every.length, tier.rpo.length)
+
+
+def kept_backups(policy: Policy, a_day: float) -> int:
+    """About how many backups stay once the longest rule has taken effect, with `a_day` backups in a day."""
+    count, age = policy.all_within / DAY * a_day, policy.all_within
+    for rule in sorted(
+        policy.every_rule, key=lambda rule: rule.every.length
+    ):  # the densest rule decides, as far as it reaches
+        # A count skips the periods without a backup, so it reaches further if backups are rare.
+        period = max(rule.every.length, DAY / a_day)
+        reach = rule.number * period if isinstance(rule, Count) else rule.within.length
+        count += max(reach - age, timedelta()) / period
+        age = max(age, reach)
+    return max(round(count), policy.minimum_points)
+
+
+def describe_starts(tier: Tier, now: datetime) -> str:
+    """How often backups start, and when next, such as `300 a day; next: 15:00, 15:01, 15:02`."""
+    a_day = backups_a_day(tier)
+    rate = f"{round(a_day)} a day" if a_day >= 1 else f"about one every {span_text(DAY / a_day, units=1)}"
+    starts = next_starts(tier, now)
+    is_daily = tier.schedule is not None and tier.schedule.is_every_day
+    starts, form = (starts[: round(a_day)], "%H:%M") if is_daily else (starts, "%a %Y-%m-%d %H:%M")
+    return f"{rate}; next: {', '.join(start.strftime(form) for start in starts)}" if starts else rate
+
+
+def describe_kept(tier: Tier) -> str:
+    """Which backups stay, including the recent ones that no rule names, and how many these are."""
+    policy, a_day = tier.retention, backups_a_day(tier)
+    has_more = tier.thinning is not None and a_day > 1
+    recent = f", and all of the last {span_text(policy.all_within)}" if has_more else ""
+    return f"{tier.kept}{recent}: about {counted(kept_backups(policy, a_day), 'backup')}"
+
+
+def burst_warning(tier: Tier) -> str:
+    """A sentence if the schedule starts every minute and then pauses for long, as `* */5 * * *` does; otherwise empty."""
+    schedule, minute = tier.schedule, timedelta(minutes=1)
+    if schedule is None or schedule.shortest_pause > minute or schedule.longest_pause <= _BURST * minute:
+        return ""
+    once = " ".join(["0", *schedule.cron.text.split()[1:]])
+    return (
+        f"the schedule `{schedule.cron.text}` starts a backup every minute, and then pauses for up to "
+        f"{span_text(schedule.longest_pause)}; for one backup in each of these hours, write `{once}`"
+    )
