@@ -257,6 +257,52 @@ def test_an_edit_is_not_undone_together_with_a_later_deletion_without_a_question
     assert history.restore("-n", "shop", "cm/a", "--overwrite", "cm/a") == {"a"}
 
 
+@pytest.mark.parametrize("kept_in", ["backup", "history", "archive"])
+@pytest.mark.parametrize("second", ["good", "bad"])
+def test_an_object_that_was_deleted_twice_needs_a_question_if_the_versions_differ(
+    second: str, kept_in: str, history: History
+) -> None:
+    history.put("shop/twice", labels={"value": "good"})
+    history.days_pass(1)
+    history.delete("shop/twice")
+    history.days_pass(3 if kept_in == "backup" else 0)
+    history.wait(minutes=10)
+    history.put("shop/twice", labels={"value": second})
+    if kept_in == "backup":
+        history.days_pass(3)
+    history.delete("shop/twice")
+    if kept_in == "archive":
+        history.archive()
+    elif kept_in == "history":
+        history.back_up(compacts=False)
+    history.start()
+    assert history.lost("cm/twice") == {"twice"} and ("more than once" in history.said) is (second == "bad")
+    state: tuple[str, ...] = ()
+    if second == "bad":
+        with pytest.raises(Unclear) as asked:
+            history.restore("-n", "shop", "cm/twice")
+        _, older = asked.value.args
+        state = "--at", older
+    assert history.restore("-n", "shop", "cm/twice", *state) == {"twice"} and history.value("shop/twice") == "good"
+
+
+@pytest.mark.parametrize("words", [(), ("--at", "latest")])
+def test_the_advice_to_repeat_a_command_names_the_state_that_it_has_read(
+    words: tuple[str, ...], history: History
+) -> None:
+    history.edit("shop/a", "good")
+    history.days_pass(1)
+    history.delete("shop/a")
+    history.put("shop/a", labels={"value": "bad"})
+    history.start()
+    history.restore("-n", "shop", "cm/a", *words)
+    (state,) = re.findall(r"repeat the command with `--at ([^`]+)`", history.said)
+    history.days_pass(1)
+    history.delete("shop/a")
+    history.start()
+    assert history.restore("-n", "shop", "cm/a", "--at", state) == {"a"} and history.value("shop/a") == "good"
+
+
 def test_a_quiet_namespace_is_searched_without_opening_each_backup(history: History) -> None:
     history.days_pass(20)
     history.start()

@@ -116,6 +116,34 @@ def test_a_stateful_set_that_is_patched_to_no_replicas_gets_its_claims(server: S
     assert server.find("pvc", "data-db-0", "shop"), "it would get an empty claim when it is scaled up"
 
 
+def test_a_patch_leaves_the_objects_that_exist_unless_they_are_named(
+    server: SmallApiServer, etcd: EtcdProcess, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    others = [made("Deployment", name, "apps/v1", spec={"replicas": 2}) for name in ("api", "cache")]
+    put_all(etcd, SHOP, HIGH, WEB, *(each | {"spec": {"replicas": 3}} for each in others))
+    source = backup(tmp_path, ROOT, SHOP, HIGH, WEB, *others, made("Deployment", "db", "apps/v1", spec={"replicas": 2}))
+    patch = patch_file(tmp_path, ("Deployment", {"spec": {"replicas": 0}}))
+
+    def replicas() -> list[int]:
+        return [(server.find("deployment", name, "shop") or {})["spec"]["replicas"] for name in ("web", "api", "db")]
+
+    assert restore(server, source, "deployments", patch, "-y") == 3 and replicas() == [2, 3, 0]
+    said = capsys.readouterr().err
+    assert "why: deployments.apps/api, deployments.apps/cache\n" in said and "all of this type" not in said
+    assert restore(server, source, "deployment/web", "--overwrite", "deployment/web", patch, "-y") == 0
+    assert replicas() == [0, 3, 0]
+
+
+def test_a_patch_without_a_target_warns_if_it_fits_several_objects(
+    server: SmallApiServer, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    source = backup(tmp_path, ROOT, SHOP, CONFIG, made("Namespace", "test"), made("ConfigMap", "app", namespace="test"))
+    (tmp_path / "patch").write_text("- patch: {kind: ConfigMap, metadata: {name: app}, data: {a: b}}")
+    assert restore(server, source, f"--patch={tmp_path / 'patch'}", "--dry-run") == 0
+    assert run(["kube", "export", str(source), f"--patch={tmp_path / 'patch'}", "-o", "-"], {}) == 0
+    assert capsys.readouterr().err.count("has no target, and fits 2 objects") == 2
+
+
 def test_an_added_object_that_a_patch_or_an_excluded_object_refers_to_is_not_pruned(
     server: SmallApiServer, etcd: EtcdProcess, tmp_path: Path
 ) -> None:

@@ -18,12 +18,15 @@ from tests.unit.kube.kubernetes_values import write_store
 
 Json = dict[str, Any]
 GROUP = "shop.example.com"
+SNAPSHOT_GROUP = "snapshot.storage.k8s.io"
 PLACES = {
     "Namespace": "namespaces", "ConfigMap": "configmaps", "Secret": "secrets", "Service": "services/specs", "Job": "jobs",
     "PersistentVolume": "persistentvolumes", "PersistentVolumeClaim": "persistentvolumeclaims",
     "StatefulSet": "statefulsets", "Pod": "pods", "Node": "minions", "ClusterRoleBinding": "clusterrolebindings",
     "Deployment": "deployments", "ReplicaSet": "replicasets", "PriorityClass": "priorityclasses", "Order": f"{GROUP}/orders",
-    "RoleBinding": "rolebindings", "Ingress": "ingress", "CronJob": "cronjobs",
+    "RoleBinding": "rolebindings", "Ingress": "ingress", "CronJob": "cronjobs", "ServiceAccount": "serviceaccounts",
+    "StorageClass": "storageclasses", "ClusterRole": "clusterroles", "VolumeSnapshot": f"{SNAPSHOT_GROUP}/volumesnapshots",
+    "VolumeSnapshotContent": f"{SNAPSHOT_GROUP}/volumesnapshotcontents",
     "CustomResourceDefinition": "apiextensions.k8s.io/customresourcedefinitions",
 }  # fmt: skip
 
@@ -37,6 +40,9 @@ def made(kind: str, name: str, api_version: str = "v1", *, namespace: str = "sho
         "CustomResourceDefinition",
         "Node",
         "ClusterRoleBinding",
+        "ClusterRole",
+        "StorageClass",
+        "VolumeSnapshotContent",
     )
     metadata = {"name": name, "uid": f"old-{kind}-{name}", **({"namespace": namespace} if has_place else {})}
     return {"apiVersion": api_version, "kind": kind, **body, "metadata": metadata | body.get("metadata", {})}
@@ -61,6 +67,12 @@ DEFINITION = made("CustomResourceDefinition", f"orders.{GROUP}", "apiextensions.
         "schema": {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}},
     }],
 })  # fmt: skip
+SNAPSHOT_DEFINITIONS = tuple(
+    made("CustomResourceDefinition", f"{kind.lower()}s.{SNAPSHOT_GROUP}", "apiextensions.k8s.io/v1", spec={
+        **DEFINITION["spec"], "group": SNAPSHOT_GROUP, "scope": scope, "names": {"plural": f"{kind.lower()}s", "kind": kind},
+    })
+    for kind, scope in (("VolumeSnapshot", "Namespaced"), ("VolumeSnapshotContent", "Cluster"))
+)  # fmt: skip
 ORDER = made("Order", "first", f"{GROUP}/v1", spec={"n": 1}, status={"invoice": "2026-0815"})
 PASSWORD = made("Secret", "order-password", data={"p": "c2VjcmV0"}, metadata=owned_by(ORDER))
 WEB = made("Deployment", "web", "apps/v1", spec={"replicas": 2, "template": {"spec": {"priorityClassName": "high"}}})

@@ -3,7 +3,7 @@
 So an accident reaches back from its last loss:
 
 * while there is another loss shortly before, and the lost objects already existed then,
-* while an object that the lost ones need was deleted shortly before, also if the user has not asked about it,
+* while a finished Job, or an object that the lost ones need, was deleted shortly before,
 * while the namespace, the definition or the owner of a lost object was already being deleted,
 * while an object that the user has named is missing.
 
@@ -87,9 +87,8 @@ class Accident:
             if self._has_named and not self._causes:
                 return False
         reference = Reference.to(loss.object.identity)
-        is_related = loss.change is Change.DELETED and (
-            reference in self._causes or (is_near and reference in self._needs)
-        )
+        goes_along = is_near and (reference in self._needs or loss.losses.is_finished_and_kept(loss.object))
+        is_related = loss.change is Change.DELETED and (reference in self._causes or goes_along)
         if is_related or ((is_near or not self._has_named) and loss.losses.includes(loss.object)):
             self._add(loss)
         return True

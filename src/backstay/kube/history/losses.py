@@ -18,7 +18,7 @@ from backstay.formats.mvcc import KeyValue
 from backstay.kube.compare import Change
 from backstay.kube.compare.changes import differing
 from backstay.kube.excluded import Excluded
-from backstay.kube.export import ExportContext, left_out
+from backstay.kube.export import ExportContext, Left, left_out
 from backstay.kube.export.creators import Creator, controller_of, creator_of
 from backstay.kube.export.drift import drift, is_authored
 from backstay.kube.export.exclusions import is_record
@@ -131,6 +131,16 @@ class Losses:
             return _is_requested(identity, self._single_overwritten)
         creator = creator_of(identity, obj.json or {}, left_out(identity, obj.json, self._context), self._context)
         return creator in (Creator.NOBODY, Creator.STARTING_SERVER) or bool(self._requests) or self.is_named(identity)
+
+    def is_finished_and_kept(self, obj: KubernetesObject) -> bool:
+        """Whether it is a finished Job or Pod of the scope that only a person would delete."""
+        labels, spec = self._scope.labels, mapping(obj.json, "spec")
+        if not self._fits(obj.identity) or (
+            labels is not None and not labels.fits(mapping(obj.json, "metadata", "labels"))
+        ):
+            return False
+        is_collected = bool(controller_of(obj.json)) or "ttlSecondsAfterFinished" in spec
+        return not is_collected and left_out(obj.identity, obj.json, self._context) is Left.OVER
 
     def is_named(self, identity: Identity) -> bool:
         """Whether the user has named this very object, as TYPE/NAME or as the namespace."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 
+from backstay.errors.suggest import advice
 from backstay.kube.export.creators import Creator
 from backstay.kube.export.references import (
     CONTAINERS,
@@ -120,7 +121,8 @@ class Lacks:
         for secret in former if living else ():
             if secret not in pull_secrets(namespace, living):
                 why = f"{reference} no longer names it as a pull secret"
-                yield Lack(secret, step.reference, why, self._remedies.by_overwriting(account.identity))
+                remedy = advice("for the account, {}", self._remedies.by_overwriting(account.identity))
+                yield Lack(secret, step.reference, why, remedy)
             elif self._stored(secret) is None and self._is_missing(secret):
                 yield Lack(secret, step.reference, _NOWHERE, "")
 

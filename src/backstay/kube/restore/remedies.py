@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from backstay.errors.suggest import Command, advice, fragment, options
+from backstay.errors.suggest import Command, advice, arguments, fragment, options
 from backstay.kube.export import Left
 from backstay.kube.export.creators import Creator
 from backstay.kube.restore.selection import Wanted
@@ -20,14 +20,14 @@ class Remedies:
         """The command that restores a whole namespace."""
         return fragment("{}{}", self._restore, self._place(namespace))
 
-    def by_naming(self, identity: Identity) -> str:
-        """For an object that the cluster lacks."""
-        return advice("to restore it, run `{}`", self._naming(identity))
+    def by_naming(self, *identities: Identity) -> str:
+        """For an object that the cluster lacks, and those that must come with it."""
+        return advice("`{}` restores it", self._naming(*identities))
 
     def by_overwriting(self, identity: Identity) -> str:
         """For an object that the cluster has in another form."""
         command = fragment("{} --overwrite {}", self._naming(identity), name_of(identity))
-        return advice("to get {} as in the backup, run `{}`", name_of(identity), command)
+        return advice("`{}` restores it as in the backup", command)
 
     def account_for(self, plan: Plan) -> None:
         """Give a remedy to each object that is left out or adapted. One that the user has asked for becomes a problem."""
@@ -52,8 +52,9 @@ class Remedies:
         is_replaced = step.creator not in (Creator.NOBODY, Creator.NOT_NEEDED)
         return step.is_named or (step.identity.group_resource in self._wanted.named_types and not is_replaced)
 
-    def _naming(self, identity: Identity) -> Command:
-        return fragment("{} {}{}", self._restore, name_of(identity), self._place(identity.namespace))
+    def _naming(self, *identities: Identity) -> Command:
+        namespace = max(identity.namespace for identity in identities)
+        return fragment("{} {}{}", self._restore, arguments(map(name_of, identities)), self._place(namespace))
 
     def _place(self, namespace: str) -> Command:
         if self._wanted.copied_from:

@@ -22,7 +22,7 @@ from backstay.kube.restore.snapshots import NEVER_TAKEN, NOT_RETAINED, bind
 from backstay.kube.restore.steps import Action, Step
 from backstay.kube.restore.volumes import Fate, Volumes, with_policy_retain
 from backstay.kube.safe_access import mapping, text
-from backstay.kube.values import JsonObject, KubernetesObject
+from backstay.kube.values import Identity, JsonObject, KubernetesObject
 from backstay.kube.volume_snapshots import (
     CONTENTS,
     OF_GROUPS,
@@ -89,8 +89,7 @@ class StorageSteps:
         step.was_missing |= (
             bool(step.living) and step.identity.resource == _VOLUMES and not is_same_disk(step.stored, step.living)
         )
-        naming = self._remedies.by_naming(step.identity)
-        step.remedy = advice("that cluster must no longer use it. Then --with-volumes brings all along; {}", naming)
+        step.remedy = self._way_to_get(step.identity)
 
     def restored_volume(self, name: str) -> KubernetesObject | None:
         """The volume of the source, if a restore may create it."""
@@ -141,7 +140,7 @@ class StorageSteps:
         if uid and not is_gone(snapshot) and text(snapshot, "metadata", "uid") == uid:
             step.body["spec"] = step.stored["spec"]  # the snapshot is still bound to it, in this form
         elif not is_retained(stored) and not step.is_named:
-            step.remedy = advice("if the storage still has it, {}", self._remedies.by_naming(step.identity))
+            step.remedy = self._way_to_get(step.identity)
             return NOT_RETAINED
         return ""
 
@@ -155,7 +154,9 @@ class StorageSteps:
             step.problem = binding.why
             return binding.why
         if binding.is_missing and (content := self._require(reference)) and content.action is Action.LEAVE:
-            step.problem, step.remedy = content.problem, content.remedy
+            is_hopeless = not handle_of(content.stored)
+            step.problem = content.problem
+            step.remedy = content.remedy if is_hopeless else self._way_to_get(content.identity, step.identity)
             return content.why
         if binding.second is not None:
             identity = step.identity._replace(
@@ -167,6 +168,13 @@ class StorageSteps:
         step.body["spec"] = {**mapping(step.body, "spec"), "source": {"volumeSnapshotContentName": binding.content}}
         step.fate = Fate.SNAPSHOT
         return ""
+
+    def _way_to_get(self, *identities: Identity) -> str:
+        """For an object that is restored only if the user names it, and so takes the responsibility."""
+        naming = self._remedies.by_naming(*identities)
+        if self._is_other_cluster:
+            return advice("once the old cluster no longer uses it, {}; --with-volumes brings all along", naming)
+        return advice("if the storage still has it, {}", naming)
 
     def _is_excluded(self, name: str) -> bool:
         found = self._stored(_volume(name))

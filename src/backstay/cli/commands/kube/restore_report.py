@@ -149,7 +149,7 @@ def result_text(plan: Plan, whole: int) -> str:
     lines += _by_reason([step for step in done if step.adaptation], lambda step: step.adaptation)
     for step in plan.steps:
         if step.problem:
-            lines.append(f"  {_title(step)}  {printable(step.problem.partition(chr(10))[0])}")
+            lines += _by_reason([step], lambda failed: failed.problem.partition("\n")[0])
         elif step.fields or step.is_in_doubt or step.action is Action.CONFLICT:
             lines += _step_lines(step)
     uids = {written.reference: text(written.living, "metadata", "uid") for written in done}
