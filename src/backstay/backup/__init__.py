@@ -9,5 +9,6 @@ signing_keys     gives this host a key that the repository trusts
 estimate         measures the size of one more backup
 archive/         stores every change between two backups
 companions/      certificates and configuration that a restore needs
-import_files/    turns existing snapshot files into backups
+folder/          verifies a folder of snapshot files, and chooses one of them
+importer         turns such files into backups
 """

@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from backstay import errors
+from backstay.backup.folder.survey import Survey
 from backstay.cluster.certificates.inspect import CertificateFile
 from backstay.cluster.peer_handshake import FailedHandshake
 from backstay.errors import BackstayError
@@ -324,6 +325,8 @@ class Facts:
     backups: Maybe[tuple[BackupFacts, ...]] = ()
     named_backups: tuple[Path, ...] = ()
     """The directories of --backups, which `recover` does not search."""
+    named_files: Maybe[tuple[tuple[Path, Survey], ...]] = ()
+    """The verification of each file in these directories."""
     backup_troubles: Maybe[tuple[Finding, ...]] = ()
     """The troubles that `backstay status` shows for the cluster of this etcd."""
     repositories: tuple[str, ...] = ()

@@ -16,6 +16,7 @@ from backstay.blobs import parse_location
 from backstay.durable.mounts import unmounted
 from backstay.errors.suggest import OWN, fragment, suggest
 from backstay.repository.object_names import DESCRIPTION
+from backstay.resolve.folders import is_folder
 from backstay.resolve.identities import given_identities
 
 _STATE_BELOW_HOME = Path(".local") / "state" / "backstay"
@@ -69,9 +70,12 @@ def explain_location(problem: errors.BackstayError, location: str, *, may_be_new
         problem.why, problem.next_step = not_mounted(point)
     elif meant := _nearby_repository(location):
         problem.next_step = f"name `{meant}` if you mean that repository; otherwise {problem.next_step}"
-    elif problem.kind is errors.REPOSITORY_MISSING and (file := _nearby_snapshot(location)):
+    elif problem.kind is errors.REPOSITORY_MISSING and where.scheme == "file" and is_folder(where.path):
         problem.why = "the directory has snapshot files, but no repository"
-        problem.next_step = f"restore a file with `{suggest(OWN, 'backstay snapshot restore {} --data-dir NEW', file)}`"
+        problem.next_step = (
+            f"`{suggest(OWN, 'backstay list {}', where.path)}` shows and verifies them, and "
+            "`backstay import` copies them into a repository"
+        )
 
 
 def explain_missing_key(problem: errors.BackstayError, tried: TriedKeys) -> None:
@@ -132,19 +136,6 @@ def _nearby_repository(location: str) -> str:
         return next(iter(below.values()), "")
     similar = difflib.get_close_matches(str(path.relative_to(existing)), below, n=1)
     return below[similar[0]] if similar else ""
-
-
-def _nearby_snapshot(location: str) -> str:
-    """A snapshot file in the directory `location`, the last one by name; empty if there is none."""
-    from backstay.snapshot.opened.folder import glance
-
-    where = parse_location(location)
-    if where.scheme != "file":
-        return ""
-    with suppress(OSError):
-        files = sorted(path for path in islice(Path(where.path).iterdir(), _MOST_ENTRIES) if path.is_file())
-        return next((str(file) for file in reversed(files) if glance(file).is_snapshot), "")
-    return ""
 
 
 def _is_vacant(path: Path) -> bool:

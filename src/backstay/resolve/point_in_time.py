@@ -17,7 +17,7 @@ from backstay.formats.times import Span, read_relative, read_time
 from backstay.kube.objects import Objects, Settings, open_objects
 from backstay.kube.objects.revision_times import revision_at
 from backstay.resolve.repositories import opened_repository
-from backstay.resolve.sources import Sources, find_repository
+from backstay.resolve.sources import Sources, find_repository, has_several_backups
 from backstay.resolve.store_keys import decrypted
 from backstay.runtime.clock import SystemClock
 from backstay.telemetry import Reporter
@@ -25,6 +25,7 @@ from backstay.text.values import Revision
 
 if TYPE_CHECKING:  # most sources are files
     from backstay.repository.lineage.manifest import Manifest
+    from backstay.sources import Source
 
 
 @contextmanager
@@ -36,7 +37,7 @@ def opened_objects(
     Raises the errors of `Sources.open` and of `decrypted`.
     """
     now, problem = SystemClock().now(), None
-    dated = at if _span(at, now) is not None and find_repository(source, sources.access) is None else ""
+    dated = at if _span(at, now) is not None and not has_several_backups(source, sources.access) else ""
     with ExitStack() as opened:
         try:
             found = opened.enter_context(sources.open(source, reporter, at="" if dated else at))
@@ -65,14 +66,29 @@ def state_name(backup: str, own_revision: int, revision: int | None) -> str:
 
 def name_of_opened(objects: Objects) -> str:
     """The `state_name` of objects that were opened from a repository."""
-    from backstay.sources.decryption import DecryptedSource
     from backstay.sources.repository.source import RepositorySource
+
+    source = _undecrypted(objects)
+    assert isinstance(source, RepositorySource)
+    return state_name(source.point.manifest.id, source.point.facts.revision, objects.revision)
+
+
+def file_of_opened(objects: Objects) -> Path:
+    """The file from which objects were opened."""
+    from backstay.sources.stored import StoredSource
+
+    source = _undecrypted(objects)
+    assert isinstance(source, StoredSource)
+    return source.path
+
+
+def _undecrypted(objects: Objects) -> Source:
+    from backstay.sources.decryption import DecryptedSource
 
     source = objects.source
     while isinstance(source, DecryptedSource):
         source = source.encrypted
-    assert isinstance(source, RepositorySource)
-    return state_name(source.point.manifest.id, source.point.facts.revision, objects.revision)
+    return source
 
 
 def dated_revision(objects: Objects, text: str, now: datetime) -> Revision | None:

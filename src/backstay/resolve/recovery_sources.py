@@ -54,6 +54,7 @@ from backstay.resolve.configured_backups import (
     host_configuration,
     with_saved_variables,
 )
+from backstay.resolve.folders import chosen_snapshot, needs_choice
 from backstay.resolve.identities import given_identities
 from backstay.resolve.own_backups import own_backups, possible_clusters, state_directory_below
 from backstay.resolve.point_in_time import backup_after, dated_revision, opened_objects
@@ -240,8 +241,11 @@ class RecoverySources(Closing):
     def named(self, text: str, *, skip_hash_check: bool) -> Found:
         """The source that --from and --at name. Raises the errors of opening a repository, and of `choose`."""
         sources = self._sources
+        if needs_choice(text):
+            file = chosen_snapshot(text, self.unpacking, self._reporter, at=sources.at, cluster=sources.cluster)
+            return self._direct(file, skip_hash_check, replace(sources, at="", cluster=""))
         if (found := find_repository(text, sources.access)) is None:
-            return self._direct(text, skip_hash_check)
+            return self._direct(text, skip_hash_check, sources)
         location, point, access = found
         at = chosen_point(point, sources.at)
         configured = configured_cluster(access.named, "")
@@ -401,8 +405,8 @@ class RecoverySources(Closing):
             self._reporter.warn(state.doubt)
         return state
 
-    def _direct(self, text: str, skip_hash_check: bool) -> Found:
-        sources, path = self._sources, Path(text)
+    def _direct(self, text: str, skip_hash_check: bool, sources: Sources) -> Found:
+        path = Path(text)
         if text == LIVE:
             refuse_point(text, sources.at, sources.cluster)
             live = Candidate(name=LIVE, kind=Kind.FILE, options=SourceOptions(LIVE), fetch=self._save_live)

@@ -1,4 +1,4 @@
-"""Opens a SOURCE: a snapshot file (local or in a bucket), a data directory, `live`, or a backup in a repository.
+"""Opens a SOURCE: a snapshot file (local or in a bucket), a folder of them, a data directory, `live`, or a backup in a repository.
 
 Used by the library, and by every command that reads keys or objects:
 
@@ -27,6 +27,7 @@ from backstay.resolve.buckets import explain_address, is_address, is_bucket_snap
 from backstay.resolve.clusters import host_root, reach_and_report
 from backstay.resolve.connection_options import ConnectionSettings, password_required
 from backstay.resolve.default_repository import configured_repositories, is_backup_name, repository_of
+from backstay.resolve.folders import chosen_snapshot, needs_choice
 from backstay.resolve.repositories import Access, opened_repository
 from backstay.resolve.repository_names import Named, look_up
 from backstay.runtime.quick_dataclass import dataclass
@@ -110,7 +111,10 @@ class Sources:
 
         found = find_repository(source, self.access)
         if found is None:
-            refuse_point(source, at, self.cluster)
+            if needs_choice(source):
+                source = chosen_snapshot(source, self.access.unpacking(), reporter, at=at, cluster=self.cluster)
+            else:
+                refuse_point(source, at, self.cluster)
             if lacks_its_log(Path(source)):
                 whole = Path(source).absolute().parents[2]
                 reporter.warn(
@@ -175,6 +179,11 @@ def refuse_point(source: str, at: str, cluster: str) -> None:
                 "as in `backstay keys FILE --revision 120`"
             ),
         )
+
+
+def has_several_backups(source: str, access: Access) -> bool:
+    """Whether --at and --cluster choose a backup in `source`: it is a repository, or a folder of snapshots."""
+    return find_repository(source, access) is not None or needs_choice(source)
 
 
 def find_repository(source: str, access: Access) -> tuple[str, str, Access] | None:

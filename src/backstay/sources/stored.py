@@ -30,6 +30,7 @@ class StoredSource(Closing):
 
     def __init__(self, store: OpenedStore) -> None:
         self._store = store
+        self.path = store.path
         self._whole: tuple[Revision, RecordLocations] | None = None
 
     def describe(self) -> str:

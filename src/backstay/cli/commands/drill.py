@@ -28,8 +28,9 @@ from backstay.repository.points.reader import PointReader
 from backstay.repository.points.selection import choose_point
 from backstay.resolve.buckets import explain_address, local_snapshot
 from backstay.resolve.etcd_program import etcd_for_drills, unused_images
+from backstay.resolve.folders import chosen_snapshot, needs_choice
 from backstay.resolve.repositories import Access, opened_repository
-from backstay.resolve.sources import find_repository
+from backstay.resolve.sources import chosen_point, find_repository, refuse_point
 from backstay.restore.drill import DrillOptions, DrillReport, drill
 from backstay.restore.drill_backup import drill_point
 from backstay.restore.server_check import ServerAnswer
@@ -57,6 +58,12 @@ _STORED = "the result is stored in the repository, signed by this host"
 )
 @repository_options
 @click.option(
+    "--at",
+    default="",
+    metavar="BACKUP",
+    help="Which backup of a repository or folder, such as yesterday; default: the newest.",
+)
+@click.option(
     "--members",
     type=MEMBERS,
     default=1,
@@ -83,11 +90,12 @@ _STORED = "the result is stored in the repository, signed by this host"
     help="An etcd user with the role root; needed if the backup has authentication enabled.",
 )
 @log_options
-@click.argument("file", cls=SourceArgument, metavar="[FILE|REPO[@BACKUP]|ID]")
+@click.argument("file", cls=SourceArgument, metavar="[FILE|DIR|REPO[@BACKUP]|ID]")
 def command(
     call: Call,
     *,
     file: str,
+    at: str,
     members: int,
     etcd: Path | None,
     scratch: Path | None,
@@ -113,7 +121,7 @@ def command(
     try:
         if repository is not None:
             report, what = _drill_repository(
-                *repository, call.reporting,
+                repository[0], chosen_point(repository[1], at), repository[2], call.reporting,
                 functools.partial(
                     drill_point, program=program, scratch=scratch or scratch_place(), user=name,
                     password=password, members=members, disk=LocalDisk(), clock=call.clock, entropy=os.urandom,
@@ -123,6 +131,10 @@ def command(
             )  # fmt: skip
         else:
             unpacking = access.unpacking(progress, scratch, adopt_log=adopt_log, source_wal_dir=source_wal_dir)
+            if needs_choice(file):
+                file = chosen_snapshot(file, unpacking, call.reporting, at=at)
+            else:
+                refuse_point(file, at, "")
             with local_snapshot(file, access, progress, scratch) as path:
                 options = DrillOptions(
                     path, program, scratch, skip_hash_check, name, password, unpacking, members, access.state_directory

@@ -54,7 +54,7 @@ def _release(ctx: click.Context, param: click.Parameter, value: str) -> str:
 )
 @unpacking_options
 @click.argument("file", type=click.Path(readable=False), metavar="FILE")
-@downloading("file")
+@downloading("file", chooses=True)
 def hashkv(
     *, file: Path, revision: int, release: str, unpacking: Unpacking, output: EtcdFormat, reporting: Reporting
 ) -> None:

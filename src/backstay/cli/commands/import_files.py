@@ -11,16 +11,19 @@ from pathlib import Path
 import click
 
 from backstay import errors
-from backstay.backup.import_files import importer
-from backstay.backup.import_files.importer import Fate, ImportFile, ImportOptions, ImportReport
-from backstay.backup.import_files.scan import BucketFolder
-from backstay.backup.import_files.timestamps import DateOrder, TimeSource
+from backstay.backup import importer
+from backstay.backup.folder.clusters import foreign_files
+from backstay.backup.folder.scan import BucketFolder
+from backstay.backup.folder.timestamps import DateOrder, TimeSource
+from backstay.backup.importer import Fate, ImportFile, ImportOptions, ImportReport
 from backstay.cli.commands.backup import USUAL_CLUSTER
 from backstay.cli.options.repository import RepositoryCall, repository_command
 from backstay.cli.output.backups import time_plain
 from backstay.cli.output.json_yaml import Plain
+from backstay.cli.output.line_wrap import is_screen
 from backstay.cli.output.reporter import Reporting
-from backstay.cli.output.tables import columns, printable
+from backstay.cli.output.tables import Cell, bullets, columns, printable
+from backstay.cli.output.times import time_cell
 from backstay.durable import scratch_directory
 from backstay.errors import ExitStatus
 from backstay.repository.lineage.catalogue import read_catalogue
@@ -84,8 +87,11 @@ def command(
 
     DIR may be the address of a folder in a bucket. Folders in DIR are searched too. Times come from the names of files and
     folders, else from the file itself. Files may be packed by gzip, zstd, xz, bzip2, zip or tar, and encrypted by age
-    (--identity) or gpg. Each file is verified. A damaged one is reported and left out, and the exit status is 3. It is also 3 if
-    none of the files in DIR is a backup. Files that were imported before are skipped, so you can repeat the command.
+    (--identity) or gpg. Each file is verified, also with --dry-run. A damaged one is reported and left out, and the exit status is
+    3. It is also 3 if none of the files in DIR is a backup, or if they are of several clusters; all good files are imported
+    nevertheless. Files that were imported before are skipped, so you can repeat the command.
+
+    To look at the files without a repository, use `backstay list DIR`.
     """
     clock, progress = call.clock, call.reporting.watch()
     options = ImportOptions(
@@ -107,13 +113,14 @@ def command(
                 for text in sources
             )
             options = replace(options, sources=tuple(places), cluster=cluster or _usual_cluster(call, opened))
+            unpacking = call.access.unpacking(progress, scratch_dir)
             if call.dry_run:
-                report = importer.make_plan(opened, options, now=clock.now())
+                report = importer.make_plan(opened, options, unpacking=unpacking, now=clock.now())
             else:
                 state = call.state(opened)
                 report = importer.run(
                     opened, options, state.signing_key(),
-                    unpacking=call.access.unpacking(progress, scratch_dir), clock=clock, entropy=os.urandom, progress=progress,
+                    unpacking=unpacking, clock=clock, entropy=os.urandom, progress=progress,
                 )  # fmt: skip
                 for file in report.files:
                     if file.point is not None:
@@ -122,7 +129,12 @@ def command(
         progress.finish()
     call.show(_plain(report), lambda: _text(report))
     _say_what_else_is_there(report, call.reporting)
-    is_whole = report.files and not report.count(Fate.REFUSED)
+    for sentence in foreign_files(report.clusters):
+        call.reporting.warn(
+            f"{sentence}, but all {'would be' if call.dry_run else 'are now'} backups of `{options.cluster}`; to keep clusters "
+            "apart, import the files of each with its own --cluster"
+        )
+    is_whole = report.files and not report.count(Fate.REFUSED) and len(report.clusters) <= 1
     return ExitStatus.OK if is_whole or not (report.files or report.beside) else ExitStatus.WARNINGS
 
 
@@ -172,6 +184,7 @@ def _plain(report: ImportReport) -> list[Plain]:
             "revision": file.revision or None,
             "new_bytes": file.new_bytes if file.point is not None else None,
             "base_reason": file.base_reason or None,
+            "other_cluster": any(file.path in cluster.files for cluster in report.clusters[1:]),
         }
         for file in report.files
     ]
@@ -183,17 +196,20 @@ def _text(report: ImportReport) -> str:
     rows = [
         (
             _name(file),
-            time_plain(file.time),
+            time_cell(file.time),
             file.time_source.value,
             size_text(file.size),
             file.packing or "-",
             file.fate.value,
-            _note(file),
+            Cell(_note(file), ""),
         )
         for file in report.files
     ]
     counts = ", ".join(f"{report.count(fate)} {fate.value}" for fate in Fate if report.count(fate))
-    return f"{columns(('FILE', 'TIME', 'TIME FROM', 'SIZE', 'PACKED', 'RESULT', 'NOTE'), rows)}\n\n{counts}"
+    header = ("FILE", Cell("TIME", "TIME (UTC)"), "TIME FROM", "SIZE", "PACKED", "RESULT", "NOTE")
+    table = columns(header, rows, optional=("NOTE", "PACKED", "SIZE", "TIME FROM"))
+    reasons = [f"{_name(file)}: {file.reason or file.why}" for file in report.files if file.why and is_screen()]
+    return "\n\n".join(filter(None, (table, bullets(reasons), counts)))
 
 
 def _name(file: ImportFile) -> str:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from typing import TypeAlias
 
+from backstay import errors
 from backstay.cli.options.repository import RepositoryCall, cluster_option, repository_command
 from backstay.cli.options.shared import Format, switch_option
 from backstay.cli.output.archive_spans import spans_plain, spans_table
@@ -32,6 +33,7 @@ from backstay.repository.notes.tags import read_tags, tags_by_point
 from backstay.repository.notes.verification_results import failed_points, newest_by_point, read_facts
 from backstay.repository.repository import Repository
 from backstay.resolve.breaks import warn_of_breaks
+from backstay.resolve.folders import is_folder
 from backstay.restore.verify_archive import ARCHIVE_DAMAGED
 from backstay.retention.policy_check import notice, read_marked_points
 from backstay.text.plural import counted
@@ -56,11 +58,23 @@ _HEADER = ("ID", "TIME", "CLUSTER", "REVISION", "KEYS", "SIZE", Cell("VERIFIED",
 def list_backups(call: RepositoryCall, *, cluster: str, expired: bool, archive: bool) -> int:
     """List the backups in REPO, oldest first. Other commands take an id from this list as BACKUP.
 
+    REPO may also be a folder of snapshot files; each file is then read and verified.
+
     A narrow terminal gets fewer columns; a pipe gets all of them, with exact times.
 
     Without an identity you see times and sizes, but no revisions and no number of keys. If the signed list of backups is broken,
     the command lists the backups that it can still trust, and then fails with exit status 6.
     """
+    if is_folder(call.location):
+        from backstay.cli.output.folder import show_listed
+
+        if expired or archive:
+            raise errors.USAGE.error(
+                f"`{call.location}` is a folder of snapshots, but --expired and --archive need a repository",
+                next_step="leave out these options",
+            )
+        show_listed(call, call.location, call.access.unpacking(), cluster)
+        return ExitStatus.OK
     with call.opened(accepts_remains=True) as opened:
         catalogue = read_catalogue(opened)
         warn_of_breaks(opened, call.access, cluster, call.reporting)

@@ -27,11 +27,13 @@ from backstay.cluster import MOST_MEMBERS
 from backstay.durable import LocalDisk
 from backstay.errors import ExitStatus
 from backstay.errors.findings import Finding, Severity, worst
+from backstay.errors.suggest import OWN, suggest
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.notes.verification_results import DRILLED, Fact, rank, read_facts
 from backstay.repository.points.selection import choose_point
 from backstay.repository.repository import Repository
+from backstay.resolve.folders import is_folder
 from backstay.resolve.repositories import Access, state_of
 from backstay.restore.verify import RepositoryVerification, store_verification, verify
 from backstay.restore.verify_archive import archive_findings
@@ -72,6 +74,7 @@ class Subset(TextType):
     examples="""
     backstay verify /mnt/backups --identity operator.key
     backstay verify /mnt/backups --all --level rebuilt --identity operator.key
+    backstay verify /backup/etcd    # each file in a folder of snapshots
     backstay verify s3://bucket/etcd --all --level intact
     backstay verify /mnt/backups --level drilled --etcd /opt/etcd/etcd --identity operator.key
     """
@@ -134,9 +137,14 @@ def verify_backups(
     The exit status is 4 if a backup does not reach the level, and 3 if a test was skipped because an identity or the etcd program
     was missing.
 
+    REPO may also be a folder of snapshot files. Then every file is verified; the exit status is 4 if one is damaged, and 3 if one
+    is unfinished, unreadable or of another cluster.
+
     For a snapshot file, use `backstay snapshot verify`; for a quick look without a key, `backstay check`.
     """
     wanted = Level.REBUILT if level == DRILLED else Level[level.upper()]
+    if is_folder(call.location):
+        return _verify_folder(call, level, at, cluster, subset)
     spill = call.access.scratch()
     drill = None
     progress = call.reporting.watch()
@@ -182,6 +190,18 @@ def verify_backups(
     if severity is Severity.ERROR:
         return ExitStatus.TAMPERED if catalogue.damage else ExitStatus.VERIFICATION_FAILED
     return ExitStatus.WARNINGS if failed or severity is Severity.WARNING else ExitStatus.OK
+
+
+def _verify_folder(call: RepositoryCall, level: str, at: str, cluster: str, subset: tuple[int, int] | None) -> int:
+    from backstay.cli.output.folder import show_verified
+
+    if level == DRILLED or at != "latest" or cluster or subset:
+        raise errors.USAGE.error(
+            f"`{call.location}` is a folder of snapshots, but --at, --cluster, --subset and the level `drilled` need a repository",
+            next_step="leave out these options to verify every file; "
+            f"`{suggest(OWN, 'backstay drill {}', call.location)}` starts a real etcd on the newest good one",
+        )
+    return show_verified(call, [Path(call.location)], call.access.unpacking(), Level[level.upper()])
 
 
 def store_fact(repository: Repository, access: Access, verified: RepositoryVerification, level: str) -> str:

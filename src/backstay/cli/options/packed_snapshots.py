@@ -22,6 +22,7 @@ from backstay.cli import invocation
 from backstay.cli.grammar import Option, SwitchOption
 from backstay.cli.options.option_groups import CommandBody, Family, attach
 from backstay.cli.output.reporter import Reporting
+from backstay.resolve.folders import chosen_snapshot, needs_choice
 from backstay.resolve.identities import unpacking_with
 from backstay.snapshot.opened import OpenedStore, Unpacking
 
@@ -77,14 +78,19 @@ def _unpacking(*, identity: tuple[str, ...], adopt_log: bool, source_wal_dir: Pa
     return unpacking_with(identity, environment, adopt_log=adopt_log, source_wal_dir=source_wal_dir)
 
 
-def downloading(*names: str) -> Callable[[CommandBody], CommandBody]:
-    """Turn the text of the parameters `names` into paths. A snapshot in a bucket is downloaded for as long as the command runs."""
+def downloading(*names: str, chooses: bool = False) -> Callable[[CommandBody], CommandBody]:
+    """Turn the text of the parameters `names` into paths. A snapshot in a bucket is downloaded for as long as the command runs.
+
+    If the command `chooses`, a folder of snapshots stands for its newest good file; the command must have `unpacking`.
+    """
 
     def decorate(function: CommandBody) -> CommandBody:
         @functools.wraps(function)
         def with_paths(**values: Any) -> int | None:
             with ExitStack() as downloads:
                 for name in names:
+                    if chooses and values[name] is not None and needs_choice(values[name]):
+                        values[name] = chosen_snapshot(values[name], values["unpacking"], _reporting(values))
                     if values[name] is not None:
                         values[name] = downloads.enter_context(_local(values[name], values))
                 return function(**values)
@@ -94,15 +100,19 @@ def downloading(*names: str) -> Callable[[CommandBody], CommandBody]:
     return decorate
 
 
+def _reporting(values: Mapping[str, Any]) -> Reporting:
+    reporting: Reporting = values["reporting"] if "reporting" in values else values["call"].reporting
+    return reporting
+
+
 def _local(text: str, values: Mapping[str, Any]) -> AbstractContextManager[Path]:
     if "://" not in text:
         return nullcontext(Path(text))
     from backstay.resolve.buckets import local_snapshot  # a command on a local file starts faster without these
     from backstay.resolve.repositories import Access
 
-    reporting = values["reporting"] if "reporting" in values else values["call"].reporting
     access = Access.from_arguments((), invocation.current().environment)
-    return local_snapshot(text, access, reporting.watch(), values.get("scratch"))
+    return local_snapshot(text, access, _reporting(values).watch(), values.get("scratch"))
 
 
 def tell_what_opening_found(store: OpenedStore, reporting: Reporting) -> None:

@@ -32,7 +32,7 @@ def source_options(function: CommandBody) -> CommandBody:
         adopt_log_parameter(),
         source_wal_dir_parameter(),
         Option(["--at"], default="", metavar="BACKUP", section=BACKUP,
-               help="For a repository, which backup: latest, a tag, an id, a revision, a time, before-delete:KEY."),
+               help="In a repository or folder, which backup: latest, a tag, an id, a revision, a time, before-delete:KEY."),
         Option(["--cluster"], default="", metavar="NAME", section=BACKUP, help="For a repository: only backups of this cluster."),
         Option(["--cache"], default="", metavar="DIR|none", section=BACKUP,
                help="The directory for cached (still encrypted) objects of remote repositories. Default: ~/.cache/backstay."),

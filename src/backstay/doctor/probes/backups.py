@@ -16,6 +16,8 @@ from pathlib import Path
 from cryptography import x509
 from cryptography.hazmat.primitives.serialization import Encoding
 
+from backstay.backup.folder.scan import has_snapshots
+from backstay.backup.folder.survey import Survey, survey
 from backstay.doctor.facts import Answer, EarlierHistory, Facts, LargeKey, StoredFacts
 from backstay.doctor.probes import store
 from backstay.errors import BackstayError
@@ -26,10 +28,11 @@ from backstay.history.key_loss import KeyCount
 from backstay.history.last_backups import LastBackup
 from backstay.history.relation import may_continue
 from backstay.host.discovery import Installation
+from backstay.host.silent_mounts import is_below
 from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.recover.sources.authority import AUTHORITY_FLAG, PUBLISHED
 from backstay.restore.backup_files import BackupFacts, BackupFile
-from backstay.snapshot.opened import open_file
+from backstay.snapshot.opened import Unpacking, open_file
 from backstay.sources import Selection, key_text
 from backstay.sources.live import LiveSource
 from backstay.sources.open import open_direct
@@ -39,6 +42,12 @@ from backstay.verdict.state import FIRST_REVISION
 LISTED_KEYS = 5
 COMPARED_FILES = 5
 LARGE_BYTES = 512 << 10
+
+
+def verify_named(facts: Facts) -> tuple[tuple[Path, Survey], ...]:
+    """Verify every file in the directories of --backups. Other directories get only the quick check of `backup_files`."""
+    folders = (path for path in facts.named_backups if not is_below(path, facts.silent_mounts) and has_snapshots(path))
+    return tuple((folder, survey([folder], Unpacking(), facts.now)) for folder in folders)
 
 
 def large_keys(stored: StoredFacts | None, backups: Iterable[BackupFacts]) -> tuple[LargeKey, ...]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import partial
@@ -14,7 +14,7 @@ from backstay.doctor.facts import Facts, History, LiveFacts, StoredFacts
 from backstay.doctor.probes import backups, disks, log_files, machine, members, peer_ports, store
 from backstay.doctor.probes.deadline import Probes
 from backstay.errors.findings import Finding
-from backstay.errors.suggest import OWN, READ_ONLY, suggest
+from backstay.errors.suggest import NO_COMMAND, OWN, READ_ONLY, Command, suggest
 from backstay.errors.unknown import Unknown, known
 from backstay.etcd.connection_options import ConnectionOptions
 from backstay.formats.membership import Member
@@ -136,6 +136,9 @@ def _of_host(
         "backups": probes.start(
             "the backups", lambda: backup_files.look(host, directories, installed.data_dir, silent)
         ),
+        "named_files": probes.start(
+            "the files of --backups", lambda: backups.verify_named(installed), _verify_command(search.named_backups)
+        ),
         "breaks": probes.start("the holds in the repositories", search.read_breaks, _STATUS, calls_program=True),
         "backup_troubles": probes.start("the state of the backups", search.read_troubles, _STATUS, calls_program=True),
         "other_stores": probes.start("other data directories", lambda: store.other_stores(installed, host)),
@@ -168,6 +171,10 @@ def _of_host(
     last = _completed(last, running)
     # Read the processes again at the end: an etcd that starts and fails in a loop has changed them in the meantime.
     return probes.start("the processes", lambda: machine.with_processes(last, host)).result_or_error()
+
+
+def _verify_command(directories: Sequence[Path]) -> Command:
+    return suggest(OWN, "sudo backstay verify {}", directories[0]) if directories else NO_COMMAND
 
 
 def _completed(facts: Facts, running: _Running) -> Facts:

@@ -10,9 +10,11 @@ from backstay.agent.status import ATTEMPT_FAILED, future_finding
 from backstay.doctor.facts import EarlierHistory, Facts
 from backstay.doctor.rule import check
 from backstay.errors.findings import Finding, Severity, declare
+from backstay.errors.suggest import OWN, advice, suggest
 from backstay.errors.unknown import Unknown, known
 from backstay.repository.retention.break_holds import Suspicion, suspicion_finding
 
+_MOST_NAMED = 5
 OLD = timedelta(hours=26)
 """The newest backup is old after this time: a daily backup is then two hours late."""
 
@@ -60,6 +62,13 @@ KEYS_GONE = declare(
     "see what is missing with `sudo backstay kube lost`; if that was intended, remove the hold that "
     "`backstay hold list REPO` shows",
 )
+BACKUP_FILES = declare(
+    "backup-files",
+    Severity.WARNING,
+    "Not every file in a directory of --backups is a good snapshot of one cluster: some are damaged, unfinished, unreadable or of "
+    "another cluster.",
+    "run `sudo backstay verify DIR`, which says what is wrong with each file",
+)
 ON_DATA_DISK = declare(
     "backups-on-data-disk",
     Severity.NOTE,
@@ -77,6 +86,20 @@ PLAIN = declare(
 )
 
 
+def _named_files(facts: Facts) -> Iterator[Finding]:
+    for folder, found in known(facts.named_files):
+        bad = [
+            f"{file.path.relative_to(folder)} ({'other cluster' if found.is_foreign(file) else file.outcome.value})"
+            for file in found.files
+            if not file.is_usable or found.is_foreign(file)
+        ]
+        if bad:
+            more = f" and {len(bad) - _MOST_NAMED} more" if len(bad) > _MOST_NAMED else ""
+            evidence = f"{len(bad)} of {len(found.files)} files: {', '.join(bad[-_MOST_NAMED:])}{more}"
+            remedy = advice("`{}` says what is wrong with each file", suggest(OWN, "sudo backstay verify {}", folder))
+            yield BACKUP_FILES.at(str(folder), evidence, remedy=remedy)
+
+
 @check("backups", "age and state of the newest backup")
 def backups(facts: Facts) -> Iterator[Finding]:
     """Repositories are judged by the verdict of `backstay status`. Its errors are warnings here, because etcd is not broken."""
@@ -84,6 +107,7 @@ def backups(facts: Facts) -> Iterator[Finding]:
         code = BACKUP_FAILING.code if trouble.code == ATTEMPT_FAILED.code else trouble.code
         code = KEYS_GONE.code if isinstance(trouble, Suspicion) else code
         yield Finding(code, min(trouble.severity, Severity.WARNING), trouble.subject, trouble.evidence, trouble.remedy)
+    yield from _named_files(facts)
     if facts.installation is None or isinstance(facts.backups, Unknown):
         return
     for found in (found for found in facts.backups if found.files):

@@ -59,10 +59,15 @@ def glance(path: Path) -> Glance:
             return Glance(packed, None)
 
 
+def is_repository(folder: Path) -> bool:
+    """Whether `folder` is a repository, or what is left of one. Raises `OSError`."""
+    has_backups = all((folder / prefix).is_dir() for prefix in (object_names.MANIFESTS, object_names.RUNS))
+    return has_backups or (folder / object_names.DESCRIPTION).is_file()
+
+
 def snapshot_of(folder: Path) -> Path:
     """The only snapshot in `folder`. Raises `SOURCE_UNKNOWN`, which names the content of the folder, and `OSError`."""
-    has_backups = all((folder / prefix).is_dir() for prefix in (object_names.MANIFESTS, object_names.RUNS))
-    if has_backups or (folder / object_names.DESCRIPTION).is_file():
+    if is_repository(folder):
         raise errors.SOURCE_UNKNOWN.error(
             f"`{folder}` is a repository of backups",
             where=str(folder),

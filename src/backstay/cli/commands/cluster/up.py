@@ -56,7 +56,7 @@ from backstay.snapshot.opened.downloads import shown
     help="The etcd program to start. Default: `etcd` in the PATH.",
 )
 @unpacking_options
-@downloading("source")
+@downloading("source", chooses=True)
 def command(
     call: Call,
     *,

@@ -6,6 +6,7 @@ import asyncio
 import gc
 import signal
 from collections.abc import Mapping
+from dataclasses import replace
 from typing import TYPE_CHECKING
 from urllib.parse import quote
 
@@ -49,21 +50,28 @@ def command(
 ) -> None:
     """Open a cluster's past in the browser: its backups, and the stored objects and changes.
 
-    SOURCE is a repository, a snapshot file, a data directory or `live`. Without it, the console shows all clusters of
-    backstay.toml. --config also takes a directory of configurations. The pages cannot change anything, and only this host can
-    open them. To open them on your own computer, run the printed ssh command there. Ctrl-C stops the console.
+    SOURCE is a repository, a snapshot file, a folder of them, a data directory or `live`. Without it, the console shows all
+    clusters of backstay.toml. --config also takes a directory of configurations. The pages cannot change anything, and only this
+    host can open them. To open them on your own computer, run the printed ssh command there. Ctrl-C stops the console.
     """
     from backstay.cli.commands.console.options import given_options, secret_variables
     from backstay.cli.commands.console.site import made_site
     from backstay.console.templates import compile_templates
     from backstay.kube.objects import Settings
     from backstay.kube.release import Release
+    from backstay.resolve.folders import chosen_snapshot, needs_choice
 
     release = Release.parse(kube.kubernetes_version) if kube.kubernetes_version else None
     settings = Settings(Revision(0), kube.decryption(), release, kube.prefixes)
+    sources = kube.sources
+    if needs_choice(source):  # once, because each page opens the source anew
+        source = chosen_snapshot(
+            source, sources.access.unpacking(), call.reporting, at=sources.at, cluster=sources.cluster
+        )
+        sources = replace(sources, at="", cluster="")
     site = made_site(
         source,
-        kube.sources,
+        sources,
         settings,
         call.reporting,
         options=given_options(),

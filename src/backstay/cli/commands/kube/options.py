@@ -22,7 +22,7 @@ from backstay.cli.options.option_groups import CommandBody, Family, attach
 from backstay.cli.options.sources import source_options
 from backstay.cli.output.reporter import Reporting
 from backstay.resolve.decryption_keys import decryption_of, read_text
-from backstay.resolve.sources import Sources, find_repository
+from backstay.resolve.sources import Sources, has_several_backups
 from backstay.resolve.store_keys import is_configuration
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.text.values import Revision
@@ -55,7 +55,7 @@ class KubeSettings:
 
         wanted = self.sources.at if at is None else at
         revision = self.revision if at is None else 0
-        if wanted.isdigit() and find_repository(source, self.sources.access) is None:
+        if wanted.isdigit() and not has_several_backups(source, self.sources.access):
             wanted, revision = "", int(wanted)
         settings = self._settings(revision)
         with opened_objects(self.sources, source, settings, reporting, at=wanted, keys=self.store_keys) as objects:
@@ -90,7 +90,7 @@ class KubeSettings:
         first. If neither source is a repository, these options are refused. `at_first` and `at_second` take precedence over --at.
         """
         access = self.sources.access
-        is_first, is_second = (find_repository(location, access) is not None for location in (first, second))
+        is_first, is_second = (has_several_backups(location, access) for location in (first, second))
         plain = replace(self, sources=replace(self.sources, at="", cluster=""))
         left = plain if is_second and not is_first else self
         right = replace(plain if is_first and not is_second else self, revision=0)

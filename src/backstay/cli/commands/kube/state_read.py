@@ -17,7 +17,8 @@ from backstay import errors
 from backstay.cli.commands.kube.options import KubeSettings
 from backstay.cli.options.option_groups import TYPED, given_flags
 from backstay.errors.suggest import OWN, Command, advice, fragment, options, suggest
-from backstay.resolve.point_in_time import name_of_opened
+from backstay.resolve.folders import needs_choice
+from backstay.resolve.point_in_time import file_of_opened, name_of_opened
 from backstay.resolve.sources import find_repository
 
 if TYPE_CHECKING:
@@ -42,6 +43,9 @@ class StateRead:
             if point:
                 self._has_other_source = True
                 self._source = location if point == source else source.removesuffix(f"@{point}")
+        elif needs_choice(source):
+            self._source, self._at, self._typed_at = str(file_of_opened(objects)), "", source
+            self._has_other_source = True
 
     @property
     def restore(self) -> Command:
@@ -56,7 +60,7 @@ class StateRead:
         if self._at == self._typed_at:
             return ""
         if self._has_other_source:
-            words = fragment("{} --at {}", self._source, self._at)
+            words = fragment("{}{}", self._source, options("--at", [self._at] if self._at else []))
             return advice("to read this state again, repeat the command with `{}` as its source", words)
         return advice("to read this state again, repeat the command with `{}`", fragment("--at {}", self._at))
 

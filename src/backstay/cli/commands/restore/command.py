@@ -43,6 +43,7 @@ from backstay.repository.points.store_keys import store_keys
 from backstay.repository.repository import Repository
 from backstay.resolve.breaks import warn_of_breaks
 from backstay.resolve.decryption_keys import decryption_of
+from backstay.resolve.folders import chosen_snapshot, is_folder
 from backstay.restore.pin import kept_from_deletion
 from backstay.restore.restore import DataDirOptions, PointPlan, RestoredPoint, plan_restore, restore
 from backstay.restore.verify_archive import ARCHIVE_DAMAGED
@@ -116,7 +117,8 @@ def command(
     only_plan: bool,
     encryption_config: Path | None,
 ) -> int:
-    """Restore a backup of REPO to a snapshot file, or to a data directory on which etcd starts. REPO may also be a snapshot file.
+    """Restore a backup of REPO to a snapshot file, or to a data directory on which etcd starts. REPO may also be a snapshot file,
+    or a folder of them.
 
     Without --at, it restores the newest state: the last backup, and the later changes if REPO has an archive of them. The exit
     status is 3 if a gap in the archive hides newer changes. If REPO's index of backups is damaged (exit status 6), --at still
@@ -153,7 +155,14 @@ def command(
             where="--encryption-config",
             next_step="leave out --encryption-config: a restore copies encrypted objects unchanged",
         )
-    if os.path.isfile(call.location):
+    is_plain = os.path.isfile(call.location) or is_folder(call.location)
+    if is_plain and os.path.isdir(call.location) and not (companions or only_plan):
+        directory.directory_options(target)  # refuses wrong options before the files are read
+        call.location = chosen_snapshot(
+            call.location, call.access.unpacking(), call.reporting, at=at or "", cluster=cluster
+        )
+        at, cluster = None, ""
+    if is_plain:
         from backstay.cli.commands.restore.snapshot_file import restore_file
 
         restore_file(call, target, directory, needs_repository=bool(at or cluster or companions or only_plan))

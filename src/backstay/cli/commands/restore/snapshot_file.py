@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import os
+
 import click
 
 from backstay import errors
@@ -13,8 +15,11 @@ from backstay.cli.options.repository import RepositoryCall
 def restore_file(call: RepositoryCall, target: str, directory: DirectoryOptions, *, needs_repository: bool) -> None:
     """Run `snapshot restore` if `target` is a directory, else `snapshot save --from`, which unpacks and verifies the file."""
     if needs_repository:
+        kind, options = (
+            ("a folder of snapshots", "") if os.path.isdir(call.location) else ("a file", "--at, --cluster, ")
+        )
         raise errors.USAGE.error(
-            f"`{call.location}` is a file, but --at, --cluster, --companions and --plan need a repository",
+            f"`{call.location}` is {kind}, but {options}--companions and --plan need a repository",
             next_step="leave out these options; --dry-run shows the plan for a file",
         )
     words = [f"--identity={file}" for file in call.access.identity_files]

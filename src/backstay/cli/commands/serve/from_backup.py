@@ -17,8 +17,9 @@ from backstay.repository.archive.moments import open_chosen
 from backstay.repository.points.candidates import read_candidates
 from backstay.repository.points.selection import LATEST, choose
 from backstay.resolve.buckets import local_snapshot
+from backstay.resolve.folders import chosen_snapshot, needs_choice
 from backstay.resolve.repositories import Access, opened_repository
-from backstay.resolve.sources import find_repository
+from backstay.resolve.sources import find_repository, has_several_backups
 from backstay.restore.pin import kept_from_deletion
 from backstay.runtime.clock import SystemClock
 from backstay.server.settings import ServerSettings
@@ -58,8 +59,8 @@ class ServedBackup:
         return tuple(options)
 
     def check(self) -> None:
-        """Check that a file or a directory can be opened. A repository is not checked."""
-        if find_repository(self.source, self.access) is None:
+        """Check that a file or a directory can be opened. A repository or a folder of snapshots is not checked."""
+        if not has_several_backups(self.source, self.access):
             unpacking = self.access.unpacking(scratch=self.scratch, adopt_log=self.adopt_log)
             with local_snapshot(self.source, self.access, SilentProgress(), self.scratch) as path:
                 open_store(path, refuse_in_use=False, unpacking=unpacking).close()
@@ -73,14 +74,16 @@ class ServedBackup:
 
         found = find_repository(self.source, self.access)
         if found is None:
-            if self.at or self.cluster:
+            source, unpacking = self.source, self.access.unpacking(scratch=self.scratch, adopt_log=self.adopt_log)
+            if needs_choice(source):
+                source = chosen_snapshot(source, unpacking, Reporting(), at=self.at, cluster=self.cluster)
+            elif self.at or self.cluster:
                 raise errors.USAGE.error(
                     f"--at and --cluster work only with a repository, and `{self.source}` is not a repository",
                     where=self.source,
                     next_step="remove --at and --cluster; to serve an older state of a file, add --at-revision N",
                 )
-            unpacking = self.access.unpacking(scratch=self.scratch, adopt_log=self.adopt_log)
-            with local_snapshot(self.source, self.access, SilentProgress(), self.scratch) as path:
+            with local_snapshot(source, self.access, SilentProgress(), self.scratch) as path:
                 return open_backup(settings, path, self.at_revision, unpacking=unpacking, keys=keys)
         location, at, access = found
         if at and self.at:

@@ -127,7 +127,7 @@ class RestoreOutput:
 @dry_run_option
 @unpacking_options
 @click.argument("source")
-@downloading("source")
+@downloading("source", chooses=True)
 def command(
     *,
     source: Path,

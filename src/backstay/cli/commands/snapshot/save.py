@@ -86,7 +86,7 @@ _FORMATS = {EtcdFormat.JSON: Format.JSON, EtcdFormat.YAML: Format.YAML}
 @unpacking_options
 @switch_option("--skip-hash-check", help="With --from: skip the SHA-256 check; needed for a copy of `member/snap/db`.")
 @click.argument("file", metavar="FILE|DIR/")
-@downloading("source")
+@downloading("source", chooses=True)
 def command(
     *,
     file: str,

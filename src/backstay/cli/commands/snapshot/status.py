@@ -43,7 +43,7 @@ HEADER = ("HASH", "REVISION", "TOTAL KEYS", "TOTAL SIZE", "VERSION")
 )
 @unpacking_options
 @click.argument("file", type=click.Path(readable=False), metavar="FILE")
-@downloading("file")
+@downloading("file", chooses=True)
 def status(*, file: Path, release: str, unpacking: Unpacking, output: EtcdFormat, reporting: Reporting) -> None:
     """Print hash, revision, number of keys, size and version of the snapshot FILE.
 

@@ -13,13 +13,16 @@ from backstay.cli.options.shared import Format
 from backstay.cli.output.findings import exit_status, findings_plain, findings_table
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.line_wrap import paragraph
-from backstay.cli.output.tables import columns, pairs
+from backstay.cli.output.tables import columns, pairs, printable
+from backstay.errors import ExitStatus
 from backstay.errors.findings import Severity, worst
 from backstay.errors.suggest import OWN, suggest
+from backstay.resolve.folders import needs_choice
 from backstay.snapshot.opened import Unpacking, open_store, refuse_living
 from backstay.snapshot.opened.downloads import shown, typed
 from backstay.snapshot.opened.file_type import last_resort
 from backstay.snapshot.verify import Check, Level, Verification, verify
+from backstay.text.plural import counted
 from backstay.text.values import compaction_text, size_text
 
 LEVELS = {str(level): level for level in Level if level is not Level.NONE}
@@ -28,6 +31,7 @@ LEVELS = {str(level): level for level in Level if level is not Level.NONE}
 @own_command(
     examples="""
     backstay snapshot verify backup.db
+    backstay snapshot verify /backup/etcd    # each file in the folder
     backstay snapshot verify backup.db --level rebuilt
     backstay snapshot verify backup.db -o json | jq -r .reached
     # also check whether this etcd release can lose writes
@@ -42,9 +46,12 @@ LEVELS = {str(level): level for level in Level if level is not Level.NONE}
 )
 @click.option("--etcd-version", default="", metavar="VERSION", help="The release of etcd that wrote FILE, if known.")
 @unpacking_options
-@click.argument("file", type=click.Path(readable=False), metavar="FILE")
+@click.argument("file", type=click.Path(readable=False), metavar="FILE|DIR")
+@click.argument("more", type=click.Path(readable=False), metavar="[FILE|DIR]...", nargs=-1)
 @downloading("file")
-def command(call: Call, *, file: Path, level: str, etcd_version: str, unpacking: Unpacking) -> int:
+def command(
+    call: Call, *, file: Path, more: tuple[str, ...], level: str, etcd_version: str, unpacking: Unpacking
+) -> int:
     """Verify the snapshot, database file or data directory FILE, and print the level that it reaches.
 
     \b
@@ -54,10 +61,17 @@ def command(call: Call, *, file: Path, level: str, etcd_version: str, unpacking:
     coherent   it is a database of etcd with valid records and no missing revision
     rebuilt    a new file, built from its records, has the same content
 
+    A good file gets one line on a terminal; -v and a pipe get every check. With several files, or a folder of them, each file gets
+    one row, and files of another cluster are pointed out.
+
     The exit status is 0 without problems, 3 with warnings, and 4 when the verification failed.
 
     For a repository, use `backstay verify`; to start a real etcd on the file, `backstay drill`.
     """
+    if more or needs_choice(file):
+        from backstay.cli.output.folder import show_verified
+
+        return show_verified(call, [file, *map(Path, more)], unpacking, LEVELS[level], etcd_version)
     with (
         call.progress() as progress,
         open_store(file, refuse_in_use=False, unpacking=replace(unpacking, progress=progress)) as store,
@@ -65,7 +79,9 @@ def command(call: Call, *, file: Path, level: str, etcd_version: str, unpacking:
         verification = verify(store, LEVELS[level], etcd_version=etcd_version, progress=progress)
     if worst(verification.findings) is Severity.ERROR:
         refuse_living(file)
-    call.show(as_data(file, verification), lambda: as_text(file, verification))
+    is_brief = not call.reporting.shows_rows and exit_status(verification.findings) is ExitStatus.OK
+    is_brief = is_brief and verification.reached >= verification.wanted
+    call.show(as_data(file, verification), lambda: (one_line if is_brief else as_text)(file, verification))
     if call.output is Format.TABLE and worst(verification.findings) is Severity.ERROR:
         call.reporting.note(f"Do not restore this file, but use another backup; {last_resort(typed(file))}")
     return exit_status(verification.findings)
@@ -116,6 +132,15 @@ def as_text(file: Path, verification: Verification) -> str:
     table = columns(("LEVEL", "CHECK", "RESULT", "LOOKED AT"), rows)
     parts = [head, table, findings_table(verification.findings), verdict(file, verification)]
     return "\n\n".join(part for part in parts if part)
+
+
+def one_line(file: Path, verification: Verification) -> str:
+    """The report on a good file for a terminal. It names the level if that is not the usual one."""
+    inspection = verification.inspection
+    facts = f"{counted(inspection.records.key_count, 'key')}, revision {inspection.current_revision}"
+    if verification.wanted is not Level.COHERENT:
+        facts += f", checked up to `{verification.wanted}`"
+    return printable(f"GOOD: {shown(file)} ({facts})")
 
 
 def verdict(file: Path, verification: Verification) -> str:

@@ -7,7 +7,7 @@ from pathlib import PurePath
 
 import pytest
 
-from backstay.backup.import_files.timestamps import DateOrder, TimeSource, UnclearDate, dated, dated_path
+from backstay.backup.folder.timestamps import DateOrder, TimeSource, UnclearDate, dated, dated_path
 
 CHANGED = datetime(2024, 12, 10, 18, 5, 59, tzinfo=UTC)
 MOMENT = datetime(2024, 12, 10, 14, 30, 22, tzinfo=UTC)

@@ -9,11 +9,16 @@ Only names and beginnings of files are read. The folders may be in a bucket.
 
 from __future__ import annotations
 
+import os
+import re
 import stat
+from collections import deque
 from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from enum import Enum, auto
 from functools import partial
+from itertools import islice
 from pathlib import Path
 
 from backstay import errors
@@ -21,9 +26,10 @@ from backstay.durable import scratch_directory
 from backstay.formats.data_directory import DATABASE, MEMBER, SNAP
 from backstay.repository.object_names import DESCRIPTION
 from backstay.snapshot.opened import source_error
+from backstay.snapshot.opened.data_directory import is_data_directory
 from backstay.snapshot.opened.downloads import path_of
 from backstay.snapshot.opened.file_type import is_increment, is_unfinished
-from backstay.snapshot.opened.folder import Glance, glance
+from backstay.snapshot.opened.folder import Glance, glance, is_repository
 from backstay.sources.bucket import BucketFile
 from backstay.telemetry import SilentProgress
 
@@ -33,6 +39,9 @@ UNAVAILABLE = (errors.BlobNotFound, errors.StorageDenied, errors.SourceChanged)
 _BEGINNING_BYTES = 64 << 10
 _BESIDE = (".json", ".sha256", ".sha256sum", ".md5", ".sig", ".txt", ".log", ".lock", ".meta", ".yaml", ".yml", ".toml")
 _SNAPSHOT_SUFFIXES = {".db", ".snap", ".snapshot", ".backup", ".bak", ".bolt"}
+_SNAPSHOT_WORDS = re.compile(r"snap|\d{4}|(?:backup|etcd)(?:[-_]\w*)?$", re.IGNORECASE)
+_MOST_ENTRIES = 2000
+"""A directory is not a folder of snapshots if none is among its first entries. Somebody may have typed `/`."""
 
 
 class FileRole(Enum):
@@ -43,6 +52,9 @@ class FileRole(Enum):
     """A file that belongs to a backup, such as a checksum."""
     BAD = auto()
     """A file that looks like a backup by its name, or that the user specified, but is not one."""
+    UNFINISHED = auto()
+    """Its writer was interrupted, or is still at work."""
+    UNREADABLE = auto()
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,13 +107,53 @@ def find_candidates(sources: Sequence[Path | BucketFolder]) -> list[Candidate]:
     return list(found.values())
 
 
+def has_snapshots(folder: Path) -> bool:
+    """Whether there are snapshot files, good or bad, in or below `folder`. False for a repository and a data directory."""
+    with suppress(OSError, errors.BackstayError):
+        if is_repository(folder) or is_data_directory(folder):
+            return False
+    return next(_first_snapshots(folder), None) is not None
+
+
+def has_one_snapshot(folder: Path) -> bool:
+    """Whether `folder` itself has one snapshot, and nothing else in or below it looks like one."""
+    first, *others = islice(_first_snapshots(folder), 2)
+    return not others and first.path.parent == folder and first.kind is FileRole.BACKUP
+
+
+def _first_snapshots(folder: Path) -> Iterator[Candidate]:
+    waiting = deque([folder])
+    for _ in range(_MOST_ENTRIES):
+        if not waiting:
+            return
+        path = waiting.popleft()
+        with suppress(OSError):
+            if not path.is_dir():
+                if (candidate := _look(path, is_named=False)).kind not in (FileRole.BESIDE, FileRole.UNFINISHED):
+                    yield candidate
+            elif path == folder or not (path.is_symlink() or is_repository(path)):
+                waiting += (child for child in path.iterdir() if not _is_ignored(child.name))
+
+
 def may_be_backup(name: str) -> bool:
     """Whether a file may be a backup, by its name and the names of its folders."""
     return not any(map(_is_ignored, name.split("/"))) and Path(name).suffix.lower() not in _BESIDE
 
 
 def _is_ignored(name: str) -> bool:
-    return name.startswith(".") or name in (MEMBER, "lost+found") or is_unfinished(name)
+    return _is_hidden(name) or is_unfinished(name)
+
+
+def _is_hidden(name: str) -> bool:
+    return name.startswith(".") or name in (MEMBER, "lost+found")
+
+
+def _is_named_like_snapshot(path: Path) -> bool:
+    return _has_snapshot_suffix(path) or _SNAPSHOT_WORDS.search(path.name) is not None
+
+
+def _has_snapshot_suffix(path: Path) -> bool:
+    return not _SNAPSHOT_SUFFIXES.isdisjoint(suffix.lower() for suffix in path.suffixes)
 
 
 def _in_bucket(folder: BucketFolder) -> Iterator[Candidate]:
@@ -132,10 +184,11 @@ def _in_folder(folder: Path) -> Iterator[Candidate]:
     entries = sorted(folder.iterdir(), key=lambda child: (child.is_symlink(), child.name))
     here = []
     for path in entries:
-        if _is_ignored(path.name):
+        if _is_hidden(path.name):
             continue
-        if path.is_dir():
-            if not path.is_symlink():  # a link to a parent folder would cause an endless loop
+        if os.path.isdir(path):
+            # A link to a parent folder would cause an endless loop.
+            if not path.is_symlink() and not is_unfinished(path.name):
                 yield from _in_subfolder(path)
         else:
             here.append(_look(path, is_named=False))
@@ -148,29 +201,40 @@ def _in_folder(folder: Path) -> Iterator[Candidate]:
 
 def _in_subfolder(folder: Path) -> list[Candidate]:
     try:
-        return list(_in_folder(folder))
+        return [] if is_repository(folder) else list(_in_folder(folder))
     except OSError as problem:
-        return [Candidate(folder, FileRole.BAD, why=problem.strerror or str(problem))]
+        return [Candidate(folder, FileRole.UNREADABLE, why=problem.strerror or str(problem))]
 
 
 def _look(path: Path, *, is_named: bool) -> Candidate:
+    size, changed = 0, 0.0
     try:
         status = path.stat()
+        size, changed = status.st_size, status.st_mtime
         if not stat.S_ISREG(status.st_mode):  # opening a pipe would block
             return Candidate(path, FileRole.BAD, why="it is not a regular file")
-        return _judge(path, status.st_size, status.st_mtime, partial(glance, path), is_named=is_named)
+        return _judge(path, size, changed, partial(glance, path), is_named=is_named)
     except OSError as problem:
-        return Candidate(path, FileRole.BAD, why=problem.strerror or str(problem))
+        kind = FileRole.BAD if isinstance(problem, FileNotFoundError) else FileRole.UNREADABLE
+        if not is_named and not _is_named_like_snapshot(path):
+            kind = FileRole.BESIDE
+        return Candidate(path, kind, size, changed, why=problem.strerror or str(problem))
 
 
 def _judge(path: Path, size: int, changed: float, beginning: Callable[[], Glance], *, is_named: bool) -> Candidate:
     if not is_named and path.suffix.lower() in _BESIDE:
         return Candidate(path, FileRole.BESIDE, size, changed)
+    may_be_one = is_named or _is_named_like_snapshot(path)
+    if not is_named and is_unfinished(path.name):
+        kind = FileRole.UNFINISHED if may_be_one else FileRole.BESIDE
+        return Candidate(path, kind, size, changed, why="its writer has not completed it")
     if not size:
-        return Candidate(path, FileRole.BAD, 0, changed, why="it is empty")
+        return Candidate(path, FileRole.BAD if may_be_one else FileRole.BESIDE, 0, changed, why="it is empty")
     seen = beginning()
+    if seen.is_snapshot is None and not seen.packed and not may_be_one:
+        return Candidate(path, FileRole.BESIDE, size, changed, why="it is of an unknown kind")
     if seen.is_snapshot is not False:
         return Candidate(path, FileRole.BACKUP, size, changed, seen.packed)
-    is_bad = is_named or is_increment(path.name) or _SNAPSHOT_SUFFIXES & {suffix.lower() for suffix in path.suffixes}
+    is_bad = is_named or is_increment(path.name) or _has_snapshot_suffix(path)
     kind = FileRole.BAD if is_bad else FileRole.BESIDE
     return Candidate(path, kind, size, changed, seen.packed, f"it is {seen.what}")

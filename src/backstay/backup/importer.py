@@ -1,6 +1,6 @@
 """Imports backup files: makes a point of each, with its original time, the oldest first.
 
-    plan      find the files and their times, and leave out those that were imported before
+    plan      find the files and their times, leave out those that were imported before, and verify the others
     run       open, verify and commit one file after the other; a bad file is reported and skipped
 
 If a file continues the history of the previous file, only new records are stored; otherwise a new lineage begins. Imported
@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import contextlib
 import hashlib
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta, tzinfo
 from enum import Enum
@@ -23,8 +23,10 @@ from pathlib import Path
 from backstay import errors
 from backstay.backup.changed_records import compute
 from backstay.backup.create import examine
-from backstay.backup.import_files.scan import UNAVAILABLE, BucketFolder, Candidate, FileRole, find_candidates
-from backstay.backup.import_files.timestamps import DateOrder, TimeSource, UnclearDate, dated_path
+from backstay.backup.folder.clusters import Cluster, ClusterSorter
+from backstay.backup.folder.scan import UNAVAILABLE, BucketFolder, Candidate, FileRole, find_candidates
+from backstay.backup.folder.survey import DAMAGE, NO_ACCESS
+from backstay.backup.folder.timestamps import DateOrder, TimeSource, UnclearDate, dated_path
 from backstay.crypto.signatures import SigningKey
 from backstay.errors.known_values import known
 from backstay.errors.suggest import advice
@@ -36,12 +38,15 @@ from backstay.repository.points.writer import back_up
 from backstay.repository.points.writer_state import WriterMemory
 from backstay.repository.repository import Entropy, Repository, new_epoch
 from backstay.runtime.clock import Clock
-from backstay.snapshot.opened import Unpacking, open_store
+from backstay.snapshot.inspection import Inspection
+from backstay.snapshot.opened import OpenedStore, Unpacking, open_store
 from backstay.snapshot.opened.downloads import shown
 from backstay.sources.bucket import BucketFile
 from backstay.telemetry import Progress
 
 _FUTURE = timedelta(minutes=5)
+_LEFT_ALONE = (FileRole.BESIDE, FileRole.UNFINISHED)
+_BAD_FILE = (*DAMAGE, *NO_ACCESS)
 _MARKED = "retention has marked it for deletion; `backstay retention undelete` brings it back"
 
 
@@ -70,6 +75,8 @@ class ImportFile:
     new_bytes: int = 0
     base_reason: str = ""
     remote: BucketFile | None = None
+    reason: str = ""
+    """A shorter form of `why`, without the path."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,6 +85,8 @@ class ImportReport:
 
     files: tuple[ImportFile, ...]
     beside: tuple[Candidate, ...] = ()
+    clusters: tuple[Cluster, ...] = ()
+    """The clusters of the new files, and of the newest file that is there already."""
 
     def count(self, fate: Fate) -> int:
         """How many files have this fate."""
@@ -94,9 +103,33 @@ class ImportOptions:
     order: DateOrder | None = None
 
 
-def make_plan(repository: Repository, options: ImportOptions, *, now: datetime) -> ImportReport:
+def make_plan(repository: Repository, options: ImportOptions, *, unpacking: Unpacking, now: datetime) -> ImportReport:
     """Plan an import. Raises `SOURCE_NOT_FOUND`, an error for a damaged catalogue, and the store's own errors."""
-    return _planned(read_catalogue(repository).require_sound(), options, now)
+    planned = _planned(read_catalogue(repository).require_sound(), options, now)
+    return _verified(planned, unpacking, lambda file, _store, _inspection: file)
+
+
+def _verified(
+    planned: ImportReport, unpacking: Unpacking, use: Callable[[ImportFile, OpenedStore, Inspection], ImportFile]
+) -> ImportReport:
+    """Verify each new file, and pass the good ones to `use`. A dry run differs from an import only in `use`."""
+    present = [file for file in planned.files if file.fate is Fate.PRESENT] if planned.count(Fate.NEW) else []
+    sorter = ClusterSorter()
+    for file in present[-1:]:  # shows whether the new files are of the same cluster as the imported ones
+        with contextlib.suppress(*_BAD_FILE), _opened(file, unpacking) as (store, _):
+            sorter.add(file.path, store)
+    files = []
+    for file in planned.files:
+        if file.fate is not Fate.NEW:
+            files.append(file)
+            continue
+        try:
+            with _opened(file, unpacking) as (store, inspection):
+                sorter.add(file.path, store, inspection.classification.index if inspection.classification else None)
+                files.append(use(file, store, inspection))
+        except _BAD_FILE as problem:
+            files.append(replace(file, fate=Fate.REFUSED, why=str(problem), reason=problem.why or problem.what))
+    return ImportReport(tuple(files), planned.beside, sorter.clusters())
 
 
 def _planned(catalogue: Catalogue, options: ImportOptions, now: datetime) -> ImportReport:
@@ -106,7 +139,7 @@ def _planned(catalogue: Catalogue, options: ImportOptions, now: datetime) -> Imp
     looked_at = (
         _looked_at(candidate, options.zone, options.order, now)
         for candidate in found
-        if candidate.kind is not FileRole.BESIDE
+        if candidate.kind not in _LEFT_ALONE
     )
     files: list[ImportFile] = []
     taken: set[datetime] = set()
@@ -120,7 +153,7 @@ def _planned(catalogue: Catalogue, options: ImportOptions, now: datetime) -> Imp
         taken.add(time)
         fate = Fate.PRESENT if time in there else Fate.NEW
         files.append(replace(file, time=time, fate=fate, why=there.get(time, "")))
-    return ImportReport(tuple(files), tuple(candidate for candidate in found if candidate.kind is FileRole.BESIDE))
+    return ImportReport(tuple(files), tuple(candidate for candidate in found if candidate.kind in _LEFT_ALONE))
 
 
 def _looked_at(candidate: Candidate, zone: tzinfo, order: DateOrder | None, now: datetime) -> ImportFile:
@@ -175,32 +208,24 @@ def run(
     planned = _planned(catalogue, options, now)
     epoch = new_epoch(now, entropy) if repository.is_sealed and planned.count(Fate.NEW) else None
     memory: WriterMemory | None = None
-    files: list[ImportFile] = []
-    for file in planned.files:
-        if file.fate is not Fate.NEW:
-            files.append(file)
-            continue
+
+    def store_file(file: ImportFile, store: OpenedStore, inspection: Inspection) -> ImportFile:
+        nonlocal memory
         lineage = "" if memory is not None else _lineage(repository, catalogue, options.cluster, file.time)
+        destination = ImportDestination(options.cluster, lineage, others)
         own = Writer(key, epoch, file.time, entropy, unpacking.directory, progress)
-        try:
-            with _local(file, unpacking.directory, progress) as local:
-                destination = ImportDestination(options.cluster, lineage, others)
-                committed = _import(repository, local, destination, memory, own, unpacking)
-        except _BAD_FILE as problem:
-            files.append(replace(file, fate=Fate.REFUSED, why=str(problem)))
-            continue
+        committed = _import(repository, file, store, inspection, destination, memory, own)
         memory = committed.memory
-        files.append(
-            replace(
-                file,
-                fate=Fate.IMPORTED,
-                point=committed.manifest,
-                revision=committed.facts.revision,
-                new_bytes=committed.new_bytes,
-                base_reason=committed.base_reason,
-            )
+        return replace(
+            file,
+            fate=Fate.IMPORTED,
+            point=committed.manifest,
+            revision=committed.facts.revision,
+            new_bytes=committed.new_bytes,
+            base_reason=committed.base_reason,
         )
-    return ImportReport(tuple(files), planned.beside)
+
+    return _verified(planned, replace(unpacking, progress=progress), store_file)
 
 
 @dataclass(frozen=True, slots=True)
@@ -212,60 +237,52 @@ class ImportDestination:
     others: OtherImports
 
 
-_BAD_FILE = (
-    errors.BackupUnpackable,
-    errors.DecryptionFailed,
-    errors.GpgMissing,
-    errors.SourceUnsound,
-    errors.SourceUnknown,
-    errors.SourceUnreadable,
-    errors.SourceNotFound,
-    errors.DirectoryInUse,
-    errors.FormatInvalid,
-)
-
-
 @contextlib.contextmanager
-def _local(file: ImportFile, scratch: Path, progress: Progress) -> Iterator[ImportFile]:
-    """`file` with a path that exists. Files of a bucket are downloaded one at a time."""
-    with contextlib.ExitStack() as download:
+def _opened(file: ImportFile, unpacking: Unpacking) -> Iterator[tuple[OpenedStore, Inspection]]:
+    """`file`, opened and verified. Files of a bucket are downloaded one at a time. Raises one of `_BAD_FILE`."""
+    progress = unpacking.progress
+    with contextlib.ExitStack() as stack:
         try:
-            path = download.enter_context(file.remote.downloaded(scratch, progress)) if file.remote else file.path
+            path = (
+                stack.enter_context(file.remote.downloaded(unpacking.directory, progress)) if file.remote else file.path
+            )
         except UNAVAILABLE as problem:
             raise errors.SOURCE_UNREADABLE.error("cannot download the file", why=str(problem)) from problem
-        yield replace(file, path=path)
+        stack.enter_context(known(file=str(path)))
+        store = stack.enter_context(open_store(path, unpacking=unpacking))
+        inspection, _ = examine(store, progress, classifies=True)
+        if inspection.hash_kv is None:
+            raise errors.SOURCE_UNSOUND.error(
+                "cannot compute etcd's checksum of the keys and values (HashKV) for the snapshot, so the file was not "
+                "imported",
+                where=shown(path),
+                next_step=advice("run `backstay snapshot verify FILE` to see the damage, and import another snapshot"),
+            )
+        yield store, inspection
 
 
 def _import(
     repository: Repository,
     file: ImportFile,
+    store: OpenedStore,
+    inspection: Inspection,
     destination: ImportDestination,
     memory: WriterMemory | None,
     writer: Writer,
-    unpacking: Unpacking,
 ) -> CommittedPoint:
-    progress = writer.progress
-    with known(file=str(file.path)), open_store(file.path, unpacking=unpacking) as store:
-        inspection, _ = examine(store, progress, classifies=True)
-        proven = inspection.hash_kv
-        if proven is None:
-            raise errors.SOURCE_UNSOUND.error(
-                "cannot compute etcd's checksum of the keys and values (HashKV) for the snapshot, so the file was not "
-                "imported",
-                where=shown(file.path),
-                next_step=advice("run `backstay snapshot verify FILE` to see the damage, and import another snapshot"),
-            )
-        progress.begin("computing the file", None)
-        classification, built = compute(store, inspection.classification)
-        draft = BackupDraft(
-            destination.cluster,
-            FileFacts(built.pages_sha256, built.size, built.page_size, built.hash),
-            HashFacts(proven.hash, proven.revision, proven.compact_revision),
-            {"kind": "import", "name": file.path.name, "time": file.time_source.value},
-            lineage=destination.lineage,
-            confirm=partial(destination.others.refuse, writer.now),
-        )
-        return back_up(repository, store, classification, draft, memory, writer)
+    proven = inspection.hash_kv
+    assert proven is not None
+    writer.progress.begin("computing the file", None)
+    classification, built = compute(store, inspection.classification)
+    draft = BackupDraft(
+        destination.cluster,
+        FileFacts(built.pages_sha256, built.size, built.page_size, built.hash),
+        HashFacts(proven.hash, proven.revision, proven.compact_revision),
+        {"kind": "import", "name": file.path.name, "time": file.time_source.value},
+        lineage=destination.lineage,
+        confirm=partial(destination.others.refuse, writer.now),
+    )
+    return back_up(repository, store, classification, draft, memory, writer)
 
 
 def _lineage(repository: Repository, catalogue: Catalogue, cluster: str, time: datetime) -> str:

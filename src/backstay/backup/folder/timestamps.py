@@ -20,6 +20,9 @@ from enum import Enum
 from pathlib import PurePath
 from typing import NamedTuple
 
+CLOCK_SKEW = timedelta(hours=14)
+"""A name may have the local time, and no time zone is further ahead of UTC."""
+
 
 class TimeSource(Enum):
     """The source of a time."""

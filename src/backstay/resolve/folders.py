@@ -1,0 +1,82 @@
+"""Lets a folder of snapshot files stand for one of them, for every command that reads a backup.
+
+The rules are in `backstay.backup.folder`. They are imported only for a directory, because most sources are files.
+"""
+
+from __future__ import annotations
+
+import os
+from dataclasses import replace
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from backstay.runtime.clock import SystemClock
+from backstay.telemetry import Reporter
+from backstay.text.plural import counted
+from backstay.text.times import moment_text
+
+if TYPE_CHECKING:
+    from backstay.snapshot.opened import Unpacking
+
+_MOST_NAMED = 5
+
+
+def is_folder(source: str | Path) -> bool:
+    """Whether `source` is a directory with snapshot files, and neither a repository nor a data directory."""
+    if source == "live" or not os.path.isdir(source):
+        return False
+    from backstay.backup.folder.scan import has_snapshots
+
+    return has_snapshots(Path(source))
+
+
+def needs_choice(source: str | Path) -> bool:
+    """Whether `source` is a folder in which a file must be chosen. A folder with only one snapshot opens like that file."""
+    if not is_folder(source):
+        return False
+    from backstay.backup.folder.scan import has_one_snapshot
+
+    return not has_one_snapshot(Path(source))
+
+
+def chosen_snapshot(folder: str, unpacking: Unpacking, reporter: Reporter, *, at: str = "", cluster: str = "") -> str:
+    """The path of the newest good file in `folder`, or of the one that `at` names. Reports the choice and its doubts.
+
+    Raises the errors of `read_wanted`, `survey` and `choose`.
+    """
+    from backstay.backup.folder.choice import choose, doubts, read_wanted
+    from backstay.backup.folder.clusters import foreign_files
+    from backstay.backup.folder.survey import Outcome, survey
+
+    now = SystemClock().now()
+    wanted = read_wanted(at, now)
+    needs_all = cluster or wanted.back or wanted.revision is not None
+    progress = reporter.watch()
+    try:
+        found = survey(
+            [Path(folder)],
+            replace(unpacking, progress=progress),
+            now,
+            newest_before=None if needs_all else wanted.end or now,
+        )
+    finally:
+        progress.finish()
+    file, own, passed_over = choose(found, folder, wanted, cluster)
+    when = f"{moment_text(file.time, now)} UTC" if file.is_dated else f"revision {file.revision}; no date in its name"
+    which = "the newest good snapshot" + (f" for `{at}`" if wanted.span is not None else "")
+    unread = sum(other.outcome is Outcome.UNREAD for other in found.files)
+    reporter.note(
+        f"reading {file.path} ({when})"
+        + ("" if wanted.back or wanted.revision is not None else f", {which}")
+        + (f"; {counted(unread, 'other file')} not verified" if unread else ""),
+        file=str(file.path),
+    )
+    for other in passed_over[:_MOST_NAMED]:
+        reporter.warn(f"passed over {other.path} ({other.outcome.value}): {other.why}", file=str(other.path))
+    if len(passed_over) > _MOST_NAMED:
+        reporter.warn(f"passed over {counted(len(passed_over) - _MOST_NAMED, 'more bad file')}")
+    if file.outcome is Outcome.USABLE:
+        reporter.warn(f"{file.path}: {file.why}")
+    for sentence in (*(() if cluster else foreign_files(found.clusters)), *doubts(found, own)):
+        reporter.warn(sentence)
+    return str(file.path)
