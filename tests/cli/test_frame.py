@@ -36,8 +36,9 @@ def test_a_group_alone_shows_where_to_begin(
 
 def test_examples_are_shown_as_written(capsys: pytest.CaptureFixture[str]) -> None:
     assert line("look", "-h") == 0
+    assert "\nExamples:\n  backstay look here --yes\n" in capsys.readouterr().out
+    assert line("look", "--help-all") == 0
     out = capsys.readouterr().out
-    assert out.endswith("\nExamples:\n  backstay look here --yes\n")
     assert "\nConnection (also from BACKSTAY_* and ETCDCTL_* variables):\n" in out
     assert "\n  --hex " in out
 

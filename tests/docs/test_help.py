@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import inspect
+import math
 import re
 from collections.abc import Iterator
 from pathlib import Path
@@ -10,7 +11,7 @@ from pathlib import Path
 import click
 import pytest
 
-from backstay.cli.app import build_root
+from backstay.cli.app import build_root, run
 from backstay.cli.command_groups import Command, LazyGroup, load
 from backstay.cli.command_table import GROUPS, TABLE, CommandRow
 from backstay.cli.commands.ctl import command_table as ctl
@@ -55,6 +56,35 @@ def test_every_example_parses(entry: CommandRow) -> None:
     for line in examples_of(load(entry)):
         for words in backstay_lines(line):
             parse(build_root(), words)
+
+
+@pytest.mark.parametrize("entry", ENTRIES, ids=lambda entry: entry.path)
+def test_the_help_fits_50_lines_and_says_how_to_see_the_rest(
+    entry: CommandRow, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("COLUMNS", "80")
+    command = load(entry)
+    assert run([*entry.path.split(), "--help"], {}) == 0
+    short = capsys.readouterr().out
+    assert sum(max(1, math.ceil(len(line) / 80)) for line in short.splitlines()) <= 50
+    assert re.findall(r"^(\w[\w ]*):$", short, re.MULTILINE)[:2] in (["Examples"], ["Examples", "Usual options"])
+    assert examples_of(command)[0] in short
+    assert run(short.splitlines()[-1].partition(": backstay ")[2].split(), {}) == 0
+    whole = capsys.readouterr().out
+    options = [each.opts[0] for each in command.params if isinstance(each, click.Option) and not each.hidden]
+    assert [text for text in (*options, *examples_of(command)) if text not in whole] == []
+    assert "".join((command.help or "").split()[-5:]) in "".join(whole.split())
+
+
+@pytest.mark.parametrize("group", [*GROUPS, *ctl.GROUPS, ctl.PATH])
+def test_the_help_of_a_group_fits_50_lines(
+    group: str, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("COLUMNS", "80")
+    assert run([*group.split(), "--help"], {}) == 0
+    assert len(capsys.readouterr().out.splitlines()) <= 50
+    assert run([*group.split(), "--help-all"], {}) == 0
+    assert f"backstay {group} " in capsys.readouterr().out
 
 
 LOOK_ALIKES = {

@@ -30,7 +30,7 @@ HELP = f"""\
 Options can stand before or after a command, also those of etcdctl (--endpoints, --cacert, --cert, --key, --user, -w ...).
 """
 EPILOG = """\
-`backstay COMMAND --help` shows the options and examples of a command.
+`backstay COMMAND --help` shows the examples and usual options of a command, and `--help-all` the rest.
 `backstay explain CODE` explains an error or a finding.
 """
 
@@ -48,15 +48,7 @@ def build_root(
         callback=_print_version,
         help="Show the version and exit.",
     )
-    help_all = click.Option(
-        ["--help-all"],
-        is_flag=True,
-        expose_value=False,
-        is_eager=True,
-        callback=_print_full_help,
-        help="List every command and exit.",
-    )
-    parameters = [version, help_all, *options.shared_parameters()]
+    parameters = [version, command_groups.help_all_option(hidden=False), *options.shared_parameters()]
     root = overview.RootGroup(entries, summaries, name=NAME, help=HELP, epilog=EPILOG, params=parameters)
     root.first_page = overview.first_page()
     return root
@@ -165,13 +157,6 @@ def _forget_standard_output() -> None:
     nowhere = os.open(os.devnull, os.O_WRONLY)
     os.dup2(nowhere, descriptor)
     os.close(nowhere)
-
-
-def _print_full_help(ctx: click.Context, param: click.Parameter, value: bool) -> None:
-    if value and not ctx.resilient_parsing:
-        assert isinstance(ctx.command, overview.RootGroup)
-        click.echo(ctx.command.full_help(ctx))
-        ctx.exit()
 
 
 def _print_version(ctx: click.Context, param: click.Parameter, value: bool) -> None:

@@ -17,13 +17,13 @@ import click
 from click.shell_completion import CompletionItem
 
 from backstay import errors
+from backstay.cli import help_page
 from backstay.cli.advice_context import keeping_options, naming_subjects
 from backstay.cli.arguments import check_new_paths, check_words, overridden, with_home
 from backstay.cli.command_table import ALONE, WRITES, CommandRow, Section
 from backstay.cli.early_options import readings, split_line
 from backstay.cli.exit_codes import ExitStatuses, etcd_statuses
 from backstay.cli.grammar import (
-    DEFAULT_SECTION,
     CompletedArgument,
     TypedOption,
     UnknownOption,
@@ -41,6 +41,7 @@ from backstay.errors.known_values import Shell, typed_in
 
 CONTEXT_SETTINGS: Mapping[str, Any] = {"help_option_names": ["-h", "--help"], "max_content_width": 100}
 HELP = "help"
+_MOST_DESCRIBED = 30
 _TYPED_WORDS = "backstay.words"
 """The key in `click.Context.meta` for the words that the groups and the command have read."""
 
@@ -51,20 +52,29 @@ def _note_words(ctx: click.Context, words: Sequence[Word]) -> list[Word]:
     return [with_home(word) for word in words]
 
 
-def _write_options(parameters: Sequence[click.Parameter], ctx: click.Context, formatter: click.HelpFormatter) -> None:
-    sections: dict[str, list[tuple[str, str]]] = {}
-    for parameter in parameters:
-        record = parameter.get_help_record(ctx)
-        if record is not None and isinstance(parameter, click.Option):
-            sections.setdefault(getattr(parameter, "section", DEFAULT_SECTION), []).append(record)
-    for title in sorted(sections, key=lambda title: title != DEFAULT_SECTION):
-        with formatter.section(title):
-            formatter.write_dl(sections[title])
+def _print_full_help(ctx: click.Context, _parameter: click.Parameter, is_given: bool) -> None:
+    if is_given and not ctx.resilient_parsing:
+        assert isinstance(ctx.command, Command | LazyGroup)
+        formatter = ctx.make_formatter()
+        ctx.command.format_full_help(ctx, formatter)
+        click.echo(formatter.getvalue().rstrip("\n"))
+        ctx.exit()
 
 
-def _write_verbatim(text: str | None, formatter: click.HelpFormatter) -> None:
-    if text:
-        formatter.write(f"\n{text.rstrip()}\n")
+def help_all_option(*, hidden: bool) -> click.Option:
+    """The option --help-all. It is hidden for a command, whose short help ends with a line about it."""
+    return click.Option(
+        ["--help-all"],
+        is_flag=True,
+        expose_value=False,
+        is_eager=True,
+        hidden=hidden,
+        callback=_print_full_help,
+        help="List every command and exit.",
+    )
+
+
+_HELP_ALL = help_all_option(hidden=True)
 
 
 class Command(click.Command):
@@ -133,11 +143,15 @@ class Command(click.Command):
                 problem.next_step = f"see `{ctx.command_path} --help`"
             raise
 
-    def format_options(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        _write_options(self.get_params(ctx), ctx, formatter)
+    def get_params(self, ctx: click.Context) -> list[click.Parameter]:
+        return [*super().get_params(ctx), _HELP_ALL]
 
-    def format_epilog(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        _write_verbatim(self.epilog, formatter)
+    def format_help(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        help_page.write_short_help(ctx, formatter)
+
+    def format_full_help(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        """Write the page for --help-all."""
+        help_page.write_full_help(ctx, formatter)
 
 
 def _start_log(ctx: click.Context) -> None:
@@ -289,9 +303,30 @@ class LazyGroup(click.Group):
                 raise option_without_command(problem, args) from None
             raise unknown_option(problem, reading.command, " ".join((ctx.command_path, *reading.names))) from None
 
+    def get_params(self, ctx: click.Context) -> list[click.Parameter]:
+        return [*super().get_params(ctx), *([_HELP_ALL] if self.path else [])]
+
+    def format_help(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        """A group with too many commands for one page lists only their names."""
+        below = self.below()
+        if len(below) <= _MOST_DESCRIBED:
+            self.format_full_help(ctx, formatter)
+            return
+        self.format_usage(ctx, formatter)
+        self.format_help_text(ctx, formatter)
+        for section in Section:
+            if names := [path for path, entry in below.items() if entry.section is section]:
+                with formatter.section(section.value):
+                    formatter.write_text(", ".join(names))
+        help_page.write_footer(ctx, formatter)
+
+    def format_full_help(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        """Write the page for --help-all."""
+        super().format_help(ctx, formatter)
+
     def format_options(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         self.format_commands(ctx, formatter)
-        _write_options(self.get_params(ctx), ctx, formatter)
+        help_page.write_options(self.get_params(ctx), ctx, formatter)
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         below = self.below()
@@ -304,7 +339,8 @@ class LazyGroup(click.Group):
                     formatter.write_dl(rows)
 
     def format_epilog(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        _write_verbatim(self.epilog, formatter)
+        if self.epilog:
+            formatter.write(f"\n{self.epilog.rstrip()}\n")
 
     def shell_complete(self, ctx: click.Context, incomplete: str) -> list[CompletionItem]:
         # The names and helps come from the table, because a TAB must not import every command.

@@ -104,9 +104,3 @@ class RootGroup(LazyGroup):
             formatter.write_text(", ".join(sorted(name for name in names if name in commands and name not in shown)))
         formatter.write("\n`backstay --help-all` describes every command, and the options for all of them.\n")
         formatter.write("`backstay help COMMAND` shows the options and examples of one command.\n")
-
-    def full_help(self, ctx: click.Context) -> str:
-        """What `--help-all` prints."""
-        formatter = ctx.make_formatter()
-        super().format_help(ctx, formatter)
-        return formatter.getvalue().rstrip("\n")

@@ -44,7 +44,7 @@ _TEMPORARY = {"/tmp", "/var/tmp"}
 _SERVICE = """\
 # Written by `backstay deploy systemd`. Save it below /etc/systemd/system, then
 #   systemctl daemon-reload && systemctl enable --now {started}
-# `backstay run --help` describes it.
+# `backstay run --help-all` describes it.
 [Unit]
 Description=backstay: {what} of {cluster}
 After=network-online.target

@@ -12,7 +12,7 @@ class SettingInvalid(BackstayError):
         side=Side.YOU,
         meaning="A flag, an environment variable or an entry of the server's configuration file is invalid, or contradicts "
         "another setting.",
-        next_step="correct the setting; `backstay serve --help` lists the flags",
+        next_step="correct the setting; `backstay serve --help-all` lists the flags",
     )
 
 

@@ -67,8 +67,8 @@ WITH_CONFIG = frozenset(("config add", "config check", "config explain"))
 _ONLY_PRINTING = frozenset(("deploy dashboard", "deploy rules"))
 _COMPLETE_ALONE = frozenset(("config check", "list", "recover", "run", "status"))
 """A sentence that has another command without arguments speaks of it, and does not suggest it."""
-_NOT_OF_THIS_HOST = frozenset(("--help", "--hosts", "--statefulset"))
-_SELECT_ETCD = frozenset(("--help", "--statefulset", "--data-dir", "--snapshot", "--endpoints"))
+_NOT_OF_THIS_HOST = frozenset(("--help", "--help-all", "--hosts", "--statefulset"))
+_SELECT_ETCD = frozenset(("--help", "--help-all", "--statefulset", "--data-dir", "--snapshot", "--endpoints"))
 
 _TOKEN = re.compile(
     r"""(?P<value>\{\})

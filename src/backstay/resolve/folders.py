@@ -10,6 +10,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from backstay.repository.object_names import DESCRIPTION
 from backstay.runtime.clock import SystemClock
 from backstay.telemetry import Reporter
 from backstay.text.plural import counted
@@ -23,7 +24,7 @@ _MOST_NAMED = 5
 
 def is_folder(source: str | Path) -> bool:
     """Whether `source` is a directory with snapshot files, and neither a repository nor a data directory."""
-    if source == "live" or not os.path.isdir(source):
+    if source == "live" or not os.path.isdir(source) or os.path.exists(Path(source, DESCRIPTION)):
         return False
     from backstay.backup.folder.scan import has_snapshots
 

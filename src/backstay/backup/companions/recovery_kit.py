@@ -47,7 +47,7 @@ KIT_PKI_MISSING = declare(
     Severity.WARNING,
     "The backup does not contain the certificate authorities of the cluster. If they are lost with the hosts, every certificate "
     "and kubeconfig must be created again.",
-    "on a control-plane node, make a backup with --with-companions kubeadm; `backstay backup --help` lists the other supported "
+    "on a control-plane node, make a backup with --with-companions kubeadm; `backstay backup --help-all` lists the other supported "
     "distributions",
 )
 KIT_ENCRYPTION_MISSING = declare(
@@ -55,7 +55,7 @@ KIT_ENCRYPTION_MISSING = declare(
     Severity.ERROR,
     "The backup contains values that the API server has encrypted, but not the EncryptionConfiguration with the keys. If the keys "
     "are lost with the hosts, nobody can read these values.",
-    "on a control-plane node, make a backup with --with-companions kubeadm; `backstay backup --help` lists the other supported "
+    "on a control-plane node, make a backup with --with-companions kubeadm; `backstay backup --help-all` lists the other supported "
     "distributions. Or keep a copy of the EncryptionConfiguration in another safe place",
 )
 KIT_STORE_KEY = declare(

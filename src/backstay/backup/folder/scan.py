@@ -112,7 +112,10 @@ def has_snapshots(folder: Path) -> bool:
     with suppress(OSError, errors.BackstayError):
         if is_repository(folder) or is_data_directory(folder):
             return False
-    return next(_first_snapshots(folder), None) is not None
+        # A single file beside a repository has probably been restored from it, and the user means the repository.
+        needed = 2 if any(os.path.isfile(child / DESCRIPTION) for child in folder.iterdir()) else 1
+        return len(list(islice(_first_snapshots(folder), needed))) == needed
+    return False
 
 
 def has_one_snapshot(folder: Path) -> bool:

@@ -119,7 +119,7 @@ def _text(found: Survey, files: Sequence[SnapshotFile], folder: Path | None, new
     if newest is not None:
         summary += f" The newest good one is {name(newest)}."
     if undated := sum(not file.is_dated for file in files):
-        summary += f" {counted(undated, 'time')} from the file system, not from a name."
+        summary += f" No date in the name, so the modification time is shown: {counted(undated, 'file')}."
     if found.beside:
         summary += f" Ignored: {counted(len(found.beside), 'other file')}."
     return "\n\n".join(filter(None, (table, reasons, paragraph(printable(summary)))))

@@ -59,6 +59,10 @@ _PATH = click.Path(path_type=Path, readable=False)
     # exactly this state
     sudo backstay recover --from /backup/etcd.db
     sudo backstay recover --from near --at 2026-11-27T18:00
+    # three hosts, from any machine that reaches them with ssh
+    backstay recover --hosts cp1,cp2,cp3
+    # an etcd in pods, from any machine with a kubeconfig
+    backstay recover --statefulset shop/etcd --identity operator.key
     # the whole cluster as it was yesterday; if it is healthy, you confirm with the name of this host's member
     sudo backstay recover --at yesterday --cluster-name control-plane-1
     # a new host: certificates, manifests and data
@@ -70,10 +74,6 @@ _PATH = click.Path(path_type=Path, readable=False)
     sudo backstay recover --from /backup/etcd.db --cluster-name control-plane-1 --yes
     # unattended, on the only controller of k0s
     sudo backstay recover --yes --apply
-    # three hosts, from any machine that reaches them with ssh
-    backstay recover --hosts cp1,cp2,cp3
-    # an etcd in pods, from any machine with a kubeconfig
-    backstay recover --statefulset shop/etcd --identity operator.key
     # three hosts without ssh: on cp2, allow cp1 to recover
     sudo backstay recover --stand-by --for cp1
     # on cp1, with the line that cp2 printed
