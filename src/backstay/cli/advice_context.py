@@ -10,6 +10,7 @@ import click
 
 from backstay.cli.options.option_groups import TYPED
 from backstay.errors.known_values import Shell, Subjects, known, typed_in
+from backstay.runtime.sudo_path import programs_hidden_from_sudo
 
 _READ = ("source", "file", "damaged")
 """The parameters that name a snapshot or a data directory. A command reads the first of them that it has."""
@@ -19,7 +20,8 @@ def keeping_options(ctx: click.Context) -> AbstractContextManager[None]:
     """In this block, suggested commands repeat --config and --state-dir. A variable needs no repetition: the shell still has it."""
     is_check = ctx.command_path.endswith(" config check")  # it also takes the configuration as an argument
     config = _typed(ctx.params, "config") or (_typed(ctx.params, "file") if is_check else "")
-    return typed_in(Shell(config=config, state_directory=_typed(ctx.params, "state_dir")))
+    state = _typed(ctx.params, "state_dir")
+    return typed_in(Shell(config=config, state_directory=state, hidden_from_sudo=programs_hidden_from_sudo()))
 
 
 def naming_subjects(ctx: click.Context) -> AbstractContextManager[None]:

@@ -49,6 +49,12 @@ class Shell(NamedTuple):
     """For advice from a pod: the options with which `doctor` and `recover` reach it, already quoted."""
     data_dir: str = ""
     """On a host with several etcds: the --data-dir with which `doctor` and `recover` select the same one."""
+    hidden_from_sudo: frozenset[str] = frozenset()
+    """The programs in /usr/local/bin, if sudo does not search there."""
+
+    def path_of(self, program: str) -> str:
+        """The name under which sudo finds `program`."""
+        return f"/usr/local/bin/{program}" if program in self.hidden_from_sudo else program
 
 
 _subjects: ContextVar[tuple[Subjects, ...]] = ContextVar("subjects", default=())

@@ -75,6 +75,7 @@ _TOKEN = re.compile(
       | (?P<sudo>(?<!\S)sudo\ (?!-))
       | (?P<separator>\ (?:&&|\||>)\ )
       | (?<!\S)backstay\ (?P<name>[a-z][a-z-]*(?:\ [a-z][a-z-]*)*)(?:\ (?P<argument>[A-Z]+)(?![\w-]))?
+      | (?P<program>(?<!\S)[\w-]+\.sh\b|(?<=sudo\ )[a-z][\w-]*)
       | (?<!\S)(?P<option>--[a-z-]+)\ (?P<placeholder>[A-Z]+)(?![\w-])""",
     re.VERBOSE,
 )
@@ -112,6 +113,15 @@ class _Sudo(NamedTuple):
         return "sudo " if shell.uses_sudo else ""
 
 
+class _Program(NamedTuple):
+    """Another program that sudo runs."""
+
+    name: str
+
+    def written(self, shell: Shell) -> str:
+        return quoted(shell.path_of(self.name))
+
+
 class _Call(NamedTuple):
     """A command of backstay, such as `kube get`, and what follows its name. `options` are the names of its options."""
 
@@ -139,17 +149,17 @@ class _Call(NamedTuple):
 
 
 class _Remote(NamedTuple):
-    """A command on another host. Nothing is known about its shell, which parses the command a second time."""
+    """A command on another host. Its shell parses the command a second time. The hosts of a cluster are installed alike."""
 
     host: str
     parts: tuple[_Part, ...]
 
     def written(self, shell: Shell) -> str:
-        line = _written(self.parts, Shell())
+        line = _written(self.parts, Shell(hidden_from_sudo=shell.hidden_from_sudo))
         return " ".join(("ssh", _word(self.host), line if _PLAIN.fullmatch(line) else quoted(line)))
 
 
-_Part = _Literal | _Sudo | _Call | _Remote
+_Part = _Literal | _Sudo | _Program | _Call | _Remote
 
 
 class Command(str):
@@ -321,7 +331,10 @@ def _parse(template: str, values: Iterator[Word], option_names: frozenset[str]) 
     for token in _TOKEN.finditer(template):
         add(template[end : token.start()])
         end = token.end()
-        if token["value"]:
+        if token["program"] or (token["value"] and parts and isinstance(parts[-1], _Sudo)):
+            program = token["program"] or next(values)
+            parts += program.parts if isinstance(program, Command) else [_Program(_text(program))]
+        elif token["value"]:
             parts += _parts_of(next(values), parts)
         elif token["sudo"]:
             parts.append(_Sudo())
@@ -377,7 +390,11 @@ def _sentence(pieces: Sequence[str]) -> Sentence:
 
 
 def _written(parts: Iterable[_Part], shell: Shell) -> str:
-    return "".join(part.written(shell) for part in parts)
+    texts, after_sudo = [], False
+    for part in parts:
+        texts.append(part.written(shell._replace(program=shell.path_of(shell.program)) if after_sudo else shell))
+        after_sudo = isinstance(part, _Sudo)
+    return "".join(texts)
 
 
 def _runs(parts: Iterable[_Part], name: str) -> bool:

@@ -190,6 +190,8 @@ class K0sController:
     peer_address: str = ""
     has_etcd: bool = True
     has_unit: bool = False
+    variables: tuple[tuple[str, str], ...] = ()
+    """The environment that its unit sets."""
 
     @property
     def programs(self) -> str:

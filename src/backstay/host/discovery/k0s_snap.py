@@ -16,7 +16,7 @@ from pathlib import Path
 
 from backstay.formats.go_yaml import load_yaml
 from backstay.host.discovery import etcd_flags, systemd_unit
-from backstay.host.discovery.default_route import own_address
+from backstay.host.discovery.default_route import first_address, local_addresses
 from backstay.host.discovery.host_files import HostFiles
 from backstay.host.discovery.installation import Installation, InstallationKind, K0sController
 
@@ -26,6 +26,8 @@ USUAL_CONTROLLER = K0sController("/var/lib/k0s", "/etc/k0s/k0s.yaml")
 """A controller with the default paths."""
 
 _RUN_DIRECTORY = "/run/k0s"
+_SKIPPED_INTERFACES = ("vxlan.calico", "kube-bridge", "dummyvip0", "veth", "cali")
+"""k0s takes no address of its networks for pods, nor that of its load balancer."""
 _SETTINGS_OF_SNAP = "/var/snap/etcd/common/etcd.conf.yml"
 
 
@@ -48,7 +50,11 @@ def find_controller(files: HostFiles) -> K0sController | None:
         with contextlib.suppress(OSError, ValueError):
             service = systemd_unit.read_service(files, unit)
             if "controller" in service.words:
-                return replace(_controller(files, service.words, service.files), has_unit=True)
+                return replace(
+                    _controller(files, service.words, service.files),
+                    has_unit=True,
+                    variables=tuple(service.variables.items()),
+                )
         return None
     script = _words_of_script(files)
     if words := _words_of_process(files) or script:
@@ -89,7 +95,7 @@ def api_server_flags(files: HostFiles, controller: K0sController) -> Mapping[str
     api = _setting(_configuration(files, controller.configuration), "spec", "api")
     flags = {"secure-port": str(_setting(api, "port") or "")}
     if _setting(api, "onlyBindToAddress") is True:
-        flags["bind-address"] = str(_setting(api, "address") or own_address(files))
+        flags["bind-address"] = str(_setting(api, "address") or first_address(files, _SKIPPED_INTERFACES))
     return {**flags, **_extra_flags(files, controller, "api")}
 
 
@@ -127,9 +133,25 @@ def _controller(files: HostFiles, words: Sequence[str], sources: Sequence[str] =
         configuration,
         arguments,
         tuple(sources),
-        peer_address=address if isinstance(address, str) else own_address(files),  # k0s determines it at each start
+        peer_address=address if isinstance(address, str) else _default_peer_address(files, data_dir),
         has_etcd=files.is_present(f"{data_dir}/etcd") or (storage == "etcd" and not is_external),
     )
+
+
+def _default_peer_address(files: HostFiles, data_dir: str) -> str:
+    """The address that k0s takes without `peerAddress`: that of the first interface.
+
+    k0s writes its choice into the peer certificate at each start. That is better evidence, as long as this host has the address.
+    """
+    from cryptography import x509
+
+    with contextlib.suppress(OSError, ValueError, x509.ExtensionNotFound):
+        certificate = x509.load_pem_x509_certificate(files.read_bytes(f"{data_dir}/pki/etcd/peer.crt"))
+        names = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
+        own = {str(address) for address in names.get_values_for_type(x509.IPAddress) if not address.is_loopback}
+        if len(present := own.intersection(local_addresses(files))) == 1:
+            return present.pop()
+    return first_address(files, _SKIPPED_INTERFACES)
 
 
 def _host_name(files: HostFiles) -> str:

@@ -24,7 +24,7 @@ from urllib.parse import urlsplit
 from backstay import errors
 from backstay.backup.companions.paths import CONFIGURATION
 from backstay.durable import Disk, translated
-from backstay.errors.suggest import OWN, ROUTINE, Command, advice, fragment, suggest
+from backstay.errors.suggest import OWN, ROUTINE, Command, advice, fragment, options, suggest
 from backstay.host.discovery import HostFiles, K0sController, etcd_flags
 from backstay.host.discovery.k0s_snap import K0S_UNIT, USUAL_CONTROLLER, find_controller
 from backstay.host.service_commands import ServiceManager, control
@@ -43,8 +43,6 @@ from backstay.recover.sources.choice import SourceChoice
 from backstay.repository.points.companions import CompanionFile
 
 _SERVICE = K0S_UNIT.removesuffix(".service")
-_STOP = suggest(ROUTINE, "sudo k0s stop")
-_START = suggest(ROUTINE, "sudo k0s start")
 _SNAPSHOT = "etcd-snapshot.db"
 _SETTINGS = "k0s.yaml"
 _AUTHORITY = "pki/ca.key"
@@ -57,6 +55,7 @@ _DEFAULT_SETTINGS = b"apiVersion: k0s.k0sproject.io/v1beta1\nkind: ClusterConfig
 """A controller runs without a configuration file, but a restore needs one."""
 _TOKEN_FILE = "/etc/k0s/join-token"
 _NOT_FOR_JOIN = re.compile("token-file")
+_SECRET_NAME = re.compile("SECRET|PASSWORD|TOKEN|KEY", re.IGNORECASE)
 
 
 def plan(reset: Reset) -> RestoreProcedure:
@@ -152,7 +151,11 @@ def plan_join(controller: K0sController, url: str, files: HostFiles) -> JoinProc
     leave = suggest(ROUTINE, "sudo k0s etcd leave --peer-address {}", controller.peer_address or "IP")
     token = suggest(ROUTINE, "sudo k0s token create --role=controller --expiry=1h")
     same = flags(etcd_flags.without(controller.arguments, _NOT_FOR_JOIN))
-    install = suggest(ROUTINE, "sudo k0s install controller --force --token-file {}{}", _TOKEN_FILE, same)
+    # --force writes a new unit, which has only the variables of --env. No secret is printed.
+    secret = [name for name, value in controller.variables if "@" in value or _SECRET_NAME.search(name)]
+    variables = options("--env", (f"{name}={value}" for name, value in controller.variables if name not in secret))
+    install = suggest(ROUTINE, "sudo k0s install controller --force --token-file {}{}{}", _TOKEN_FILE, same, variables)
+    more = f"; first add --env NAME=VALUE for {', '.join(secret)}, as the present unit has them" if secret else ""
     steps = [
         Step(where="here", command=stop_command(files), what="its etcd must end first"),
         Step(
@@ -171,10 +174,10 @@ def plan_join(controller: K0sController, url: str, files: HostFiles) -> JoinProc
             )
         )
     steps += [
-        Step(where="here", command=install, what="the same service as before, with the token"),
+        Step(where="here", command=install, what=f"the same service as before, with the token{more}"),
         Step(
             where="here",
-            command=_START,
+            command=suggest(ROUTINE, "sudo k0s start"),
             what="wait until `sudo k0s etcd member-list` has this host, before the next one joins",
         ),
     ]
@@ -188,7 +191,11 @@ def plan_join(controller: K0sController, url: str, files: HostFiles) -> JoinProc
 def stop_command(files: HostFiles) -> Command:
     """Stop the controller. Unlike `k0s stop`, systemctl also succeeds if the controller has stopped already."""
     controller = find_controller(files)
-    return control(ServiceManager.SYSTEMD, "stop", _SERVICE) if controller and controller.has_unit else _STOP
+    return (
+        control(ServiceManager.SYSTEMD, "stop", _SERVICE)
+        if controller and controller.has_unit
+        else suggest(ROUTINE, "sudo k0s stop")
+    )
 
 
 def _steps(
@@ -233,7 +240,11 @@ def _steps(
     if not reset.is_on_node:
         install = suggest(ROUTINE, "sudo k0s install controller -c {}", controller.configuration)
         yield Step(where=first, command=install, what="add the flags of the old installation, such as --enable-worker")
-    yield Step(where=first, command=_START, what="its API server is ready when `sudo k0s kubectl get nodes` answers")
+    yield Step(
+        where=first,
+        command=suggest(ROUTINE, "sudo k0s start"),
+        what="its API server is ready when `sudo k0s kubectl get nodes` answers",
+    )
     for name, _ in others:
         join = suggest(OWN, "sudo backstay recover --join {}", f"https://{in_url(address)}:9443")
         yield Step(
