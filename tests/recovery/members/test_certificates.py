@@ -1,4 +1,4 @@
-"""Check 8: the certificates of all hosts expire while their members live. Nothing is lost, and nothing is restored."""
+"""The certificates of all hosts expire while their members live. Nothing is lost, and nothing is restored."""
 
 from __future__ import annotations
 

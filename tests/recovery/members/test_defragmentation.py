@@ -1,4 +1,4 @@
-"""Check 9: a running cluster is defragmented under load, one member after the other, and a slow one stops the round."""
+"""A running cluster is defragmented under load, one member after the other, and a slow one stops the round."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Checks 1 and 2: every disk is lost, or only the state is bad. And the way back to before the recovery."""
+"""Every disk is lost, or only the state is bad. And the way back to before the recovery."""
 
 from __future__ import annotations
 

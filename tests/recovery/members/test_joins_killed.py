@@ -1,4 +1,4 @@
-"""Check 7: a join that is killed at any moment is finished by `--resume`."""
+"""A join that is killed at any moment is finished by `--resume`."""
 
 from __future__ import annotations
 

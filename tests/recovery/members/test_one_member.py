@@ -1,4 +1,4 @@
-"""Checks 5 and 6: one member is broken, gone or elsewhere, and the others serve. And members that leave."""
+"""One member is broken, gone or elsewhere, and the others serve. And members that leave."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Checks 3 and 4: most disks are lost, and one of the others has everything that was ever acknowledged."""
+"""Most disks are lost, and one of the others has everything that was ever acknowledged."""
 
 from __future__ import annotations
 

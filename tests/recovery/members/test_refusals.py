@@ -1,4 +1,4 @@
-"""Check 10: what must not be done is refused with a next step, and changes nothing."""
+"""What must not be done is refused with a next step, and changes nothing."""
 
 from __future__ import annotations
 

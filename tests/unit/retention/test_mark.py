@@ -32,7 +32,7 @@ def reference(
     times: Sequence[datetime], now: datetime, rules: Sequence[tuple[int, str, timedelta]], all_within: timedelta,
     least: int, span: timedelta, zone: tzinfo,
 ) -> set[int]:  # fmt: skip
-    """The places of the points of one lineage that stay, from section 7 of the design alone; `times` never go back."""
+    """The places of the points of one lineage that stay, computed without the code under test; `times` never go back."""
     future = {place for place, time in enumerate(times) if time > now}
     past = [place for place in range(len(times)) if place not in future]
     if not past:
