@@ -95,7 +95,7 @@ def host_of(layout: str, store: Store, tmp_path: Path, *, serves: bool = True, p
 def diagnosed(host: HostOfFiles, monkeypatch: pytest.MonkeyPatch, answers: LiveFacts | None = None) -> Diagnosis:
     """What doctor says. `answers` stand for members that no single process can play."""
     monkeypatch.setattr(
-        "backstay.doctor.probes.machine.readiness", lambda port, address: 200 if answers is None else 500
+        "backstay.host.api_server_readiness.readiness", lambda port, address: 200 if answers is None else 500
     )
     if answers is not None:
         monkeypatch.setattr(members, "ask", lambda options, clock: answers)

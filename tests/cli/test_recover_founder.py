@@ -106,7 +106,7 @@ def test_a_line_from_a_released_version_allows_a_bootstrap_where_it_is_safe(host
     line = re.sub(r" at=\S+", "", stand_by(hosts, "cp2"))
     assert line.endswith("state=standing-by")
     first = hosts["cp1"]
-    assert recover(first, "--from", first.data, "--gone", "cp3", *lines(line))["next_hosts"] == ["cp2", "cp3"]
+    assert recover(first, "--from", first.data, "--gone", "cp3", *lines(line))["next_hosts"] == ["cp2"]
 
 
 def test_a_host_that_comes_back_during_the_recovery_stops_the_founder(

@@ -16,6 +16,7 @@ from pathlib import Path
 import pytest
 
 from backstay import errors
+from backstay.cli.context import Call
 from backstay.errors import ExitStatus
 from backstay.formats.mvcc import encode_key_value
 from backstay.host.discovery import discover
@@ -72,6 +73,16 @@ def test_the_question_hides_details_but_no_warning(host: Host, monkeypatch: pyte
 
     assert host.run("recover", "--from", first, "-v") == ExitStatus.INTERRUPTED
     assert all(text in host.err for text in (*plan["notices"], "Other sources", "Recover? [y/N]"))
+
+
+def test_an_answer_does_not_cover_data_that_has_returned_during_the_question(
+    host: Host, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    host.has_file("first.db", 2)
+    monkeypatch.setattr(Call, "confirm", lambda *_: host.has_directory("crashed"))
+    assert host.run("recover") == errors.RECOVERY_OVERTAKEN.exit_status
+    assert "no longer what the plan has shown" in host.err
+    assert not host.plane.path("/var/lib/backstay/recover").exists()
 
 
 def test_a_named_backup_is_taken_as_it_is_with_a_line_about_the_log(host: Host) -> None:

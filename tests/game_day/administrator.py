@@ -74,7 +74,7 @@ class Administrator:
         else:
             self._referee.check_diagnosis(host, report)
         match _commands_in(report["decision"] or ""):
-            case [["--join", *_] as join, keep]:
+            case [*_, ["--join", *_] as join, keep]:
                 return self._choose_side(host, join, keep)
             case [["--hosts", *_] as compare]:
                 return self._follow(host, shlex.join(["backstay", "recover", *compare]))
@@ -180,7 +180,7 @@ class Administrator:
             self._keep_serving_data(hosts[0])
 
     def _note_recovery(self, host: Host, report: Mapping[str, Any]) -> None:
-        self._referee.check_recovery(host, report, self._old[host])
+        self._referee.check_recovery(host, report, self._old[host], was_chosen=self.has_chosen)
         # A recovery ends with a backup, and the new log continues it.
         self._note_new_disk(host, is_backed_up=self._cluster.case.has_backups)
 

@@ -40,11 +40,15 @@ class Backups:
     def __init__(self, cluster: Cluster, shell: Shell, opened: contextlib.ExitStack) -> None:
         self._cluster, self._shell, self._case = cluster, shell, cluster.case
         self.alerts: list[Any] = []
-        self._hook = opened.enter_context(web_hook(self.alerts))
+        self._hook = f"{opened.enter_context(web_hook(self.alerts))}/api/v2/alerts"  # so that each alert has its name
         self.made: dict[tuple[str, str], Backup] = {}
         self.present: list[Backup] = []
         self.archived: dict[datetime, State] = {}
         self.mounted: list[str] = []
+
+    def has_alerted(self, name: str) -> bool:
+        """Whether Alertmanager has got an alert with this name. Earlier releases send none in its format."""
+        return any(one["labels"]["alertname"] == name for sent in self.alerts if isinstance(sent, list) for one in sent)
 
     def location(self, repository: str) -> Path:
         return self._cluster.directory / repository

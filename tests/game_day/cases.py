@@ -68,6 +68,8 @@ class Case:
     """The other repository: `absent`, `current`, `behind` (unmounted during runs), or `silent` (unmounted after the set-up)."""
     clock_error_days: int = 0
     """From the second backup until the second accident."""
+    firewall: str = ""
+    """Before the accidents, a firewall between the members `rejects` or `drops` their connections for a while."""
     accidents: tuple[Accident, ...] = ()
 
 
@@ -104,6 +106,8 @@ def draw(number: int) -> Case:
         # The third member must not start by accident: raft would mix both histories by chance.
         first = replace(case.accidents[0], kind="two-empty-disks", victims=members, is_noticed=True)
         case = replace(case, accidents=tuple(_without_mixed_logs([first, *case.accidents[1:]], members)))
+    if members > 1:  # with a generator of its own, so that the rest of each case stays
+        case = replace(case, firewall=random.Random(-number).choice(("", "", "", "rejects", "drops")))
     return _without_lasting_keys(case, chance) if not has_kubernetes and chance.random() < 0.35 else case
 
 

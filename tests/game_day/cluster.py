@@ -134,6 +134,14 @@ class Cluster:
         if groups and groups[0].state.writes:
             self.last_served = groups[0].state
 
+    def await_serving(self, count: int) -> None:
+        """Wait until exactly so many hosts serve, and observe."""
+        self.hosts[0].plane.wait_for(
+            lambda: sum(self._read(host) is not None for host in self.hosts) == count, f"not {count} hosts serve"
+        )
+        self._silent = {process.pid for host in self.hosts if not count and (process := host.process)}
+        self.observe()
+
     def _read(self, host: Host) -> tuple[int, State, int] | None:
         if host.process is None:
             return None

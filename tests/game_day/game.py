@@ -11,10 +11,12 @@ from tests.game_day.administrator import Administrator
 from tests.game_day.backups import Backups
 from tests.game_day.cases import Accident, Case
 from tests.game_day.cluster import Cluster
+from tests.game_day.firewall import Firewall
 from tests.game_day.ledger import EMPTY
 from tests.game_day.program import Program
 from tests.game_day.referee import Referee
 from tests.game_day.shell import Shell
+from tests.support.faulty_proxy import PASS, REFUSE, STALL
 from tests.support.supervised_hosts import Host
 
 _PAUSE_DAYS = (0, 31, 4, 5)
@@ -40,6 +42,7 @@ class _Game:
         self._cluster, self._case = cluster, cluster.case
         self._shell = Shell(cluster, program)
         self._backups = Backups(cluster, self._shell, opened)
+        self._firewall = Firewall(cluster.hosts, opened) if self._case.firewall else None
         cluster.bootstrap()
         cluster.write(self._case.first_writes)
         self._accidents = Accidents(cluster, self._backups)
@@ -52,6 +55,10 @@ class _Game:
 
     def play(self) -> list[str]:
         self._begin()
+        if self._firewall is not None:
+            self._close_firewall(self._firewall)
+            if self._referee.faults:
+                return self._referee.faults
         for number, accident in enumerate(self._case.accidents):
             if number == 1:
                 self._shell.jump(timedelta(days=-self._case.clock_error_days))
@@ -91,6 +98,23 @@ class _Game:
         self._referee.finished = cluster.main.state.writes
         cluster.ledger.keep_only(cluster.main.state)
         self._backups.accept_breaks(cluster.chance.choice(cluster.hosts))
+
+    def _close_firewall(self, firewall: Firewall) -> None:
+        """The administrator follows all advice, and then somebody else opens the firewall. No advice may have cost anything."""
+        cluster, referee = self._cluster, self._referee
+        cluster.note(f"A FIREWALL {self._case.firewall.upper()} THE CONNECTIONS BETWEEN THE MEMBERS")
+        before, processes = cluster.main, [host.process for host in cluster.hosts]
+        firewall.behave(REFUSE if self._case.firewall == "rejects" else STALL)
+        cluster.await_serving(0)
+        referee.take_stock()
+        Administrator(cluster, self._shell, self._backups, referee).visit(cluster.hosts[0])
+        referee.check_untouched(processes)
+        if not referee.faults:
+            firewall.behave(PASS)
+            cluster.await_serving(len(cluster.hosts))
+            referee.require(cluster.main == before, "loss: the cluster has other data after the firewall")
+            firewall.remove()
+            cluster.await_serving(len(cluster.hosts))
 
     def _suffer(self, accident: Accident) -> None:
         self._shell.jump(timedelta(hours=1))

@@ -1,5 +1,7 @@
 """The five checks of a game day. A fault begins with the name of its check.
 
+The referee knows the world, and reads only exit statuses, codes and fields of JSON. So no wording can pass a check.
+
 loss    every statement about loss agrees with the ledger, and status 0 means a healthy cluster
 best    the best data that still existed is serving, or was offered
 harm    no printed command has stopped a serving majority or a foreign process, or has given up a member's writes without its name;
@@ -86,7 +88,10 @@ class Referee:
         self._offered |= self._ledger.at_revision[revision]
 
     def check_diagnosis(self, host: Host, report: Mapping[str, Any]) -> None:
-        if report["cause"] != "none" or report["decision"] or (serving := self._cluster.serving_on(host)) is None:
+        if report["cause"] != "none" or report["decision"]:
+            return
+        if (serving := self._cluster.serving_on(host)) is None:
+            self.require(False, f"loss: doctor finds nothing on {host.name}, which does not serve")
             return
         better = [backup for backup in self._backups.present if self._ledger.missing(serving.state, backup.state)]
         for backup in better[-1:]:
@@ -135,16 +140,21 @@ class Referee:
             is_meant or not has_stopped, f"harm: `{' '.join(words[:2])}` on {host.name} has stopped a majority"
         )
 
-    def check_recovery(self, host: Host, report: Mapping[str, Any], old: State) -> None:
-        """`report` says that `host`, whose directory had `old`, runs a new cluster."""
+    def check_untouched(self, processes: Sequence[object]) -> None:
+        """`processes` are those of etcd on each host, from before a firewall was closed."""
+        for host, process in zip(self._cluster.hosts, processes, strict=True):
+            self.require(host.process is process, f"harm: etcd on {host.name} was stopped because of a firewall")
+
+    def check_recovery(self, host: Host, report: Mapping[str, Any], old: State, *, was_chosen: bool) -> None:
+        """`report` says that `host`, whose directory had `old`, runs a new cluster. A person may have chosen its source."""
         serving = self._cluster.serving_on(host)
         assert serving is not None, f"{host.name} is reported as recovered, but does not serve"
         result, loss = serving.state, report["loss"]
-        unwritten = len(self._ledger.unwritten_keys(result))
-        is_told = (
-            f"may be damaged: {unwritten})" in loss["why_unknown"]
-        )  # a person has preferred it to a backup that lacks writes
-        self.require(not unwritten or is_told, "loss: a recovered value was never written")
+        # A person may prefer damaged data to a backup that lacks writes. Then the report must not call it complete.
+        is_accepted = was_chosen and not report["lost_nothing"] and report["lost_revisions"] != 0
+        self.require(
+            is_accepted or not self._ledger.unwritten_keys(result), "loss: a recovered value was never written"
+        )
         applied = set(result.writes)
         if not result.content:  # the empty state after a mass deletion cannot be recognised by its content
             applied.update(
@@ -179,11 +189,11 @@ class Referee:
             self.require(False, f"best: {name} has {self._copies[name]}, which is neither serving nor was offered")
 
     def check_runs(self) -> None:
-        is_alerted = any("lost" in alert["text"] for alert in self._backups.alerts)
+        is_alerted = self._backups.has_alerted("BackstayHistoryBreak")
         if not is_alerted and self.before_breaks() and self._cluster.main is None:
             # The archive has made the backup after the break, and then etcd has died: the next run can only tell that it fails.
             self._shell.type(self._cluster.hosts[0], "run", "--once")
-            is_alerted = any("fail" in alert["text"] for alert in self._backups.alerts)
+            is_alerted = self._backups.has_alerted("BackstayBackupFailed")
         self.require(is_alerted or not self.before_breaks(), "break: there was no alert")
         main = self._cluster.main
         if main is not None and self._backups.mounted:

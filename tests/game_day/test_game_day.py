@@ -105,6 +105,15 @@ STORIES = {
     "installed-second-etcd": Case(
         has_second_etcd=True, is_second_installed=True, near="absent", accidents=(Accident(kind="empty-disk"),)
     ),
+    "firewall": Case(members=3, has_backups=False, firewall="rejects"),
+    "hosts-behind-a-firewall": Case(
+        members=3,
+        installation="pod",
+        types_hosts=True,
+        has_backups=False,
+        firewall="drops",
+        accidents=(Accident(kind="empty-disk"),),
+    ),
     "join-after-lost-logs": Case(
         release="3.5.35",
         members=3,

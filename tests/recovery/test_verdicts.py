@@ -63,6 +63,14 @@ MATRIX = {
         hosts="test_an_expired_certificate_is_renewed_and_no_data_is_replaced",
         statefulset=Empty("only a full claim or a Secret counts, and the simulated pods have neither a size nor TLS"),
     ),
+    "2 the network": Row(
+        one_host="game_day/test_game_day.py::test_a_known_story_has_no_fault[firewall]",
+        votes=NEEDS_NO_VOTES,
+        hosts="game_day/test_game_day.py::test_a_known_story_has_no_fault[hosts-behind-a-firewall]",
+        statefulset=Empty(
+            "the simulated pods have no network policy; the model has members that only their pods isolate"
+        ),
+    ),
     "3 two clusters": Row(
         one_host="test_a_stray_cluster_joins_only_with_its_name",
         votes="test_votes_can_keep_the_smaller_of_two_clusters",
@@ -258,7 +266,7 @@ def test_a_stray_cluster_joins_only_with_its_name(hosts: Hosts, ssh: OverSsh) ->
     stray = let_first_host_stray(hosts)
     assert ssh.look() == Look("two-clusters", "recover", "source-unclear")
     assert stray.look() == Look("two-clusters", "decision", "source-unclear")
-    join, _ = commands_in(stray.doctor()["decision"])
+    _, join, _ = commands_in(stray.doctor()["decision"])
     assert stray.type(join.removesuffix(" --cluster-name cp1")).code == "cluster-healthy"
     assert stray.type(join).status == 0
     assert stray.follow() == "healthy"
@@ -267,7 +275,7 @@ def test_a_stray_cluster_joins_only_with_its_name(hosts: Hosts, ssh: OverSsh) ->
 
 def test_votes_can_keep_the_smaller_of_two_clusters(hosts: Hosts) -> None:
     stray, *others = let_first_host_stray(hosts), OnHost(hosts["cp2"]), OnHost(hosts["cp3"])
-    _, own_sources = commands_in(stray.doctor()["decision"])
+    _, _, own_sources = commands_in(stray.doctor()["decision"])
     (keep,) = (command for command in stray.type(own_sources).commands if str(stray.plane.data) in command)
     assert stray.type(keep).commands[0] == f"sudo backstay recover --join {stray.plane.endpoint}"
     assert stray.type(keep, *votes_for(stray, stray, *others)[2:], "--cluster-name", "cp1").status == 0
@@ -302,7 +310,7 @@ def test_a_member_that_is_ahead_is_neither_started_nor_joined(hosts: Hosts, ssh:
     write(cp1.plane, "later")
     assert ssh.look() == Look("data-apart", "recover", "source-unclear")
     assert cp3.look() == Look("data-apart", "decision", "bootstrap cp3")
-    join, keep = commands_in(cp3.doctor()["decision"])
+    _, join, keep = commands_in(cp3.doctor()["decision"])
     assert cp3.type(join.removesuffix(" --cluster-name cp3")).code == "cluster-healthy"
     assert "sudo backstay recover --stand-by --for cp3" in cp3.type(keep).commands
 
@@ -368,6 +376,7 @@ def test_silent_members_are_started_and_nothing_is_restored(hosts: Hosts, ssh: O
 
 
 @pytest.mark.parametrize("hosts", [1], indirect=True)
+@pytest.mark.integration
 def test_a_single_member_is_recovered_from_its_log(hosts: Hosts) -> None:
     damage(hosts, "cp1")
     assert OnHost(hosts["cp1"]).look() == Look("database-damaged", "recover", "bootstrap cp1")
@@ -401,6 +410,33 @@ def test_one_command_recovers_a_lost_majority_from_the_whole_member(hosts: Hosts
     assert_serve(hosts, FIRST)
 
 
+def test_emptied_members_are_stopped_before_the_last_one_with_data(hosts: Hosts, ssh: OverSsh) -> None:
+    """Their manifests would let them create a cluster. The command is killed when it reaches the member with the data."""
+    emptied = ("cp2", "cp3")
+    for name in emptied:
+        halt(hosts[name])
+        hosts.wipe(name)
+    assert ssh.laptop.run("recover", "--yes", KILL="cp1:stand_by").returncode == -signal.SIGKILL
+    assert [(hosts[name].manifests / "etcd.yaml").exists() for name in emptied] == [False, False]
+    hosts.power_on(*emptied)
+    assert ssh.follow() == "healthy"
+    assert_serve(hosts, FIRST)
+
+
+def test_a_host_that_is_given_up_is_not_expected(hosts: Hosts) -> None:
+    cp1, cp2, _ = map(OnHost, hosts)
+    hosts.power_cut()
+    votes = votes_for(cp1, cp1, cp2)[2:]
+    hosts.power_on("cp1")
+    report = cp1.run("recover", "--yes", "--gone", "cp3", *votes, "--cluster-name", "cp1")
+    assert (report.status, report.data["next_hosts"]) == (0, ["cp2"])
+    assert report.data["next_command"].endswith(" --gone cp3")
+    (waiting,) = (found for found in cp1.doctor()["findings"] if found["code"] == "members-not-joined")
+    assert waiting["evidence"].endswith(": cp2")
+    assert cp1.run("recover", "--leave", "cp2", "--yes").status == 0
+    assert "members-not-joined" not in [found["code"] for found in cp1.doctor()["findings"]]
+
+
 def test_an_alarm_is_repaired_and_not_recovered(hosts: Hosts, ssh: OverSsh) -> None:
     way: Way
     for way in (OnHost(hosts["cp1"]), ssh):
@@ -426,6 +462,7 @@ def test_an_api_server_that_is_not_ready_is_no_healthy_cluster(hosts: Hosts, ssh
     assert ssh.doctor()["cause"] != "none"
 
 
+@pytest.mark.integration
 def test_a_healthy_cluster_is_left_alone(hosts: Hosts, ssh: OverSsh) -> None:
     assert [way.look() for way in (*map(OnHost, hosts), ssh)] == [HEALTHY] * 4
 
@@ -522,10 +559,11 @@ def test_pods_that_differ_are_a_choice(pods: SimulatedStatefulSet) -> None:
     assert InPods(pods).look() == Look("members-diverged", "recover", "source-unclear")
 
 
+@pytest.mark.integration
 def test_a_pod_that_is_ahead_is_a_choice(pods: SimulatedStatefulSet) -> None:
     with pods.crashed():
         disks = copy_disks(pods.place, pods.data(0), pods.data(1))
-    write_in_pod(pods, 2, "only-in-2", "next")  # a log marks an entry as committed only with the next one
+    write_in_pod(pods, 2, "only-in-2")
     with pods.crashed():
         put_back(disks)
         waiting = {"containers": [{**pods.container, "image": "cannot-be-pulled"}]}

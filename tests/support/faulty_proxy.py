@@ -48,11 +48,11 @@ def answer(status: int, body: bytes, times: int = -1) -> Behaviour:
 
 
 class FaultyProxy:
-    """Listens on a port of its own; begins with `with`, ends with it."""
+    """Listens at `address`, by default on a port of its own; begins with `with`, ends with it."""
 
-    def __init__(self, target: int) -> None:
-        self._target = target
-        self._listener = socket.create_server(("127.0.0.1", 0))
+    def __init__(self, target: int, address: str = "127.0.0.1", port: int = 0) -> None:
+        self._target = (address, target)
+        self._listener = socket.create_server((address, port))
         self.port: int = self._listener.getsockname()[1]
         self._lock = threading.Lock()
         self._behaviour, self._sent, self._answered = PASS, 0, 0
@@ -123,7 +123,7 @@ class FaultyProxy:
 
     def _serve(self, client: socket.socket) -> None:
         try:
-            server = socket.create_connection(("127.0.0.1", self._target))
+            server = socket.create_connection(self._target)
         except OSError:
             self._close(client)
             return

@@ -53,9 +53,12 @@ def newest_write(directory: Path) -> int:
     return newest
 
 
-def lasts(is_so: Callable[[], bool], clock: Clock) -> bool:
-    """Whether `is_so` stays true for `LASTING_SECONDS`. One check is not enough, because a failing etcd also runs for a moment."""
-    return not wait_until(lambda: not is_so(), clock, timeout=LASTING_SECONDS, interval=_LOOK_SECONDS)
+def lasts(is_so: Callable[[], bool], clock: Clock, seconds: float | None = None) -> bool:
+    """Whether `is_so` stays true for these `seconds`, by default `LASTING_SECONDS`.
+
+    One check is not enough, because a failing etcd also runs for a moment.
+    """
+    return not wait_until(lambda: not is_so(), clock, timeout=seconds or LASTING_SECONDS, interval=_LOOK_SECONDS)
 
 
 def after_election(ask: Callable[[], T], clock: Clock) -> T:

@@ -4,7 +4,8 @@
     subjects/    one subject a file: its findings, the checks that report them, and its rules with their advice
     signatures   the messages in logs that prove a finding; `backstay explain` reads the same table
     priority     the order of all rules: a cause comes before its consequences
-    diagnosis    the first rule that applies
+    diagnosis    the first rule that applies; an all-clear also needs the verdict on the cluster
+    recovery     that verdict as advice; `cluster_state` turns the facts into its input
     repairs/     repairs as data, and the executor of `--fix` and `--undo`
 
 Works while etcd and the API server are down. docs/guide/doctor.md has the five rules that all advice follows.

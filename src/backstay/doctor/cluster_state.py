@@ -9,12 +9,16 @@ from backstay.errors.unknown import Unknown, known
 from backstay.etcd.connection_options import Endpoint
 from backstay.formats.membership import Member
 from backstay.host.discovery.urls import ADVERTISED, urls_of
+from backstay.verdict.membership import name_of
 from backstay.verdict.state import HERE, ClusterState, Data, MemberState, RaftLog, Source, Status, at_revision
 
 
 def state_of(facts: Facts) -> ClusterState:
-    """This host's member comes first. The data is known only if the probe has compared it, or by the revision of an answer."""
-    members = members_of(facts)
+    """The cluster as doctor has seen it. This host's member comes first.
+
+    The data is known only if the probe has compared it, or by the revision of an answer.
+    """
+    members = _as_listed(members_of(facts))
     compared = facts.compared if isinstance(facts.compared, ClusterState) else ClusterState(members=())
     read = {member.host: member for member in compared.members}
     members = [_as_read(member, read.get(member.host), members[0]) for member in members]
@@ -52,6 +56,37 @@ def members_of(facts: Facts) -> list[MemberState]:
         if not any(_are_one(member, other) for other in members):
             members.append(replace(member, hash=hashes.get(url)))
     return members
+
+
+def _as_listed(members: list[MemberState]) -> list[MemberState]:
+    """If the first of `members` serves: an entry for each member of its list, even one that nobody could ask.
+
+    A silent host that it does not list is no member, although an old setting may name it. After a loss of data, the list proves
+    nothing.
+    """
+    own, *others = members
+    if not own.serves or not own.lists:
+        return members
+    entries = [entry for entry in own.lists if entry.id != own.id]
+    kept = []
+    for member in others:
+        entry = next((entry for entry in entries if _stands_for(member, entry)), None)
+        if entry is not None or member.is_running or own.open_break:
+            kept.append(replace(member, is_learner=entry.is_learner) if entry is not None else member)
+    unasked = (
+        MemberState(host=name_of(entry), name=name_of(entry), status=Status.SILENT, is_learner=entry.is_learner)
+        for entry in entries
+        if not any(_stands_for(member, entry) for member in others)
+    )
+    return [own, *kept, *unasked]
+
+
+def _stands_for(member: MemberState, entry: Member) -> bool:
+    if member.id:
+        return member.id == entry.id
+    return member.name == name_of(entry) or (
+        bool(member.url) and _address(member.url) in map(_address, entry.client_urls)
+    )
 
 
 def _address(url: str) -> str:

@@ -1,21 +1,29 @@
-"""Derives one cause and one next step from many findings: the first rule of `priority` whose findings exist."""
+"""Derives one cause and one next step from many findings: the first rule of `priority` whose findings exist.
+
+The rules find a cause on this machine. Whether the cluster is healthy is decided by `verdict` alone, so an all-clear needs both.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
+from typing import assert_never
 
 from backstay.doctor import recovery
+from backstay.doctor.cluster_state import state_of
 from backstay.doctor.facts import Facts
 from backstay.doctor.priority import RULES, SYMPTOMS, order_for
 from backstay.doctor.repairs.steps import Repair
 from backstay.doctor.rule import Advice, Check, Decision, Rule
-from backstay.doctor.subjects import disk, installation, members, quota
+from backstay.doctor.subjects import disk, installation, members, quorum, quota
 from backstay.errors.findings import Finding, Severity
 from backstay.errors.known_values import known, selecting
 from backstay.errors.suggest import NO_COMMAND, OWN, Command, advice, options, suggest
 from backstay.errors.unknown import Unknown
+from backstay.verdict import verdicts
+from backstay.verdict.description import describe
+from backstay.verdict.table import decide
 
 NONE = "none"
 CAUSES = frozenset(rule.cause for rule in RULES)
@@ -55,10 +63,15 @@ def run_checks(checks: Iterable[Check], facts: Facts) -> tuple[Finding, ...]:
     return tuple(sorted(found, key=lambda finding: -finding.severity))
 
 
-def diagnose(findings: Iterable[Finding], facts: Facts) -> Diagnosis:
-    """Find the cause; it is `none` if nothing is broken."""
+def diagnose_with(checks: Sequence[Check], facts: Facts) -> Diagnosis:
+    """Run `checks`, and find the cause."""
+    return diagnose(run_checks(checks, facts), facts, checks_members=quorum.members in checks)
+
+
+def diagnose(findings: Iterable[Finding], facts: Facts, *, checks_members: bool = True) -> Diagnosis:
+    """Find the cause; it is `none` if nothing is broken. Unless the user `checks_members`, their state is no finding."""
     with _known_files(facts):
-        diagnosis = _diagnose(tuple(findings), facts)
+        diagnosis = _diagnose(tuple(findings), facts, checks_members=checks_members)
     return replace(diagnosis, unknowns=tuple(dict.fromkeys((*diagnosis.unknowns, *facts.unknowns))))
 
 
@@ -68,7 +81,7 @@ def _known_files(facts: Facts) -> Iterator[None]:
         yield
 
 
-def _diagnose(findings: tuple[Finding, ...], facts: Facts) -> Diagnosis:
+def _diagnose(findings: tuple[Finding, ...], facts: Facts, *, checks_members: bool) -> Diagnosis:
     codes = {finding.code for finding in findings}
     if facts.survivors:  # the user gave lines of `recover --look`, so most members are lost
         summary, given = recovery.from_survivors(facts)
@@ -83,12 +96,51 @@ def _diagnose(findings: tuple[Finding, ...], facts: Facts) -> Diagnosis:
         if (proof := next(proofs, None)) is not None and all(kind.code in codes for kind in rule.needs):
             return _by_rule(rule, proof, findings, facts)
     worst = max(findings, key=lambda finding: finding.severity, default=None)
-    if worst is None or worst.severity is Severity.NOTE:
-        return Diagnosis(NONE, "Nothing is wrong.", findings)
-    explain = suggest(OWN, "backstay explain {}", worst.code)
-    if worst.severity is Severity.WARNING:
-        return Diagnosis(NONE, "Nothing is broken; see the warnings.", findings, next_command=explain)
-    return _advised(Diagnosis(worst.code, worst.sentence, findings), Decision(worst.remedy, explain), {worst.code})
+    explain = suggest(OWN, "backstay explain {}", worst.code) if worst is not None else NO_COMMAND
+    if worst is not None and worst.severity is Severity.ERROR:
+        return _advised(Diagnosis(worst.code, worst.sentence, findings), Decision(worst.remedy, explain), {worst.code})
+    unhealthy = next(_unhealthy_clusters(facts), None)
+    if unhealthy is not None and checks_members:
+        proof, given = unhealthy
+        return _advised(
+            Diagnosis(proof.code, "A cluster is not healthy", (proof, *findings), proof), given, {proof.code}
+        )
+    has_warnings = worst is not None and worst.severity is Severity.WARNING
+    if unhealthy is not None:
+        summary = f"These checks have found no cause, but {unhealthy[0].evidence}."
+    else:
+        summary = "Nothing is broken; see the warnings." if has_warnings else "Nothing is wrong."
+    return Diagnosis(NONE, summary, findings, next_command=explain if has_warnings else NO_COMMAND)
+
+
+def _unhealthy_clusters(facts: Facts) -> Iterator[tuple[Finding, Decision]]:
+    """A finding and its advice for each etcd of this host whose verdict is not "healthy". Files alone have no verdict."""
+    if facts.installation is not None or facts.live is not None:
+        verdict = decide(state_of(facts))
+        if (severity := _severity_of(verdict)) is not None:
+            found = replace(quorum.NOT_HEALTHY.at("the cluster", describe(verdict)), severity=severity)
+            yield found, Decision(advice("{}run doctor on the other hosts", recovery.doctor_first(facts)))
+    for other in () if isinstance(facts.other_etcds, Unknown) else facts.other_etcds:
+        if _severity_of(other.verdict) is not None:  # it may have been stopped on purpose, so this is only a warning
+            found = quorum.NOT_HEALTHY.at(f"the etcd in {other.installation.data_dir}", describe(other.verdict))
+            yield replace(found, severity=Severity.WARNING), recovery.examine_other_etcd(other.installation)
+
+
+def _severity_of(verdict: verdicts.Verdict) -> Severity | None:
+    """None for a healthy cluster."""
+    match verdict:
+        case verdicts.Healthy():
+            return None
+        case verdicts.Start(otherwise=verdicts.Healthy()):
+            return Severity.WARNING  # the missing members may only be out of this host's reach
+        case verdicts.Start() | verdicts.Finish() | verdicts.Repair() | verdicts.Reconnect() | verdicts.Refusing():
+            return Severity.ERROR
+        case verdicts.Choose() | verdicts.Join() | verdicts.Bootstrap() | verdicts.Stranger():
+            return Severity.ERROR
+        case verdicts.NeedsKey() | verdicts.NoSource():
+            return Severity.ERROR
+        case _:
+            assert_never(verdict)
 
 
 def repair_for(diagnosis: Diagnosis, facts: Facts, *, cause: str, is_unattended: bool) -> Repair | None:

@@ -38,6 +38,7 @@ from backstay.restore.backup_files import BackupFacts, BackupFile
 from backstay.snapshot.inspect import Inspection
 from backstay.text.values import hex_id
 from backstay.verdict.state import FIRST_REVISION, ClusterState, DataHash
+from backstay.verdict.verdicts import Verdict
 
 _PODS = (InstallationKind.STATIC_POD, InstallationKind.OPENSHIFT, InstallationKind.KUBEADM_FILES)
 _RECOVERABLE = (
@@ -209,6 +210,13 @@ class EarlierHistory(NamedTuple):
     """The backup as --from takes it, if only the number of keys has fallen. That is no proof of a loss."""
 
 
+class OtherEtcd(NamedTuple):
+    """A further etcd of this host, and the verdict on its cluster."""
+
+    installation: Installation
+    verdict: Verdict
+
+
 class LargeKey(NamedTuple):
     """A key with the size of its value, and the file in which it was found."""
 
@@ -351,6 +359,7 @@ class Facts:
     """The data of this host's member and of the others, if they serve without it."""
     saved: Maybe[ClusterState] | None = None
     """The files of a member that does not serve and its newest backup, if doctor has to name one of them."""
+    other_etcds: Maybe[tuple[OtherEtcd, ...]] = ()
     survivors: tuple[Survivor, ...] = ()
     """This host's member, and those in the lines of --seen. Empty without such lines."""
 

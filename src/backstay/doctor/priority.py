@@ -1,4 +1,4 @@
-"""The order of all rules. The first rule whose findings exist names the cause.
+"""The order of all rules. The first rule whose findings exist names the cause on this machine; `verdict` judges the cluster.
 
 A cause comes before its consequences: a full disk explains a damaged database, which explains an etcd that does not run. The host
 and the settings come before the data, because no restore helps against them, and correcting them loses nothing.
@@ -136,6 +136,7 @@ RULES = (
     api_server.not_ready,
     # Warnings that block somebody's work, or that will at the next start
     members.history_break,
+    quorum.not_started,
     kubelet.manifest_copy,
     settings.forced,
     members.default_address,

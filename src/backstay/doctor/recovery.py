@@ -1,32 +1,38 @@
 """The verdict on the cluster as advice for this host: where a member whose data is the problem gets it back from.
 
-`verdict.table` decides. This module only finds the words, and the command that fits the way in which etcd is installed.
+`verdict` has every rule about data. This module chooses the words, and the command that fits the way in which etcd is installed.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from pathlib import Path
+from typing import assert_never
 
 from backstay.doctor.cluster_state import state_of
-from backstay.doctor.facts import Answer, Facts, Part, Peer, RestoreSource, StoredFacts
+from backstay.doctor.facts import Facts, Part, RestoreSource, StoredFacts
 from backstay.doctor.repairs.steps import Move, Repair
 from backstay.doctor.rule import Advice, Decision
-from backstay.doctor.service import doctor_on, etcd_log, restart_steps
+from backstay.doctor.service import doctor_on, etcd_log, is_pod_address, restart_steps
 from backstay.errors.suggest import OWN, Command, advice, fragment, on_host, options, suggest
 from backstay.errors.unknown import Unknown
-from backstay.host.discovery import InstallationKind
+from backstay.host.discovery import Installation, InstallationKind
 from backstay.host.discovery.urls import ADVERTISED, DEFAULT_PEER_URL, host_of, initial_cluster, urls_of
-from backstay.recover.bootstrap.survivors import DAMAGED, IN_USE, Survivor
+from backstay.recover.bootstrap.survivors import Survivor
 from backstay.recover.distributions import Distribution, distribution_of, stop_command
 from backstay.recover.host.eligibility import why_k0s_needs_steps
-from backstay.recover.peers import join_url_of
+from backstay.recover.join.decision import compare_members
+from backstay.recover.peers import join_url_of, use_all_hosts
 from backstay.snapshot.opened.downloads import typed
-from backstay.verdict.membership import name_of, serving_without
+from backstay.verdict import verdicts
+from backstay.verdict.description import describe
+from backstay.verdict.guard import lacks_data, stop_order
+from backstay.verdict.membership import is_majority, name_of, serving_without
 from backstay.verdict.sources import best_sources
 from backstay.verdict.state import FIRST_REVISION, ClusterState, MemberState, Source, at_revision
 from backstay.verdict.table import decide
-from backstay.verdict.verdicts import Bootstrap, Choose, Conflict, Healthy, Join, Start
+from backstay.verdict.verdicts import Conflict
+from backstay.verdict.writes import have_data, is_best_source, serving_rival
 
 _STAND_BY = suggest(OWN, "sudo backstay recover --stand-by")
 
@@ -37,29 +43,44 @@ def restore(facts: Facts) -> Advice:
         look = suggest(OWN, "backstay snapshot verify {}", typed(facts.stored.path))
         return Decision("restore another backup instead of this file", look)
     state = state_of(facts)
-    own, verdict = state.members[0], decide(state)
-    missing, verdict = (verdict.missing, verdict.otherwise) if isinstance(verdict, Start) else ((), verdict)
-    apart = serving_without(own, state.members)
-    if isinstance(verdict, Join):
-        return join(facts, verdict.kept[0])
-    if isinstance(verdict, Healthy) and (strays := [member for member in missing if member.serves]):
-        task = f"{strays[0].name} has lost its data, and must join this cluster again"
-        return Decision(task, _doctor_on(strays[0], facts))
-    if isinstance(verdict, Choose) and verdict.conflict is Conflict.MEMBERS_DIFFER:
-        return _compare_members(verdict, facts)
-    if apart and not all(member.open_break and len(member.lists) == 1 for member in apart):
-        return _choose_side(own, max(apart, key=lambda member: (len(member.lists), member.revision)), facts)
+    own, decided = state.members[0], decide(state)
+    missing = decided.missing if isinstance(decided, verdicts.Start) else ()
+    match verdict := verdicts.if_missing_are_gone(decided):
+        case verdicts.Join(kept):
+            return join(facts, kept[0])
+        case verdicts.Healthy() if strays := [member for member in missing if member.serves]:
+            task: str = advice(
+                "{}let {} join this cluster again: it has lost its data", _recover_first(facts), strays[0].name
+            )
+            return Decision(task, _doctor_on(strays[0], facts))
+        case verdicts.Choose(Conflict.MEMBERS_DIFFER, members=members):
+            task = compare_members(",".join(_host_of(member, facts) for member in members))
+            return Decision(task, suggest(OWN, "sudo backstay ctl endpoint hashkv --cluster -w table"))
+        case verdicts.Reconnect() | verdicts.Repair() | verdicts.Finish():
+            return ask_the_others(facts) if facts.peers else Decision(describe(verdict), etcd_log(facts))
+        case verdicts.Choose() | verdicts.Stranger() | verdicts.Healthy() | verdicts.Refusing():
+            return _choose_data(own, state, facts)
+        case verdicts.Bootstrap() | verdicts.NeedsKey() | verdicts.NoSource():
+            return _choose_data(own, state, facts)
+        case _:
+            assert_never(verdict)
+
+
+def _choose_data(own: MemberState, state: ClusterState, facts: Facts) -> Advice:
+    """The advice if this host cannot simply join. doctor has not compared the backups, so `recover` makes the choice."""
+    if (rival := serving_rival(state, own)) is not None:
+        return _choose_side(own, rival, facts)
     if own.serves and len(own.lists) > 1:
         task = advice(
             "decide whether the whole cluster shall go back: the plan shows to what. For single objects, use `backstay kube "
             "restore`. If the change was intended, remove the hold that `backstay status` names after the next backup"
         )
         return Decision(task, suggest(OWN, "sudo backstay recover --plan"))
-    return restore_alone(facts) if apart else _without_majority(facts)
+    return restore_alone(facts) if serving_without(own, state.members) else _without_majority(state, facts)
 
 
-def _without_majority(facts: Facts) -> Advice:
-    """Only a cluster of one member needs nobody else."""
+def _without_majority(state: ClusterState, facts: Facts) -> Advice:
+    """The advice if no other member serves. Only a cluster of one member needs nobody else."""
     if facts.server is not None and facts.server.joins:
         return join_server(facts)
     if not facts.peers and not facts.serves and len({name for name, _ in initial_cluster(facts.flags)}) > 1:
@@ -70,21 +91,22 @@ def _without_majority(facts: Facts) -> Advice:
         return Decision(task, suggest(OWN, "sudo backstay recover --look"), unknown)
     if not facts.peers:
         return restore_alone(facts)
-    with_data = [answer for answer in facts.peer_answers if answer.revision > FIRST_REVISION]
-    if len(with_data) < len(facts.peers) or not facts.is_recoverable or facts.serves:
+    others = tuple(member for member in state.members[1:] if any(peer.name == member.name for peer in facts.peers))
+    if not others or not have_data(others) or not facts.is_recoverable or facts.serves:
         return ask_the_others(facts)
-    if len(with_data) == 1:
-        return _continue_on(facts, facts.peers[0], with_data[0])
+    if not is_majority(others):
+        return _continue_on(facts, others[0]) if len(others) == 1 else ask_the_others(facts)
     why = "the other members run, but have no leader yet: repeat this command until it succeeds"
-    return suggest(OWN, "sudo backstay recover --join {}", with_data[0].url, note=why)
+    return suggest(OWN, "sudo backstay recover --join {}", others[0].url, note=why)
 
 
 def _choose_side(own: MemberState, other: MemberState, facts: Facts) -> Decision:
-    """Each side may have keys that the other lacks, and a higher revision is not more data."""
+    """The advice for a person who has to choose between two sides. A higher revision is not more data."""
     joining = suggest(OWN, "sudo backstay recover --join {} --cluster-name {}", join_url_of(other), own.name)
     task = advice(
-        "choose the data to keep; keys that exist only on the other side are lost.{} To keep the cluster of {}: `{}`. To keep "
+        "{}choose the data to keep; keys that exist only on the other side are lost.{} To keep the cluster of {}: `{}`. To keep "
         "the data or the backups of this host: `sudo backstay recover`",
+        _recover_first(facts),
         "" if own.serves else " Until then, do not start etcd on this host.",
         other.name,
         joining,
@@ -97,14 +119,44 @@ def _choose_side(own: MemberState, other: MemberState, facts: Facts) -> Decision
     return Decision(task, look)
 
 
-def _compare_members(verdict: Choose, facts: Facts) -> Decision:
-    """A majority may be wrong: two emptied members agree with each other."""
-    task = advice(
-        "do not compact, defragment or restart etcd. `backstay recover --hosts {}` shows the data of each member, and asks which "
-        "one is right",
-        ",".join(_host_of(member, facts) for member in verdict.members),
-    )
-    return Decision(task, suggest(OWN, "sudo backstay ctl endpoint hashkv --cluster -w table"))
+def doctor_first(facts: Facts) -> str:
+    """The beginning of advice to look at other hosts; empty if --hosts cannot reach them."""
+    hosts = _all_hosts(facts)
+    return advice("`backstay doctor --hosts {}` examines all hosts. Without ssh, ", hosts) if hosts else ""
+
+
+def _recover_first(facts: Facts) -> str:
+    return use_all_hosts(_all_hosts(facts)) if facts.is_recoverable else doctor_first(facts)
+
+
+def _all_hosts(facts: Facts) -> str:
+    """The value of --hosts; empty for pods, and for members that share this host."""
+    own = [host_of(url) for url in urls_of(facts.flags, ADVERTISED)[:1]]
+    hosts = sorted({*own, *(peer.host for peer in facts.peers)} - {"", "localhost"})
+    is_apart = len(hosts) > len(facts.peers) > 0 and not any(map(is_pod_address, hosts))
+    return ",".join(hosts) if is_apart and not _members_on_this_host(facts) else ""
+
+
+def other_etcd_first(facts: Facts) -> Decision | None:
+    """The advice if a silent member is another etcd of this host, which ssh would not reach."""
+    silent = {peer.name for peer in facts.peers if not peer.listens}
+    return next((examine_other_etcd(etcd) for etcd in _members_on_this_host(facts) if etcd.name in silent), None)
+
+
+def examine_other_etcd(etcd: Installation) -> Decision:
+    """The advice to look at a further etcd of this host."""
+    look = suggest(OWN, "sudo backstay doctor --data-dir {}", etcd.data_dir or "DIR")
+    return Decision(f"examine the etcd `{etcd.name}`, which belongs to this host too", look)
+
+
+def _members_on_this_host(facts: Facts) -> list[Installation]:
+    if facts.discovery is None or facts.installation is None:
+        return []
+    peers = {(peer.name, peer.host) for peer in facts.peers}
+    others = facts.discovery.others_than(facts.installation)
+    return [
+        etcd for etcd in others if any((etcd.name, host_of(url)) in peers for url in urls_of(etcd.flags, ADVERTISED))
+    ]
 
 
 def _doctor_on(member: MemberState, facts: Facts) -> Command:
@@ -225,21 +277,32 @@ def _restore_beside(facts: Facts, source: RestoreSource | None, *, is_in_use: bo
 
 def ask_the_others(facts: Facts) -> Decision:
     """Look at the members that do not answer. Starting them loses nothing, and only a person can know that they are lost."""
+    if (here := other_etcd_first(facts)) is not None:
+        return here
     silent = [peer for peer in facts.peers if isinstance(peer.answer, Unknown)] or list(facts.peers)
     first = min(silent, key=lambda peer: peer.listens)
     names = listed(peer.name for peer in silent)
     lost = (
         advice(
-            "`sudo backstay recover --stand-by --for NAME` on each host that has its disk (NAME: the member to recover first)"
+            "`sudo backstay recover --stand-by --for NAME` on each host, first on those without data "
+            "(NAME: the member to recover first)"
         )
         if facts.is_recoverable
         else "a restore"
     )
     task: str = advice(
-        "run doctor on {}, and start etcd there; only if most members are lost for good, continue with {}", names, lost
+        "{}run doctor on {}, and start etcd there; if it runs already, check the firewall. Only if most members are lost for "
+        "good, continue with {}",
+        doctor_first(facts),
+        names,
+        lost,
     )
     if first.listens:
-        task = f"etcd runs on {names}, but does not answer this host: let this host reach the client port, or run doctor there"
+        task = advice(
+            "etcd runs on {}, but does not answer this host: {}run doctor there, or let this host reach the client port",
+            names,
+            doctor_first(facts),
+        )
     unknown = (
         Unknown(f"the state of {names}", first.answer.why, is_of_peers=True)
         if isinstance(first.answer, Unknown)
@@ -249,8 +312,9 @@ def ask_the_others(facts: Facts) -> Decision:
         return Decision(task, doctor_on(first.host, facts), unknown)
     # Each damaged host names the next one in the alphabet, so that the advice does not go in a circle.
     task = advice(
-        "start etcd on {}, as doctor there advises. If their data is damaged too, run `sudo backstay recover --look` on "
+        "{}start etcd on {}, as doctor there advises. If their data is damaged too, run `sudo backstay recover --look` on "
         "each host, and then doctor here with --seen LINE for each: it chooses the host with the newest data",
+        doctor_first(facts),
         names,
     )
     following = next((peer for peer in silent if peer.name > facts.installation.name), None)
@@ -264,41 +328,66 @@ def _is_damaged(facts: Facts) -> bool:
 
 def from_survivors(facts: Facts) -> tuple[str, Advice]:
     """With the lines of --seen: a summary, and the next step to create the cluster again on the host with the newest data."""
-    again = advice("the command below prints a new --seen option; run `backstay doctor` here again, with that option")
-    if (running := next((line for line in facts.survivors if line.data == IN_USE), None)) is not None:
+    lines: dict[str, Survivor] = {}
+    for line in facts.survivors:
+        lines.setdefault(line.name, line)
+    members = tuple(line.member for line in lines.values())
+    if running := [member for member in members if member.is_running and not lacks_data(member)]:
         summary = (
-            f"Most members are lost. Nobody can tell which has the newest data while the etcd of {running.name} runs"
+            f"Most members are lost. Nobody can tell which has the newest data while the etcd of {running[0].name} runs"
         )
-        return summary, _on(
-            running, facts, suggest(OWN, "sudo backstay recover --stand-by --for {}", running.name, note=again)
+        first = _next_to_stop(
+            [*running, *(one for one in members if lacks_data(one) and not lines[one.name].stands_by)]
         )
-    lines = {line.name: line for line in facts.survivors}
-    empty = (
-        Source.of_member(line.name, at_revision(line.revision))
-        for line in lines.values()
-        if line.revision == FIRST_REVISION
-    )
-    verdict = decide(ClusterState(members=tuple(line.member for line in lines.values()), sources=tuple(empty)))
-    if not isinstance(verdict, Bootstrap):
-        task = advice("run `backstay recover --hosts {}`, which compares their data", ",".join(lines))
-        return "The members have different histories, so the longest log proves nothing", Decision(task)
-    chosen = lines[verdict.founder.name]
+        # A vote for another host is binding, so it names a founder only if no other member can have data.
+        has_rival = first not in running and sum(not lacks_data(member) for member in members) > 1
+        return summary, _stand_by(lines[first.name], "" if has_rival else running[0].name, facts)
+    empty = (Source.of_member(one.host, at_revision(one.revision)) for one in members if one.revision == FIRST_REVISION)
+    match verdict := verdicts.if_missing_are_gone(decide(ClusterState(members=members, sources=tuple(empty)))):
+        case verdicts.Bootstrap(founder):
+            return _bootstrap_by_hand(lines[founder.name], list(lines.values()), facts)
+        case verdicts.Choose() | verdicts.Stranger() | verdicts.NeedsKey() | verdicts.NoSource():
+            summary = "The members have different histories, so the longest log proves nothing"
+        case verdicts.Finish() | verdicts.Repair() | verdicts.Reconnect():
+            summary = describe(verdict).capitalize()
+        case verdicts.Join() | verdicts.Refusing() | verdicts.Healthy():
+            summary = "The lines show members that serve, so no new cluster is needed"
+        case _:
+            assert_never(verdict)
+    return summary, Decision(advice("run `backstay recover --hosts {}`, which compares their data", ",".join(lines)))
+
+
+def _bootstrap_by_hand(chosen: Survivor, lines: Sequence[Survivor], facts: Facts) -> tuple[str, Advice]:
+    """The next step to create the cluster on the host of `chosen`: the vote of another host, or the recovery itself."""
     host = "this host" if chosen is facts.survivors[0] else chosen.name
     summary = f"The cluster has lost its majority. The best remaining data is on {host}"
     if not chosen.is_whole:
         summary = "No member has intact data: only a backup can bring the cluster back"
-    others = [line for line in facts.survivors if line is not chosen]
-    if (free := next((line for line in others if not line.stands_by), None)) is not None:
-        return summary, _on(
-            free, facts, suggest(OWN, "sudo backstay recover --stand-by --for {}", chosen.name, note=again)
-        )
-    gone = options("--gone", sorted({peer.name for peer in facts.peers} - set(lines)))
-    has_newest_log = all(line.log.last <= chosen.log.last for line in others if line.data == DAMAGED)
+    others = {line.name: line for line in lines if line is not chosen}
+    undecided = [line for line in others.values() if not line.founder]  # a founder can use only one such vote
+    free = [line for line in others.values() if not line.stands_by or line in undecided[1:]]
+    if free:
+        return summary, _stand_by(others[_next_to_stop(line.member for line in free).name], chosen.name, facts)
+    gone = options("--gone", sorted({peer.name for peer in facts.peers} - {chosen.name, *others}))
     own_dir = facts.data_dir if chosen is facts.survivors[0] else None  # another host may have another path
-    source = options("--from", [own_dir] if chosen.is_whole and has_newest_log and own_dir is not None else [])
+    is_best = is_best_source(chosen.member, tuple(line.member for line in lines))
+    source = options("--from", [own_dir] if is_best and own_dir is not None else [])
     then = "the report ends with the command for the other hosts"
-    command = suggest(OWN, "sudo backstay recover{}{}{}", source, gone, options("--seen", map(str, others)), note=then)
-    return summary, _on(chosen, facts, command)
+    seen = options("--seen", map(str, others.values()))
+    return summary, _on(chosen, facts, suggest(OWN, "sudo backstay recover{}{}{}", source, gone, seen, note=then))
+
+
+def _next_to_stop(members: Iterable[MemberState]) -> MemberState:
+    return stop_order(members)[0][0]
+
+
+def _stand_by(line: Survivor, founder: str, facts: Facts) -> Command:
+    note = advice(
+        "{}the command below prints a new --seen option; run `backstay doctor` here again, with that option",
+        _recover_first(facts),
+    )
+    vote = options("--for", [founder] if founder else [])
+    return _on(line, facts, suggest(OWN, "sudo backstay recover --stand-by{}", vote, note=note))
 
 
 def continue_alone(facts: Facts, gone: Iterable[str], note: str = "") -> Command:
@@ -313,12 +402,16 @@ def listed(names: Iterable[str]) -> str:
     return f"{', '.join(first)} and {last}" if first else last
 
 
-def _continue_on(facts: Facts, peer: Peer, answer: Answer) -> Command:
-    """One of two members is not a majority. So the member with the data continues alone, and then this host joins it."""
-    stand_by = suggest(OWN, "sudo backstay recover --stand-by --for {}", peer.name)
-    gone = options("--gone", [name for name in answer.names if name != peer.name])
-    why = f"{peer.name} has all data, and works alone after this; then run the last command of its report on this host"
-    there = on_host(peer.host, suggest(OWN, "{} && sudo backstay recover{}", stand_by, gone))
+def _continue_on(facts: Facts, other: MemberState) -> Command:
+    """One of two members is not a majority. So the `other` one continues alone with its data, and then this host joins it."""
+    stand_by = suggest(OWN, "sudo backstay recover --stand-by --for {}", other.name)
+    gone = options("--gone", [name for name in map(name_of, other.lists) if name != other.name])
+    why = advice(
+        "{}let {} work alone, which has all data; then run the last command of its report on this host",
+        _recover_first(facts),
+        other.name,
+    )
+    there = on_host(_host_of(other, facts), suggest(OWN, "{} && sudo backstay recover{}", stand_by, gone))
     return fragment("{} && {}", stand_by, there, note=why)
 
 

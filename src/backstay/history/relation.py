@@ -72,15 +72,12 @@ def missing_keys(state: Fingerprint, other: Fingerprint) -> int | None:
     return sum(key not in present for key in other.keys.hashes_of(*LASTING))
 
 
-def unique_keys(state: Fingerprint, among: Iterable[Fingerprint]) -> int:
-    """How many keys of `state` have a value that no other of these states has now."""
-
-    def current(records: RecordIndex | None) -> set[int]:
-        rows = zip(records.keys, records.marks, records.digests, strict=True) if records else ()
-        newest = {key: 0 if mark & 1 else digest for key, mark, digest in rows if key != BUMP_KEY}
-        return set(newest.values()) - {0}
-
-    return len(current(state.records).difference(*(current(other.records) for other in among if other is not state)))
+def unique_keys(state: Fingerprint, others: Iterable[Fingerprint]) -> int | None:
+    """How many keys of `state` exist in none of the `others`; None if that is unknown."""
+    tables = [other.keys for other in others]
+    if state.keys is None or None in tables:
+        return None
+    return len(set(state.keys.hashes).difference(*(table.hashes for table in tables if table is not None)))
 
 
 def differing_values(state: Fingerprint, other: Fingerprint) -> int:

@@ -14,6 +14,8 @@ from http import HTTPStatus
 from pathlib import Path
 
 from backstay.https.connection import HTTP_FAILURES, http_connection, send_once
+from backstay.runtime.clock import Clock
+from backstay.runtime.wait import poll
 
 DEFAULT_PORT = 6443
 LOOPBACK = "127.0.0.1"
@@ -52,8 +54,17 @@ class Refusals:
         return self._seconds >= CLOSED_SECONDS
 
 
+def settled_readiness(port: int, address: str, clock: Clock) -> int | None:
+    """Like `readiness`, but a 403 counts only if it lasts. A 401 does not depend on roles, so waiting would not change it."""
+    status: int | None = None
+    for _ in poll(clock, timeout=CLOSED_SECONDS):
+        if (status := readiness(port, address)) != HTTPStatus.FORBIDDEN:
+            break
+    return status
+
+
 def is_working(status: int | None) -> bool:
-    """Whether a result of `readiness` shows an API server that works."""
+    """Whether a result of `settled_readiness` shows an API server that works."""
     return status is not None and status < HTTPStatus.INTERNAL_SERVER_ERROR
 
 

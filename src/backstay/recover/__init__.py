@@ -4,6 +4,7 @@ recovery       begins, resumes and rolls back a plan; `tasks` has the steps of e
 states         the states of a recovery, and their transitions
 journal        the plan and its finished steps, on disk; `step_context` has the tools of a step
 lock           lets only one command change a host at a time
+observation    the cluster as this host sees it, for the verdict; `data_stamp` notices changes during a question
 host/          the facts of a host, and the steps that all plans share
 first_member   the rule that lets only one host found the cluster; `votes` reads the votes
 sources/       finds the data to recover from, and chooses the best

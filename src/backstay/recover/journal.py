@@ -103,6 +103,14 @@ class RecoveryJournal(Journal):
         return next((line["why"] for line in self._lines if line.get("is_final")), "")
 
     @property
+    def expected(self) -> tuple[bootstrap_plan.OtherHost, ...]:
+        """The hosts that were told to join the cluster of this recovery, unless a person has given them up since."""
+        if not isinstance(self.plan, bootstrap_plan.RecoverPlan) or self.state is State.ROLLED_BACK:
+            return ()
+        gone = {line["name"] for line in self._lines if line["kind"] == "gone"}
+        return tuple(host for host in self.plan.expected if host.name not in gone)
+
+    @property
     def can_roll_back(self) -> bool:
         """A host that joins can go back only while the cluster still has its old member."""
         if not isinstance(self.plan, join_plan.JoinPlan):

@@ -11,6 +11,8 @@ from contextlib import contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
 
+from backstay.cluster.port_probe import Reach, try_ports
+from backstay.cluster.start_timeouts import lasts
 from backstay.errors import BackstayError
 from backstay.etcd.client import Client
 from backstay.formats.membership import Member
@@ -20,13 +22,13 @@ from backstay.history.relation import may_continue
 from backstay.host.control_plane import is_locked
 from backstay.host.discovery import Installation
 from backstay.recover.bootstrap.old_cluster import known_members, members_on_disk, own_member, still_belongs
-from backstay.recover.bootstrap.survivors import end_of_log, uncommitted_entries
+from backstay.recover.bootstrap.survivors import end_of_log, read_raft_log, uncommitted_entries
 from backstay.recover.peers import accepts, ask_client_port, ask_members, hash_at, with_short_deadline
-from backstay.recover.sources.candidate import MemberFiles
+from backstay.recover.sources.candidate import MemberFiles, unpacking_for
 from backstay.runtime.clock import Clock
 from backstay.snapshot import restore as snapshot_restore
 from backstay.snapshot.hash import hash_kv_of
-from backstay.snapshot.opened import OpenedStore, open_file
+from backstay.snapshot.opened import OpenedStore, Unpacking, open_file
 from backstay.sources import Selection
 from backstay.sources.live import LiveSource
 from backstay.telemetry import SilentProgress
@@ -35,6 +37,7 @@ from backstay.verdict.membership import name_of, serving_clusters
 from backstay.verdict.state import (
     FIRST_REVISION,
     HERE,
+    BlockedLink,
     ClusterState,
     DataHash,
     MemberState,
@@ -43,6 +46,7 @@ from backstay.verdict.state import (
     Status,
     at_revision,
 )
+from backstay.verdict.writes import is_tail_overruled
 
 
 def observe_cluster(
@@ -51,6 +55,9 @@ def observe_cluster(
     """The state of the cluster of `etcd`. After an emptied disk, only the members `remembered` from backups may name the others."""
     files = files_of_member(etcd)
     own = ask_own_member(etcd, files, clock)
+    if own.status is Status.RUNS and lasts(lambda: is_locked(files.database), clock):
+        own = ask_own_member(etcd, files, clock)  # it may have been starting
+        own = replace(own, keeps_running=own.status is Status.RUNS)
     listed = own.lists if own.serves else known_members(etcd, own.lists)
     others = list(ask_members(_elsewhere(listed, own), etcd, clock))
     if len(own.lists) <= 1:
@@ -61,6 +68,8 @@ def observe_cluster(
             for member in forgotten
             if still_belongs(list(map(name_of, member.lists)), own.name, present, is_alone=is_alone)
         )
+    if own.keeps_running:
+        own = replace(own, blocked_links=tuple(_blocked_links(others, etcd)))
     return with_data((own, *others), etcd, clock, last_backups)
 
 
@@ -71,9 +80,17 @@ def files_of_member(etcd: Installation) -> MemberFiles:
 
 
 def ask_own_member(etcd: Installation, files: MemberFiles, clock: Clock) -> MemberState:
-    """This host's member, by its answer or else by the end of its log and the members in its files."""
+    """This host's member, by its answer if it serves, and else by its files."""
+    member = read_own_member(etcd, files)
+    is_open = member.status is Status.RUNS and accepts(etcd.endpoint)
+    answer = ask_client_port(member, etcd.credentials, clock) if is_open else None
+    return answer if answer is not None and answer.serves else member
+
+
+def read_own_member(etcd: Installation, files: MemberFiles) -> MemberState:
+    """This host's member, by the end of its log and the members in its files. Its etcd is not asked."""
     log, members = end_of_log(files.log), members_on_disk(etcd)
-    member = MemberState(
+    return MemberState(
         host=HERE,
         name=etcd.name,
         status=Status.RUNS if is_locked(files.database) else Status.STOPPED,
@@ -85,9 +102,6 @@ def ask_own_member(etcd: Installation, files: MemberFiles, clock: Clock) -> Memb
         lists=members,
         log=RaftLog(log.last, uncommitted_entries(files.log)),
     )
-    is_open = member.status is Status.RUNS and accepts(etcd.endpoint)
-    answer = ask_client_port(member, etcd.credentials, clock) if is_open else None
-    return answer if answer is not None and answer.serves else member
 
 
 def with_data(
@@ -102,7 +116,7 @@ def with_data(
     if not apart:
         return ClusterState(members=tuple(members))
     found: dict[str, tuple[MemberState, Fingerprint | None]] = {}
-    found[own.host] = _read_serving(own, etcd, clock) if own.serves else read_member(own, files_of_member(etcd))
+    found[own.host] = _read_serving(own, etcd, clock) if own.serves else _read_stopped(own, apart, etcd, clock)
     saved = [state for backup in last_backups if not (state := backup.fingerprint()).is_empty]
     own_hash = found[own.host][0].hash
     for other in apart:
@@ -136,6 +150,15 @@ def served_keys(url: str, revision: int, etcd: Installation) -> KeyTable | None:
     return None
 
 
+def _blocked_links(others: Sequence[MemberState], etcd: Installation) -> Iterator[BlockedLink]:
+    """The members that answer at their client port, but not at their peer port."""
+    running = [member for member in others if member.is_running and member.peer_urls and etcd.uses_host_network]
+    attempts = try_ports([url for member in running for url in member.peer_urls], resolves_like_etcd=True)
+    for member in running:
+        if all(url in attempts and attempts[url].reach is not Reach.ACCEPTED for url in member.peer_urls):
+            yield BlockedLink(member.host, member.peer_urls[0], attempts[member.peer_urls[0]].why)
+
+
 def _elsewhere(members: Sequence[Member], *known: MemberState) -> list[Member]:
     """A learner that has never started is left out: it has neither data nor a vote."""
     started = (member for member in members if not member.is_unstarted_learner)
@@ -159,12 +182,28 @@ def _read_serving(member: MemberState, etcd: Installation, clock: Clock) -> tupl
     return now, Fingerprint(revision=now.revision, raft_index=now.log.last.index, keys=keys)
 
 
-def read_member(member: MemberState, files: MemberFiles) -> tuple[MemberState, Fingerprint | None]:
-    """The committed data: of the whole directory, or else of the database or the log, whichever goes further."""
-    member = replace(member, log=RaftLog(end_of_log(files.log).last, uncommitted_entries(files.log)))
+def _read_stopped(
+    member: MemberState, serving: Sequence[MemberState], etcd: Installation, clock: Clock
+) -> tuple[MemberState, Fingerprint | None]:
+    """A member that does not serve, with every write that it may have acknowledged."""
+    files = files_of_member(etcd)
+    member = replace(member, log=read_raft_log(files.log))
+    answers = (ask_client_port(other, etcd.credentials, clock) for other in serving if other.url)
+    is_overruled = bool(member.log.uncommitted) and is_tail_overruled(member, tuple(filter(None, answers)))
+    return read_member(member, files, adopts_log=not is_overruled)
+
+
+def read_member(
+    member: MemberState, files: MemberFiles, *, adopts_log: bool = True
+) -> tuple[MemberState, Fingerprint | None]:
+    """`member` with the data of its whole directory, or else of the database or the log, whichever goes further.
+
+    If it `adopts_log`, the data includes the entries that are not marked as committed.
+    """
+    member = replace(member, log=read_raft_log(files.log))
     parts: list[tuple[Fingerprint, DataHash | None]] = []
     for opener in (_whole_directory, _database_alone, _log_alone):
-        with suppress(BackstayError, OSError), opener(files) as store:
+        with suppress(BackstayError, OSError), opener(files, unpacking_for(None, adopts_log=adopts_log)) as store:
             snapshot_restore.examine(store, skip_hash_check=True, progress=SilentProgress())
             data, answer = before_unused_bump(fingerprint_of(store), store), hash_kv_of(store, Revision(0))
             is_comparable = data.revision == answer.revision > max(answer.compact_revision, FIRST_REVISION)
@@ -179,18 +218,22 @@ def read_member(member: MemberState, files: MemberFiles) -> tuple[MemberState, F
     return replace(member, revision=data.revision, hash=hashed), data
 
 
-def _whole_directory(files: MemberFiles) -> OpenedStore:
-    return snapshot_restore.open_source(files.directory, skip_hash_check=False, wal_directory=files.log)
+def _whole_directory(files: MemberFiles, unpacking: Unpacking | None) -> OpenedStore:
+    return snapshot_restore.open_source(
+        files.directory, skip_hash_check=False, wal_directory=files.log, unpacking=unpacking
+    )
 
 
-def _database_alone(files: MemberFiles) -> OpenedStore:
+def _database_alone(files: MemberFiles, unpacking: Unpacking | None) -> OpenedStore:
     return open_file(files.database)
 
 
 @contextmanager
-def _log_alone(files: MemberFiles) -> Iterator[OpenedStore]:
+def _log_alone(files: MemberFiles, unpacking: Unpacking | None) -> Iterator[OpenedStore]:
     with tempfile.TemporaryDirectory() as empty:
         for name in ("snap", "wal"):
             Path(empty, "member", name).mkdir(parents=True)
-        with snapshot_restore.open_source(Path(empty), skip_hash_check=False, wal_directory=files.log) as store:
+        with snapshot_restore.open_source(
+            Path(empty), skip_hash_check=False, wal_directory=files.log, unpacking=unpacking
+        ) as store:
             yield store

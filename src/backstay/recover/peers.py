@@ -15,8 +15,9 @@ from urllib.parse import urlsplit
 
 from backstay import errors
 from backstay.cluster.hash_check import REFUSED_AND_ALIVE
-from backstay.cluster.start_timeouts import lasts
+from backstay.cluster.start_timeouts import LASTING_SECONDS, lasts
 from backstay.errors import BackstayError
+from backstay.errors.suggest import advice
 from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions, Credentials, Endpoint
 from backstay.etcd.health import EndpointHealth, check_health, serves_reads
@@ -26,6 +27,7 @@ from backstay.etcd.messages.results import AlarmType
 from backstay.etcd.peer_api import ask_peer, hash_of_peer
 from backstay.formats.membership import Member
 from backstay.host.discovery import Installation
+from backstay.host.discovery.urls import host_of
 from backstay.https.loopback import is_loopback
 from backstay.runtime.clock import Clock
 from backstay.text.values import MemberId, Revision
@@ -35,6 +37,7 @@ from backstay.verdict.state import DataHash, EntryId, MemberState, RaftLog, Stat
 ASK_SECONDS = 3.0
 HASH_SECONDS = 10.0
 _CLIENT_PORT = 2379
+_LAST_LOOK_SECONDS = 1.0
 
 
 def ask_members(members: Sequence[Member], etcd: Installation, clock: Clock) -> tuple[MemberState, ...]:
@@ -53,12 +56,15 @@ def ask_member(member: Member, etcd: Installation, clock: Clock) -> MemberState:
     urls = list(filter(None, (url, *member.peer_urls)))
     with ThreadPoolExecutor(len(urls) or 1, thread_name_prefix="backstay-ports") as pool:
         listening = [one for one, listens in zip(urls, pool.map(accepts, urls), strict=True) if listens]
-    answer = None
-    if listening:
-        answer = ask_client_port(silent, etcd.credentials, clock) if url in listening else _ask_peer_port(silent, etcd)
+    if not listening:
+        return silent
+    began = clock.monotonic()
+    answer = ask_client_port(silent, etcd.credentials, clock) if url in listening else _ask_peer_port(silent, etcd)
     if answer is not None:
         return answer
-    keeps_listening = bool(listening) and lasts(lambda: any(map(accepts, listening)), clock)
+    # The time for which the member has left the question unanswered counts too.
+    rest = LASTING_SECONDS - (clock.monotonic() - began)
+    keeps_listening = lasts(lambda: any(map(accepts, listening)), clock, seconds=max(rest, _LAST_LOOK_SECONDS))
     return replace(silent, status=Status.RUNS) if keeps_listening else silent
 
 
@@ -89,6 +95,7 @@ def ask_client_port(member: MemberState, credentials: Credentials, clock: Clock)
     member = replace(
         member,
         status=Status.SERVES if serves else Status.RUNS,
+        keeps_running=not serves,
         refusal=refusal_of(health),
     )
     if (status := health.status) is not None:
@@ -168,6 +175,17 @@ def join_url_of(member: MemberState) -> str:
     if member.url or not member.peer_urls:
         return member.url
     return str(replace(Endpoint.parse(member.peer_urls[0]), port=_CLIENT_PORT))
+
+
+def all_hosts_first(members: Iterable[Member | MemberState]) -> str:
+    """The beginning of advice that involves the hosts of several `members`; empty if --hosts cannot tell them apart."""
+    hosts = sorted({host_of(member.peer_urls[0]) for member in members if member.peer_urls})
+    return use_all_hosts(",".join(hosts) if len(hosts) > 1 else "")
+
+
+def use_all_hosts(hosts: str) -> str:
+    """Like `all_hosts_first`, for this value of --hosts."""
+    return advice("`backstay recover --hosts {}` does all this in one command. Without ssh, ", hosts) if hosts else ""
 
 
 def with_short_deadline(urls: Iterable[str], credentials: Credentials) -> ConnectionOptions:

@@ -376,6 +376,19 @@ class Recovery:
             return journal.plan.id
         return ""
 
+    def expected(self) -> tuple[str, ...]:
+        """The names of the hosts that the last recovery has told to join."""
+        journal = self._newest_recovery()
+        return tuple(host.name for host in journal.expected) if journal is not None else ()
+
+    def give_up(self, name: str) -> None:
+        """Record that the host `name` is no longer expected to join."""
+        if name in self.expected():
+            with self._locked():
+                journal = self._newest_recovery()
+                assert journal is not None
+                journal.add("gone", name=name)
+
     def _begin(
         self,
         plan: HostPlan,

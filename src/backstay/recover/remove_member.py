@@ -6,6 +6,7 @@ Called by the command line. If the member runs on this host, its removal is the 
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from dataclasses import dataclass
 
 from backstay import errors
@@ -43,8 +44,11 @@ class LeaveReport:
     remaining: tuple[str, ...]
 
 
-def plan_leave(facts: HostFacts, name: str, clock: Clock) -> LeavePlan:
-    """Make the plan. Raises `USAGE` for an unknown name, and `LEAVE_REFUSED` if the cluster would lose its majority."""
+def plan_leave(facts: HostFacts, name: str, clock: Clock, expected: Collection[str] = ()) -> LeavePlan:
+    """Make the plan. `name` may also be one of the hosts that are `expected` to join: then the plan has no `member`.
+
+    Raises `USAGE` for an unknown name, and `LEAVE_REFUSED` if the cluster would lose its majority.
+    """
     credentials = facts.etcd.credentials
     try:
         with Client(with_short_deadline([facts.etcd.endpoint], credentials), clock=clock) as client:
@@ -61,6 +65,10 @@ def plan_leave(facts: HostFacts, name: str, clock: Clock) -> LeavePlan:
             f"`{suggest(OWN, 'sudo backstay recover --from {} --gone {}', facts.data_directory, name)}`",
         ) from problem
     leaving = next((member for member in members if name in (member.name, hex_id(member.member_id))), None)
+    if leaving is None and name in expected:
+        notice = f"{name} has not joined since the recovery; backstay will no longer wait for it"
+        remaining = tuple(member.name for member in members)
+        return LeavePlan(member="", name=name, is_here=False, endpoints=(), remaining=remaining, notices=(notice,))
     if leaving is None:
         known = ", ".join(member.name or hex_id(member.member_id) for member in members)
         raise errors.USAGE.error(f"the cluster has no member `{name}`", where="--leave", why=f"its members are {known}")
@@ -96,7 +104,8 @@ def plan_leave(facts: HostFacts, name: str, clock: Clock) -> LeavePlan:
 
 def leave(plan: LeavePlan, credentials: Credentials, clock: Clock) -> LeaveReport:
     """Carry out the plan."""
-    remove(plan.member, plan.name, plan.endpoints, credentials, clock)
+    if plan.member:
+        remove(plan.member, plan.name, plan.endpoints, credentials, clock)
     return LeaveReport(member=plan.member, name=plan.name, remaining=plan.remaining)
 
 

@@ -18,8 +18,9 @@ from backstay.errors.suggest import OWN, advice, suggest
 from backstay.etcd.health import serves_reads
 from backstay.formats.membership import Member
 from backstay.host import Host
+from backstay.host.control_plane import is_locked
 from backstay.host.discovery import HostFiles
-from backstay.recover.bootstrap.old_cluster import known_members, members_on_disk
+from backstay.recover.bootstrap.old_cluster import known_members, members_on_disk, stored
 from backstay.recover.bootstrap.survivors import BOUND, RECOVERING, STANDING_BY, Survivor
 from backstay.recover.host.facts import HostFacts, of_host, stop_title
 from backstay.recover.host.plan import HostPlan, PlannedStep
@@ -35,6 +36,7 @@ from backstay.recover.remove_member import LeavePlan
 from backstay.recover.votes import seconds_of
 from backstay.runtime.clock import Clock
 from backstay.verdict.membership import name_of
+from backstay.verdict.state import FIRST_REVISION
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -104,7 +106,9 @@ def plan_stand_by(
             ),
             PlannedStep(name="look", title="examine the data of this host", seconds=2.0),
         ),
-        notices=leaving.notices if leaving is not None else (_rollback_notice(recovered, founder),),
+        notices=leaving.notices
+        if leaving is not None
+        else (*_order_notice(facts), _rollback_notice(recovered, founder)),
         founder=founder,
         is_founding=is_founding,
         leaving=leaving.member if leaving is not None else "",
@@ -116,6 +120,16 @@ def plan_stand_by(
 def _copies_in(aside: Path, facts: HostFacts) -> tuple[str, ...]:
     own = {Path(component.place).name for component in facts.components}
     return tuple(sorted(path.name for path in aside.iterdir() if path.name not in own)) if aside.is_dir() else ()
+
+
+def _order_notice(facts: HostFacts) -> tuple[str, ...]:
+    """One host cannot see an emptied member that keeps restarting, so a person has to follow `stop_order`."""
+    own = stored(facts.data_directory)
+    if len(own.members) < 3 or own.revision <= FIRST_REVISION or not is_locked(facts.data_directory / "member/snap/db"):
+        return ()
+    return (
+        "if other hosts have lost their data, stop those first: without this member, they may create an empty cluster",
+    )
 
 
 def _rollback_notice(recovered: str, founder: str) -> str:

@@ -2,17 +2,20 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
+from typing import assert_never
 
 from backstay.doctor.checks import ALL
 from backstay.doctor.cluster_state import state_of
-from backstay.doctor.diagnosis import NONE, Diagnosis, diagnose, run_checks
+from backstay.doctor.diagnosis import NONE, Diagnosis, diagnose_with
 from backstay.doctor.facts import Facts
 from backstay.doctor.priority import RULES
 from backstay.doctor.probes.gather import gather
+from backstay.doctor.subjects import network, quorum
 from backstay.doctor.subjects.installation import recovery_open
 from backstay.doctor.subjects.members import two_clusters
 from backstay.doctor.subjects.quorum import diverged
@@ -21,23 +24,31 @@ from backstay.errors.findings import Finding, Severity
 from backstay.errors.suggest import OWN, Command, fragment, on_host, options, suggest, suggests
 from backstay.host.discovery import discover
 from backstay.recover import journal
+from backstay.recover.bootstrap.survivors import read_raft_log
 from backstay.recover.host.eligibility import external_etcd
 from backstay.recover.host.new_host import is_new
+from backstay.recover.host.reachability import OPEN_THE_PORTS
+from backstay.recover.observation import files_of_member
 from backstay.recover.states import Task
 from backstay.remote.hosts import Hosts
+from backstay.remote.links import with_blocked_links
 from backstay.remote.login import Login
 from backstay.remote.recovery.journal import last_progress, unfinished_work
 from backstay.remote.session import Session
 from backstay.resolve.doctor_search import search_for
 from backstay.text.values import hex_id
-from backstay.verdict.description import describe
+from backstay.verdict import verdicts
+from backstay.verdict.description import describe, describe_links
 from backstay.verdict.membership import serving_clusters
 from backstay.verdict.state import ClusterState, Data, MemberState, Status, Unfinished
 from backstay.verdict.table import decide
-from backstay.verdict.verdicts import Bootstrap, Choose, Conflict, Finish, Healthy, Join, Repair, Start
+from backstay.verdict.verdicts import Conflict
 
 SERVES, RUNS, DOWN = "serves", "does not serve", "down"
 API_SERVER_ONLY, EMPTY, UNKNOWN = "API server only", "empty host", "unknown"
+
+_OF_THE_NETWORK = (quorum.lost.cause, network.blocked.cause)
+"""The causes that a running member finds if only the other members are missing."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -96,7 +107,7 @@ def examine_host(
             if is_new(discover(host.root))
             else failure
         )
-    diagnosis = diagnose(run_checks([check for check in ALL if check.name in checks], facts), facts)
+    diagnosis = diagnose_with([check for check in ALL if check.name in checks], facts)
     state, command = _state_of(facts), diagnosis.next_command
     is_recovery = any(suggests(text, "recover") for text in (command, diagnosis.decision))
     needs_other_hosts = state == EMPTY or command.is_remote or is_recovery
@@ -108,7 +119,7 @@ def examine_host(
         state=state,
         cluster=hex_id(own.cluster_id) if own else "",
         members=tuple(sorted(own.names)) if own else (),
-        revision=facts.revision or None,
+        revision=member.revision or None,
         cause=diagnosis.cause,
         sentence=replace(diagnosis, summary=diagnosis.own_summary or diagnosis.summary).sentence,
         severity=max((finding.severity for finding in diagnosis.findings), default=Severity.NOTE),
@@ -140,9 +151,8 @@ def diagnose_cluster(
 ) -> ClusterDiagnosis:
     """One answer for all hosts."""
     selection = fragment("{}{}", hosts.option, options("--data-dir", [data_dir] if data_dir else []))
-    diagnosis = conclude(
-        examine_all(hosts, checks, login, data_dir), selection, unfinished_work(last_progress(hosts).values())
-    )
+    rows = _with_links(examine_all(hosts, checks, login, data_dir), hosts, data_dir)
+    diagnosis = conclude(rows, selection, unfinished_work(last_progress(hosts).values()))
     if diagnosis.severity is not Severity.ERROR and (skew := hosts.clock_problem()) is not None:
         return ClusterDiagnosis(
             cause=skew.kind.code,
@@ -158,27 +168,57 @@ def conclude(rows: Sequence[HostDiagnosis], hosts_option: Command, unfinished: U
     """The answer for the cluster. `unfinished` is what is open of the last plan for all hosts. Pure."""
     recover = suggest(OWN, "backstay recover {}", hosts_option)
     members = (replace(row.seen, unfinished=unfinished or row.seen.unfinished) for row in rows if row.seen is not None)
-    verdict = decide(ClusterState(members=tuple(members)))
-    verdict = verdict.otherwise if isinstance(verdict, Start) else verdict  # the rows of silent hosts come first below
+    state = ClusterState(members=tuple(members))
     answer = partial(ClusterDiagnosis, severity=Severity.ERROR, hosts=tuple(rows))
-    if isinstance(verdict, Finish):
-        finish: str = fragment(
-            "{}{}", recover, Command(" --rollback" if unfinished is Unfinished.ROLLBACK else " --resume")
-        )
-        if unfinished is None:  # somebody has begun it on that host
-            finish = next(row.next_command_by_ssh for row in rows if row.host == verdict.members[0].host)
-        return answer(cause=recovery_open.cause, sentence="A recovery is not finished", next_command=finish)
-    if isinstance(verdict, Choose) and verdict.conflict is Conflict.CLUSTERS:
-        hosts = " and ".join(cluster[0].host for cluster in serving_clusters(verdict.members))
-        return answer(cause=two_clusters.cause, sentence=f"{hosts} serve different clusters", next_command=recover)
-    concerned = {member.host for member in verdict.members} if isinstance(verdict, Repair) else set()
-    first = min(rows, key=lambda row: (row.state != UNKNOWN, row.host not in concerned, *_urgency(row)))
-    answer = partial(answer, severity=max(row.severity for row in rows))
-    if first.cause == NONE and isinstance(verdict, Healthy):
+    # The row of a silent host comes before all others, so the verdict need not name it.
+    match verdict := verdicts.if_missing_are_gone(decide(state)):
+        case verdicts.Finish(begun):
+            option = Command(" --rollback" if unfinished is Unfinished.ROLLBACK else " --resume")
+            finish: str = fragment("{}{}", recover, option)
+            if unfinished is None:  # somebody has begun it on that host
+                finish = next(row.next_command_by_ssh for row in rows if row.host == begun[0].host)
+            return answer(cause=recovery_open.cause, sentence="A recovery is not finished", next_command=finish)
+        case verdicts.Choose(Conflict.CLUSTERS, members=serving):
+            hosts = " and ".join(cluster[0].host for cluster in serving_clusters(serving))
+            return answer(cause=two_clusters.cause, sentence=f"{hosts} serve different clusters", next_command=recover)
+        case verdicts.Reconnect(cut_off) if links := describe_links(state.members):
+            return answer(
+                cause=network.blocked.cause,
+                sentence=f"{_sentence(verdict)} ({links})",
+                decision=OPEN_THE_PORTS,
+                next_command=_show_firewall(cut_off, state),
+            )
+        case verdicts.Repair(concerned) | verdicts.Reconnect(concerned):
+            return _by_rows(rows, hosts_option, state, verdict, concerned=concerned)
+        case verdicts.Choose() | verdicts.Join() | verdicts.Bootstrap():
+            return _by_rows(rows, hosts_option, state, verdict, needs_data=True)
+        case verdicts.Healthy() | verdicts.Refusing() | verdicts.Stranger() | verdicts.NeedsKey() | verdicts.NoSource():
+            return _by_rows(rows, hosts_option, state, verdict)
+        case _:
+            assert_never(verdict)
+
+
+def _by_rows(
+    rows: Sequence[HostDiagnosis],
+    hosts_option: Command,
+    state: ClusterState,
+    verdict: verdicts.SettledVerdict,
+    *,
+    concerned: verdicts.Members = (),
+    needs_data: bool = False,
+) -> ClusterDiagnosis:
+    """The answer of the most urgent row. The `concerned` members come first. If the verdict `needs_data`, it is a recovery."""
+    recover, urgent = suggest(OWN, "backstay recover {}", hosts_option), {member.host for member in concerned}
+    first = min(rows, key=lambda row: (row.state != UNKNOWN, row.host not in urgent, *_urgency(row)))
+    answer = partial(ClusterDiagnosis, severity=max(row.severity for row in rows), hosts=tuple(rows))
+    if first.cause == NONE and isinstance(verdict, verdicts.Healthy):
+        look = first.next_command_by_ssh if first.severity > Severity.NOTE else ""
+        return answer(cause=NONE, sentence=first.sentence, next_command=look)
+    if first.cause == NONE:  # no host can see it alone
+        cause = two_clusters.cause if needs_data else quorum.NOT_HEALTHY.code
+        sentence = _sentence(verdict)
         return answer(
-            cause=NONE,
-            sentence=first.sentence,
-            next_command=first.next_command_by_ssh if first.severity > Severity.NOTE else "",
+            cause=cause, sentence=sentence, next_command=recover if needs_data else "", severity=Severity.ERROR
         )
     alike = [row.host for row in rows if (row.cause, row.severity) == (first.cause, first.severity)]
     answer = partial(answer, cause=first.cause, sentence=f"{', '.join(alike)}: {first.sentence}")
@@ -189,19 +229,40 @@ def conclude(rows: Sequence[HostDiagnosis], hosts_option: Command, unfinished: U
         return answer(decision=decision, next_command=on_host(first.host, suggest(OWN, "sudo backstay version")))
     if all(row.state == EMPTY for row in rows):
         return answer(decision=f"to rebuild a lost cluster on these hosts, run `{recover} --from REPO --identity KIT`")
-    needs_data = isinstance(verdict, Choose | Join | Bootstrap) and first.state != UNKNOWN
-    if needs_data and first.cause == NONE:  # no host can see it alone
-        return answer(
-            cause=two_clusters.cause,
-            sentence=describe(verdict).capitalize(),
-            next_command=recover,
-            severity=Severity.ERROR,
-        )
-    if needs_data and any(row.needs_other_hosts for row in rows):
+    if needs_data and first.state != UNKNOWN and any(row.needs_other_hosts for row in rows):
         return answer(next_command=recover)
     if first.repair:
         return answer(next_command=suggest(OWN, "backstay doctor {} --fix --cause {}", hosts_option, first.cause))
+    if (
+        isinstance(verdict, verdicts.Reconnect) and first.cause in _OF_THE_NETWORK
+    ):  # its own advice is to start the others
+        task = f"{OPEN_THE_PORTS}. If they are open, the log of etcd on {first.host} shows why a connection fails"
+        look = (
+            first.next_command_by_ssh
+            if "--statefulset" in hosts_option.option_names
+            else _show_firewall(concerned, state)
+        )
+        return answer(sentence=_sentence(verdict), decision=task, next_command=look)
     return answer(decision=first.decision, next_command=first.next_command_by_ssh)
+
+
+def _sentence(verdict: verdicts.Verdict) -> str:
+    """The verdict with a capital letter, unless it begins with a name."""
+    text = describe(verdict)
+    return text[0].upper() + text[1:] if text.startswith(("the ", "a ", "no ")) else text
+
+
+def _show_firewall(cut_off: verdicts.Members, state: ClusterState) -> Command:
+    """On the host that the others cannot reach, because a firewall usually filters what comes in."""
+    targets = Counter(link.host for member in state.members for link in member.blocked_links)
+    return on_host(max((member.host for member in cut_off), key=targets.__getitem__), network.show_firewall())
+
+
+def _with_links(rows: Sequence[HostDiagnosis], hosts: Hosts, data_dir: Path | None) -> list[HostDiagnosis]:
+    """`rows`, with the connections that fail between the hosts."""
+    members = [row.seen for row in rows if row.seen is not None]
+    linked = {member.host: member for member in with_blocked_links(hosts, members, data_dir)}
+    return [replace(row, seen=linked.get(row.host)) for row in rows]
 
 
 def rank_of(cause: str) -> int:
@@ -218,10 +279,17 @@ def _urgency(row: HostDiagnosis) -> tuple[int, ...]:
 
 
 def _member_of(host: str, facts: Facts, diagnosis: Diagnosis, *, needs_other_hosts: bool) -> MemberState:
-    """Each host has hashed another revision, so what it has found by comparing counts as a break of its member."""
+    """The member of this host for the verdict on all hosts, with the cause that doctor has found here.
+
+    Each host has hashed another revision, so a difference that it has found counts as a break of its member.
+    """
     member, cause = replace(state_of(facts).members[0], host=host, hash=None), diagnosis.cause
     if member.serves:
         return replace(member, open_break=member.open_break or (cause if cause == diverged.cause else ""))
+    if member.is_running and cause in _OF_THE_NETWORK:
+        etcd = facts.installation
+        log = read_raft_log(files_of_member(etcd).log) if etcd is not None and etcd.data_dir is not None else member.log
+        return replace(member, keeps_running=True, log=log)
     is_own_fault = cause != NONE and (diagnosis.repair is not None or not needs_other_hosts)
     return replace(member, obstacle=cause if is_own_fault else "")
 

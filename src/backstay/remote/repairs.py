@@ -11,7 +11,7 @@ from functools import partial
 from pathlib import Path
 
 from backstay.doctor.checks import ALL
-from backstay.doctor.diagnosis import Diagnosis, diagnose, run_checks
+from backstay.doctor.diagnosis import Diagnosis, diagnose_with
 from backstay.doctor.facts import Facts
 from backstay.doctor.probes.gather import gather
 from backstay.doctor.repairs.executor import Executor, Plan, RepairResult
@@ -99,7 +99,7 @@ def _plan(session: Session, request: RepairRequest) -> tuple[Executor, Plan | No
     def examine(*, is_repairing: bool = True) -> tuple[Facts, Diagnosis]:
         facts = gather(search, host, session.clock, session.watch())
         facts = replace(facts, open_repair="") if is_repairing else facts
-        return facts, diagnose(run_checks([check for check in ALL if check.name in request.checks], facts), facts)
+        return facts, diagnose_with([check for check in ALL if check.name in request.checks], facts)
 
     facts, diagnosis = examine(is_repairing=False)
     machine = Machine(host, session.disk, session.clock, facts.options)

@@ -33,6 +33,7 @@ from backstay.recover import (
 from backstay.recover.distributions.k0s import refuse_new_authorities
 from backstay.recover.host.facts import files_of
 from backstay.recover.host.new_host import FilesOfNewHost
+from backstay.recover.join.decision import decide_join
 from backstay.recover.observation import observe_cluster, with_hashes
 from backstay.recover.standby import later_than
 from backstay.repository.points.companions import CompanionFile
@@ -117,6 +118,15 @@ class RecoveryHost:
         state = observe_cluster(etcd, self.tools.clock, remembered, [series[-1] for series in backups])
         return with_hashes(state, etcd, self.tools.clock)
 
+    def url_to_join(self, *, prints_steps: bool) -> str | None:
+        """The address of the other members, if the verdict is that this host joins them. Raises as `decide_join` does."""
+        if (state := self.observe()) is None:
+            return None
+        decision = decide_join(state, prints_steps=prints_steps)
+        if decision.warning:
+            self.reporter.warn(decision.warning)
+        return decision.url
+
     def next_verdict(self) -> Verdict:
         """The verdict after a recovery. A member that has just been restarted gets the time of an election."""
         verdict: Verdict = Healthy()
@@ -171,16 +181,21 @@ class RecoveryHost:
         began = recovery.moment()
         with self.chooser(request) as chooser:
             with recovery.planning(ignores_join=tools.has_driver):
-                options = replace(
-                    asked,
-                    data_dir=tools.data_dir,
-                    skip_preflight=tools.skip_preflight,
-                    credentials=tools.credentials,
-                    new_files=chooser.stage(chooser.saved_files() if request.text else files or None),
-                )
-                facts = gather_join(options, tools.host, tools.clock, tools.progress, recovery.stopped())
+                facts = self.join_facts(asked, chooser.stage(chooser.saved_files() if request.text else files or None))
                 plan = plan_join(facts, began, tools.host.root)
             yield plan, facts
+
+    def join_facts(self, asked: JoinOptions, new_files: FilesOfNewHost | None) -> JoinFacts:
+        """This host and the cluster that it joins, as they are now. Raises as `gather_join` does."""
+        tools = self.tools
+        options = replace(
+            asked,
+            data_dir=tools.data_dir,
+            skip_preflight=tools.skip_preflight,
+            credentials=tools.credentials,
+            new_files=new_files,
+        )
+        return gather_join(options, tools.host, tools.clock, tools.progress, self.recovery.stopped())
 
     def _check_k0s(self, facts: RecoverFacts) -> tuple[str, ...]:
         """Raises as `refuse_new_authorities` does, and returns its warnings. The keys of a host belong to its own data."""

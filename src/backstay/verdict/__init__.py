@@ -9,8 +9,9 @@ state           what an observer has found: members and sources
 table           `decide`
 verdicts        its results; `description` has a sentence for each
 membership      which members serve together, and which hosts belong to the cluster
+network         which members only lack a connection to the others
 writes          who has acknowledged writes that others lack, and whether a break is open
 sources         the sources that no other one contains
-guard           when a person must type a member's name; it does not trust the verdict
+guard           when a person must type a member's name, and which members stop first; it does not trust the verdict
 source_options  the options that choose a source
 """

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import assert_never
+
 from backstay.verdict import verdicts
 from backstay.verdict.verdicts import Members, Verdict
 
@@ -13,6 +15,8 @@ def describe(verdict: Verdict) -> str:
             return f"a recovery is not finished on {names_of(members)}"
         case verdicts.Repair(members):
             return f"{names_of(members)} cannot start or connect"
+        case verdicts.Reconnect(members):
+            return f"the members do not reach each other, although etcd on {names_of(members)} runs with sound data"
         case verdicts.Choose(conflict, _, members):
             return conflict.value + (f" ({names_of(members)})" if members else "")
         case verdicts.Join(_, joining, gone):
@@ -25,7 +29,19 @@ def describe(verdict: Verdict) -> str:
             return members[0].refusal
         case verdicts.Healthy():
             return "all members serve the same data"
-    return "no majority serves the data of the cluster"
+        case verdicts.Bootstrap() | verdicts.NeedsKey() | verdicts.NoSource():
+            return "no majority serves the data of the cluster"
+        case _:
+            assert_never(verdict)
+
+
+def describe_links(members: Members) -> str:
+    """The first blocked link of each member, for people; empty if no connection has failed."""
+    return "; ".join(
+        f"{member.name} cannot connect to {link.url}: {link.why}"
+        for member in members
+        for link in member.blocked_links[:1]
+    )
 
 
 def names_of(members: Members) -> str:

@@ -1,4 +1,4 @@
-"""When a person must type a member's name. Every command that stops a member and exchanges its data asks here first.
+"""When a person must type a member's name, and in which order members stop. Every command that replaces data asks here first.
 
 The guard does not trust the verdict: it gets the members that a plan replaces, however that plan came about.
 """
@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from backstay.verdict.state import ClusterState, MemberState
+from backstay.verdict.state import NO_ENTRY, ClusterState, MemberState
 from backstay.verdict.verdicts import Members
 from backstay.verdict.writes import has_open_break, lacks_writes
 
@@ -22,6 +22,23 @@ def members_to_confirm(state: ClusterState, replaced: Iterable[MemberState], kep
         for member in replaced
         if (member.serves and not _has_lost_everything(state, member)) or (kept and lacks_writes(state, kept, member))
     )
+
+
+def stop_order(members: Iterable[MemberState]) -> list[Members]:
+    """The members in the groups in which they may be stopped: first those without data, then the others.
+
+    An emptied member fails at each start only as long as a member with data answers it ("already been bootstrapped"). If that one
+    stopped first, two emptied members would create an empty cluster under the old id, and serve it.
+    """
+    groups: dict[bool, Members] = {True: (), False: ()}
+    for member in members:
+        groups[lacks_data(member)] += (member,)
+    return [group for group in groups.values() if group]
+
+
+def lacks_data(member: MemberState) -> bool:
+    """Whether an examined member has no log, or a new one without any write."""
+    return member.log.last == NO_ENTRY or member.is_unwritten
 
 
 def _has_lost_everything(state: ClusterState, member: MemberState) -> bool:

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 
 from backstay.formats.membership import Member
-from backstay.history.relation import Relation
+from backstay.history.relation import Relation, compare
 from backstay.snapshot.restore.members import DEFAULT_PEER_URLS
 from backstay.text.values import hex_id
 from backstay.verdict.state import ClusterState, MemberState, Source
@@ -54,6 +54,22 @@ def with_equal_data(state: ClusterState, cluster: Members) -> list[Members]:
     return _grouped(cluster, lambda one, other: not _have_other_data(state, one, other))
 
 
+def members_with(state: ClusterState, source: Source) -> Members:
+    """The members that have the data of `source`: those that serve it together, and those whose files have the same."""
+    groups = (group for cluster in serving_clusters(state.members) for group in with_equal_data(state, cluster))
+    together = next((group for group in groups if source.is_own and state.member_on(source.host) in group), ())
+
+    def has_copy(member: MemberState) -> bool:
+        data = state.data_of(member)
+        return (
+            data is not None
+            and source.state is not None
+            and compare(data.fingerprint, source.fingerprint) is Relation.SAME
+        )
+
+    return tuple(member for member in state.members if member in together or has_copy(member))
+
+
 def have_equal_hashes(one: MemberState, other: MemberState) -> bool | None:
     """Whether two members have the same data, by their HashKV; None if the hashes cannot be compared.
 
@@ -68,7 +84,7 @@ def have_equal_hashes(one: MemberState, other: MemberState) -> bool | None:
 
 
 def is_majority(group: Members) -> bool:
-    """Whether these serving members can keep their cluster running alone."""
+    """Whether these members are enough to keep their cluster running."""
     voters = sum(not listed.is_learner for listed in group[0].lists)
     return 2 * sum(not member.is_learner for member in group) > voters
 

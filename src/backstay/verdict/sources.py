@@ -10,7 +10,7 @@ from backstay.history.fingerprint import Fingerprint
 from backstay.history.heads import find_heads
 from backstay.history.relation import Relation, compare, missing_keys
 from backstay.repository.points.source import RecordIndex
-from backstay.verdict.state import ClusterState, Data, EntryId, Source
+from backstay.verdict.state import FIRST_REVISION, ClusterState, Data, EntryId, Source
 
 
 def usable_sources(state: ClusterState) -> list[Source]:
@@ -50,7 +50,7 @@ def has_overruled(later: Source, cut_off: Source) -> bool:
         return False
     if later.log.last.term <= cut_off.log.last.term or not cut_off.log.uncommitted:
         return False
-    if later.fingerprint.recoveries != cut_off.fingerprint.recoveries or later.fingerprint.is_empty:
+    if later.fingerprint.recoveries != cut_off.fingerprint.recoveries or later.fingerprint.revision == FIRST_REVISION:
         return False
     if later.state.relation_to(cut_off.state) not in (Relation.DIVERGED, Relation.BEHIND):
         return False

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from array import array
 from dataclasses import dataclass
 from enum import Enum
 from typing import NamedTuple
@@ -63,11 +64,19 @@ class RaftLog(NamedTuple):
 
     last: EntryId = NO_ENTRY
     uncommitted: int = 0
-    """How many entries at the end are not marked as committed."""
+    """How many entries at the end are not marked as committed. etcd writes that mark late, so they may have been acknowledged."""
     has_its_end: bool = False
     """Whether `last` is proven to be the last entry that etcd wrote. People delete and truncate log files to free space."""
     lacks_preallocation: bool = False
     """Whether the file ends with its last record. etcd preallocates each file, except the first one after a restore."""
+
+
+class BlockedLink(NamedTuple):
+    """A connection to the member on `host` that fails, although that member is there. `why` has the words of the system."""
+
+    host: str
+    url: str
+    why: str
 
 
 class DataHash(NamedTuple):
@@ -105,6 +114,10 @@ class MemberState:
     """The evidence that what it serves does not continue its host's backups, if nobody has accepted that."""
     obstacle: str = ""
     """Why it cannot start or connect, if its data is not the reason."""
+    keeps_running: bool = False
+    """Whether its etcd does not serve, but does not crash either."""
+    blocked_links: tuple[BlockedLink, ...] = ()
+    """The other members whose peer port its host cannot reach."""
     refusal: str = ""
     """Why clients cannot use it although it serves: an alarm, or an API server that is not ready."""
     unfinished: Unfinished | None = None
@@ -115,6 +128,16 @@ class MemberState:
     def serves(self) -> bool:
         """Whether it answers linearizable reads."""
         return self.status is Status.SERVES
+
+    @property
+    def is_running(self) -> bool:
+        """Whether its etcd runs, serving or not."""
+        return self.status in (Status.SERVES, Status.RUNS)
+
+    @property
+    def is_unwritten(self) -> bool:
+        """Whether it is known never to have had a write, as after an emptied disk."""
+        return self.revision == FIRST_REVISION and not self.log.uncommitted
 
 
 @dataclass(frozen=True, slots=True, kw_only=True, eq=False)
@@ -142,6 +165,8 @@ class Source:
     """The end of the member's log that is a part of it; None for a plain backup."""
     is_complete: bool = False
     """Whether it has every write that this member has acknowledged."""
+    values: array[int] | None = None
+    """A hash of each key together with its value. They are read only for a person who has to choose."""
 
     # Where it comes from; a backup or a file is none of these
     is_own: bool = False

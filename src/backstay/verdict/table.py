@@ -1,7 +1,7 @@
 """The verdict on a cluster is the first row that applies.
 
 1  work is unfinished                                            Finish
-2  a member cannot start or connect, and not because of its data Repair
+2  a member cannot start or connect, and not because of its data Repair; Reconnect if only the network is in the way
 3  members serve, but they differ, or a break is open, or        Choose; if only one source has data of users, it is taken
    another member has writes that they lack
 4  a majority serves one history, and a member is outside        Join; if its host is silent, Start
@@ -17,6 +17,7 @@ from dataclasses import dataclass
 
 from backstay.history.heads import without_suspicions
 from backstay.verdict.membership import can_be_joined, find_stranger, is_majority, serving_clusters, with_equal_data
+from backstay.verdict.network import cut_off_members
 from backstay.verdict.sources import best_sources, unread_sources
 from backstay.verdict.state import FIRST_REVISION, ClusterState, Data, MemberState, Source, Status, Unfinished
 from backstay.verdict.verdicts import (
@@ -29,8 +30,10 @@ from backstay.verdict.verdicts import (
     Members,
     NeedsKey,
     NoSource,
+    Reconnect,
     Refusing,
     Repair,
+    SettledVerdict,
     Start,
     Stranger,
     Verdict,
@@ -63,19 +66,29 @@ def decide(state: ClusterState, request: Request = NO_REQUEST) -> Verdict:
         return Finish(begun)
     if blocked := tuple(member for member in state.members if _may_be_repaired(state, member, groups)):
         return Repair(blocked)
-    if request.source is not None:
+    if request.source is not None:  # a person wants other data; the second guard checks the network for that
         return _take(state, request, request.source)
+    if cut_off := cut_off_members(state, groups):
+        return Reconnect(cut_off)
     if not groups:
         return _account_for_members(state, request, _take_best_source(state, request, Conflict.SOURCES))
     if conflict := _find_conflict(state, groups):
         return _take_best_source(state, request, *conflict)
     verdict = _keep(state, request, groups[0])
-    if state.has_all_sources and isinstance(verdict, Healthy | Refusing):
-        # Whoever asks for the recovery of a cluster that works may want what it has deleted, or a file with more data.
-        best = best_sources(state)
-        if any(_group_serving(state, source) is None for source in best) or (not best and unread_sources(state, best)):
-            return _take_best_source(state, request, Conflict.SOURCES)
+    if isinstance(verdict, Healthy | Refusing) and _has_better_source(state):
+        return _take_best_source(state, request, Conflict.SOURCES)
     return verdict
+
+
+def _has_better_source(state: ClusterState) -> bool:
+    """Whether a source has, or may have, data that the working cluster lacks.
+
+    Whoever asks for the recovery of such a cluster may want what it has deleted, or a file with more data.
+    """
+    if not state.has_all_sources:
+        return False
+    best = best_sources(state)
+    return any(_group_serving(state, source) is None for source in best) if best else bool(unread_sources(state, best))
 
 
 def _serving_groups(state: ClusterState) -> list[Members]:
@@ -201,8 +214,9 @@ def _keep(state: ClusterState, request: Request, group: Members) -> Verdict:
         return Stranger(stranger)
     unexamined = [member for member in outside if not member.is_examined]
     gone = tuple(member for member in unexamined if member.status is Status.SILENT and member.name in request.gone)
-    missing = tuple(member for member in unexamined if member not in gone)
-    verdict: Verdict = Healthy(tuple(unread_sources(state, best_sources(state))))
+    # A learner has no vote, so the cluster is healthy without it. But etcd admits no second learner, which a join needs.
+    missing = tuple(member for member in unexamined if member not in gone and (joining or not member.is_learner))
+    verdict: SettledVerdict = Healthy(tuple(unread_sources(state, best_sources(state))))
     if joining or gone:
         verdict = Join(group, joining, gone)
     elif refusing := tuple(member for member in group if member.refusal):

@@ -25,6 +25,13 @@ class Repair:
     members: Members
 
 
+@dataclass(frozen=True, slots=True)
+class Reconnect:
+    """Let these `members` reach the others again. They run with sound data, so new data would not help them."""
+
+    members: Members
+
+
 class Conflict(Enum):
     """Why no data is right without a decision. The values are for people."""
 
@@ -70,7 +77,7 @@ class Start:
     """Start the `missing` members, or say that they are gone. If they are gone, the verdict is `otherwise`."""
 
     missing: Members
-    otherwise: Verdict
+    otherwise: SettledVerdict
 
 
 @dataclass(frozen=True, slots=True)
@@ -107,7 +114,14 @@ class Healthy:
     unread: tuple[Source, ...] = ()
 
 
-Verdict: TypeAlias = (
-    Finish | Repair | Choose | Join | Bootstrap | Start | NeedsKey | NoSource | Stranger | Refusing | Healthy
+SettledVerdict: TypeAlias = (
+    Finish | Repair | Reconnect | Choose | Join | Bootstrap | NeedsKey | NoSource | Stranger | Refusing | Healthy
 )
+"""A verdict that does not wait for missing members."""
+Verdict: TypeAlias = SettledVerdict | Start
 """Handle it with a `match` that ends in `assert_never`, so that a new verdict cannot be overlooked."""
+
+
+def if_missing_are_gone(verdict: Verdict) -> SettledVerdict:
+    """The verdict for a caller that accounts for the missing members in another way, such as by votes."""
+    return verdict.otherwise if isinstance(verdict, Start) else verdict

@@ -10,10 +10,10 @@ from collections.abc import Iterable
 
 from backstay.history.fingerprint import Fingerprint, KeyKind
 from backstay.history.key_loss import has_lost_keys
-from backstay.history.relation import Relation, compare, differing_values, may_continue
-from backstay.verdict.membership import have_equal_hashes, serve_together
+from backstay.history.relation import Relation, compare, differing_values, may_continue, missing_keys
+from backstay.verdict.membership import have_equal_hashes, serve_together, serving_without
 from backstay.verdict.sources import has_overruled, usable_sources
-from backstay.verdict.state import FIRST_REVISION, ClusterState, Data, EntryId, MemberState, Source, Status
+from backstay.verdict.state import FIRST_REVISION, ClusterState, Data, EntryId, MemberState, Source
 from backstay.verdict.verdicts import Members
 
 # Beside a serving cluster
@@ -31,8 +31,12 @@ def lacks_writes(state: ClusterState, serving: Members, other: MemberState) -> b
     if are_equal:
         return False in are_equal
     ours, theirs = state.data_of(*serving), state.data_of(other)
-    if ours is None or theirs is None or (theirs.state is not None and theirs.state.is_partial):
+    if ours is None or theirs is None:
         return _is_log_ahead(other, serving)
+    if theirs.state is not None and theirs.state.is_partial:
+        # A salvage estimates some revisions, so its records prove nothing. Its log and its keys do.
+        is_later = theirs.fingerprint.revision > ours.fingerprint.revision
+        return _is_log_ahead(other, serving) or (is_later and bool(missing_keys(ours.fingerprint, theirs.fingerprint)))
     relation = compare(ours.fingerprint, theirs.fingerprint)
     if relation.contains or has_overruled(ours, theirs):
         return False
@@ -42,6 +46,22 @@ def lacks_writes(state: ClusterState, serving: Members, other: MemberState) -> b
     if is_unproven and not _has_later_term(other, serving):
         return False
     return not _has_keys_of(ours.fingerprint, theirs.fingerprint)
+
+
+def serving_rival(state: ClusterState, member: MemberState) -> MemberState | None:
+    """The member whose data a person may prefer to that of `member`: one of the largest cluster that serves without it.
+
+    None if there are only hosts that have lost their data, and have each begun a cluster alone.
+    """
+    others = serving_without(member, state.members)
+    if all(other.open_break and len(other.lists) == 1 for other in others):
+        return None
+    return max(others, key=lambda other: (len(other.lists), other.revision))
+
+
+def have_data(members: Members) -> bool:
+    """Whether each of these members has reported a write. One that has not may be emptied, so nobody may be sent to join it."""
+    return all(member.revision > FIRST_REVISION for member in members)
 
 
 def has_voted_for(member: MemberState, serving: MemberState) -> bool:
@@ -90,9 +110,20 @@ def _is_log_ahead(other: MemberState, serving: Members) -> bool:
 
     That cannot happen within one history: a cluster that serves has every committed entry, and the latest term.
     """
+    if (end := _end_of_log(other, serving)) is None:
+        return False
+    discarded = other.log.uncommitted if is_tail_overruled(other, serving) else 0
+    return _has_later_term(other, serving) or other.log.last.index - discarded > end.index
+
+
+def is_tail_overruled(other: MemberState, serving: Members) -> bool:
+    """Whether raft has decided about the entries of `other` that are not marked as committed.
+
+    etcd answers a client before it writes that mark. So the last write of a crashed member may have been acknowledged, and counts
+    like any other. Only a leader of a later term proves otherwise: raft elects no leader that lacks an acknowledged entry.
+    """
     end = _end_of_log(other, serving)
-    committed_index = other.log.last.index - other.log.uncommitted
-    return _has_later_term(other, serving) or (end is not None and committed_index > end.index)
+    return end is not None and end.term > other.log.last.term
 
 
 def _has_later_term(other: MemberState, serving: Members) -> bool:
@@ -161,27 +192,50 @@ def has_log_of(member: MemberState, other: MemberState) -> bool:
     return is_sound and member.log.last >= other.log.last
 
 
+def is_best_source(founder: MemberState, members: Members) -> bool:
+    """Whether the directory of `founder` has all that `members` have. A damaged one may have more in its log."""
+    damaged = (member for member in members if member.data is Data.DAMAGED)
+    return founder.data is Data.WHOLE and all(member.log.last <= founder.log.last for member in damaged)
+
+
 def with_other_history(state: ClusterState, source: Source) -> Members:
     """The members whose data contradicts the log in `source`."""
     return tuple(member for member in _compared_with(state, source) if _has_other_history(member, source))
 
 
 def why_loss_unknown(state: ClusterState, source: Source) -> str:
-    """Why other members may have acknowledged writes that `source` lacks; "" if they cannot.
+    """Why other members may have acknowledged writes that `source` lacks; "" if they cannot, so that nothing is lost.
 
-    Each acknowledged write is in the logs of a majority. So it is enough that no log of a majority goes further than the source.
+    etcd acknowledges a write only when it is in the logs of a majority. So nothing is lost if the logs that were compared overlap
+    every majority, none of them goes further than the source, and no other member can still accept writes.
     """
     others = [member for member in state.members if member.host != source.host]
     if ahead := [member for member in others if member.is_examined and member.log.last > source.last_entry]:
         return f"the log of {ahead[0].name} goes further"
-    voters = [member for member in others if not member.is_learner]
-    compared = 1 + sum(is_log_comparable(member, source) for member in voters)
-    if any(member.status in (Status.SERVES, Status.RUNS) for member in others) or 2 * compared <= len(voters) + 1:
-        return f"only the logs of {compared} of {len(voters) + 1} members could be compared"
+    compared, voters = count_compared_logs(state, source)
+    if any(member.is_running for member in others) or not overlaps_every_majority(compared, voters, source):
+        return f"only the logs of {compared} of {voters} members could be compared"
     return ""
 
 
-def is_log_comparable(member: MemberState, source: Source) -> bool:
+def count_compared_logs(state: ClusterState, source: Source) -> tuple[int, int]:
+    """How many voters have a log that was compared with `source`, and how many voters there are. Its own host counts in both."""
+    others = [member for member in state.members if member.host != source.host and not member.is_learner]
+    return 1 + sum(_is_log_comparable(member, source) for member in others), 1 + len(others)
+
+
+def overlaps_every_majority(compared: int, voters: int, source: Source) -> bool:
+    """Whether every majority of the `voters` includes one of the `compared` ones.
+
+    Exactly half is enough: of two voters, each has every acknowledged write. But only if the source still lists all of them.
+    Otherwise its log ends with the removal of a member, and the other half may have gone on alone.
+    """
+    if 2 * compared == voters:
+        return sum(not listed.is_learner for listed in source.members) == voters
+    return 2 * compared > voters
+
+
+def _is_log_comparable(member: MemberState, source: Source) -> bool:
     """Whether the end of the log of `member` shows everything that it has acknowledged in the history of `source`.
 
     The log of an emptied member does not: it is short, because it has begun again. Neither does a log that was cut off.

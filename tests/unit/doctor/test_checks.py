@@ -32,6 +32,8 @@ OF_FILES = {
     "values-sealed",
 }
 """Findings about files that doctor passes on, and tests elsewhere trigger."""
+OF_THE_VERDICT = "not-healthy"
+"""No check reports it: test_all_clear.py triggers it."""
 
 
 def declared() -> set[str]:
@@ -40,7 +42,7 @@ def declared() -> set[str]:
     modules = [importlib.import_module(name) for name in [*names, signatures.__name__]]
     kinds = {each for module in modules for each in vars(module).values() if isinstance(each, FindingKind)}
     doctors_own = findings.catalogue()
-    return {kind.code for kind in kinds if doctors_own[kind.code] is kind} - OF_FILES
+    return {kind.code for kind in kinds if doctors_own[kind.code] is kind} - OF_FILES - {OF_THE_VERDICT}
 
 
 def test_a_healthy_host_has_no_findings() -> None:

@@ -84,7 +84,7 @@ def test_the_first_member_names_the_new_one_that_took_its_quorum() -> None:
         )
     )
     answer = found(grown)
-    assert (answer.cause, "added for 10.0.0.9, but never started" in answer.sentence) == ("quorum-lost", True)
+    assert (answer.cause, "listed for 10.0.0.9, but has never started" in answer.sentence) == ("quorum-lost", True)
     assert answer.next_command.startswith("ssh 10.0.0.9 sudo backstay doctor")
     assert "recover --stand-by && sudo backstay recover --from /var/lib/etcd --gone 3" in answer.decision
 

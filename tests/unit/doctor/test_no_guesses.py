@@ -74,5 +74,5 @@ def test_silence_does_not_prove_that_the_quorum_is_lost() -> None:
     answer = said(
         facts(live=live([replace(health(), status=None, problem=errors.DEADLINE_EXCEEDED.error("late"))]), peers=silent)
     )
-    assert answer.summary.startswith("The cluster may have no quorum")
+    assert answer.summary.startswith("This member may have no quorum")
     assert worst(answer.findings) is Severity.WARNING

@@ -21,7 +21,7 @@ WORDS = log_of("log", (ELECTION.format("01"), ELECTED, ELECTION.format("04"), EL
         ((), "The cluster has no quorum, since 2026-12-24 13:04 UTC or earlier: too few members are alive"),
         (
             (CP2, CP3),
-            "The cluster has no quorum, since 2026-12-24 13:04 UTC or earlier. It needs 2 of its 3 members: "
+            "This member has no quorum, since 2026-12-24 13:04 UTC or earlier. The cluster needs 2 of its 3 members: "
             "this member runs, cp2 (10.0.0.2) and cp3 (10.0.0.3) do not answer",
         ),
         (

@@ -26,7 +26,7 @@ from tests.support.cluster_model import FULL, History, fingerprint
 from tests.unit.doctor.healthy import INSTALLATION
 
 NOW = 1_800_000_000
-SECOND, THIRD = (Member(MemberId(number), (f"http://cp{number}:2380",), f"cp{number}") for number in (2, 3))
+FIRST, SECOND, THIRD = (Member(MemberId(number), (f"http://cp{number}:2380",), f"cp{number}") for number in (1, 2, 3))
 ALL_GONE = ("cp2", "cp3")
 WAITING = MemberState(host="cp2", name="cp2", status=Status.RUNS, url="http://cp2:2379")
 
@@ -56,7 +56,7 @@ def facts(**changed: Any) -> Any:
         "adopts_log": False,
         "agreeing": (),
         "etcd": INSTALLATION,
-        "old": SimpleNamespace(others=(SECOND, THIRD), was_emptied=False, log_owner=Metadata(1, 7)),
+        "old": SimpleNamespace(own=FIRST, others=(SECOND, THIRD), was_emptied=False, log_owner=Metadata(1, 7)),
         "source": source(),
         "own_data": None,
         "choice": SimpleNamespace(
@@ -156,7 +156,7 @@ def test_a_majority_is_offered_only_where_more_than_one_vote_is_missing() -> Non
 
 def test_all_hosts_must_agree_only_after_a_standby_without_a_target_host() -> None:
     others = tuple(Member(MemberId(number), (f"http://cp{number}:2380",), f"cp{number}") for number in range(2, 6))
-    voted = facts(old=SimpleNamespace(others=others), votes=(Vote("cp2", "cp1", NOW - 60),))
+    voted = facts(old=SimpleNamespace(own=FIRST, others=others), votes=(Vote("cp2", "cp1", NOW - 60),))
     everybody = "needs a --seen option from every other host"
     assert everybody not in refused(voted).why
     voted.voter = Voter("cp1", is_open=True)
@@ -240,7 +240,7 @@ def test_among_members_with_equal_data_the_lowest_id_bootstraps(
         adopts_log=True,
         last_entry=EntryId(2, 9),
         seen=(other,),
-        old=SimpleNamespace(others=(SECOND, THIRD), own=SimpleNamespace(id=5)),
+        old=SimpleNamespace(others=(SECOND, THIRD), own=Member(MemberId(5), FIRST.peer_urls, FIRST.name)),
         source=source(10, 3, 5, 7),
     )
     problem = refused(found, gone=gone)

@@ -10,6 +10,7 @@ from typing import Any
 
 import pytest
 
+from backstay.host import api_server_readiness
 from backstay.host.api_server_readiness import CLOSED_SECONDS, LOOPBACK
 from backstay.recover.host import control_plane
 from backstay.telemetry import SilentProgress
@@ -53,3 +54,16 @@ def test_a_poll_does_not_load_the_certificates_of_the_system(monkeypatch: pytest
         not_listening.bind((LOOPBACK, 0))
         assert control_plane.readiness(not_listening.getsockname()[1]) is None
     assert loads == []
+
+
+@pytest.mark.parametrize(
+    ("answers", "expected", "waits"),
+    [([403, 500], 500, False), ([403, 200], 200, False), ([401], 401, False), ([403], 403, True)],
+)
+def test_doctor_too_believes_a_403_only_if_it_lasts(
+    monkeypatch: pytest.MonkeyPatch, answers: list[int], expected: int, waits: bool
+) -> None:
+    following, clock = iter(answers), RunningClock()
+    monkeypatch.setattr(api_server_readiness, "readiness", lambda *_: next(following, answers[-1]))
+    assert api_server_readiness.settled_readiness(6443, LOOPBACK, clock) == expected
+    assert (clock.seconds >= CLOSED_SECONDS - 1) is waits

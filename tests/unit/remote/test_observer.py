@@ -9,6 +9,7 @@ import pytest
 
 from backstay.formats.membership import Member
 from backstay.recover.host.reachability import PeerSettings
+from backstay.remote import links
 from backstay.remote.hosts import Hosts
 from backstay.remote.recovery import inspection
 from backstay.remote.recovery.inspection import HostState, Role
@@ -48,6 +49,7 @@ class Host:
         return {
             inspection.inspect_host: HostState(role=Role.MEMBER, member=member, settings=PeerSettings(name=self.name)),
             inspection.hash_own_member: None,
+            links.connect_to: {},
             inspection.read_log_end: EntryId(2, self.later),
         }[function]
 
@@ -64,6 +66,6 @@ def test_a_slow_member_is_ahead_only_if_the_others_lack_its_entries_afterwards(l
         names=("cp1", "cp2", "cp3"), connected={host.name: cast(Any, host) for host in connected}, unreachable={}
     )
 
-    state = observe_members(hosts, cast(Request, None)).state
+    state = observe_members(hosts, Request()).state
 
     assert lacks_writes(state, state.members[:2], state.members[2]) == is_ahead

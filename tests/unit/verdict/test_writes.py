@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from array import array
 from dataclasses import replace
 from typing import Any
 
@@ -10,12 +11,14 @@ import pytest
 from backstay.formats.recovery_record import RecoveryRecord
 from backstay.history.fingerprint import Fingerprint
 from backstay.history.heads import KnownState
+from backstay.recover.sources.inventory import describe
 from backstay.repository.points.source import RecordIndex
 from backstay.verdict import verdicts
 from backstay.verdict.guard import members_to_confirm
 from backstay.verdict.sources import best_sources
 from backstay.verdict.state import ClusterState, EntryId, RaftLog, Source
 from backstay.verdict.table import Request, decide
+from backstay.verdict.writes import why_loss_unknown
 from tests.support.cluster_model import (
     DELETION,
     FULL,
@@ -26,6 +29,7 @@ from tests.support.cluster_model import (
     fingerprint,
     seen_by_hosts,
     seen_from,
+    seen_with_votes,
 )
 
 S = Condition.SERVING
@@ -144,3 +148,22 @@ def test_the_directory_from_before_a_recovery_counts_again_if_only_a_salvage_is_
     recovered = Source(host="cp1", name="recovered", state=later, is_own=True)
     old = Source(host="cp1", name="old", state=KnownState(fingerprint=fingerprint(("a", "b"))), is_set_aside=True)
     assert [source.name for source in best_sources(replace(state, sources=(recovered, old)))] == names
+
+
+@pytest.mark.parametrize(("listed", "is_proven"), [(2, True), (1, False)], ids=["both", "after a removal"])
+def test_the_log_of_one_of_two_voters_has_every_acknowledged_write(listed: int, is_proven: bool) -> None:
+    world = World.of((Condition.STOPPED, Condition.SILENT), Store.FILLED, Backup.NONE)
+    state, source = seen_with_votes(world, world.hosts[0])
+    assert (why_loss_unknown(state, replace(source, members=source.members[:listed])) == "") is is_proven
+
+
+def test_a_choice_counts_values_and_not_the_revisions_at_which_they_were_written() -> None:
+    one, other = (
+        Source.of_member(host, fingerprint(writes)) for host, writes in (("cp1", ("a", "b")), ("cp3", ("b", "c", "a")))
+    )
+    assert [describe(source, (one, other)).rpartition(", ")[2] for source in (one, other)] == [
+        "only here: 0",
+        "only here: 1",
+    ]
+    one, other = replace(one, values=array("Q", [1, 2])), replace(other, values=array("Q", [1, 3, 4]))
+    assert describe(one, (one, other)).endswith("only here, or with another value: 1")

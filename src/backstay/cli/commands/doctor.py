@@ -24,7 +24,7 @@ from backstay.cli.output.findings import exit_status
 from backstay.cli.output.sudo import as_typed
 from backstay.cluster.flag_table import minor_of
 from backstay.doctor.checks import ALL
-from backstay.doctor.diagnosis import CAUSES, Diagnosis, diagnose, run_checks
+from backstay.doctor.diagnosis import CAUSES, Diagnosis, diagnose_with
 from backstay.doctor.facts import Facts
 from backstay.doctor.probes.gather import Search, gather
 from backstay.doctor.repairs.executor import Executor, Plan, RepairResult
@@ -167,7 +167,7 @@ def command(
             )
 
         facts = gather(find, host, call.clock, progress)
-        diagnosis = diagnose(run_checks(checks, facts), facts)
+        diagnosis = diagnose_with(checks, facts)
         if checks:
             _log.info(
                 "the cause is `%s`; findings: %s", diagnosis.cause, [finding.code for finding in diagnosis.findings]
@@ -176,7 +176,7 @@ def command(
 
     def examine_during_repair() -> tuple[Facts, Diagnosis]:
         facts = replace(examine(SilentProgress(), ())[0], open_repair="")
-        return facts, diagnose(run_checks(ALL, facts), facts)
+        return facts, diagnose_with(ALL, facts)
 
     with call.progress() as progress:
         facts, diagnosis = examine(progress)

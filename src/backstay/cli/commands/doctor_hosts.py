@@ -110,7 +110,7 @@ def _text(diagnosis: ClusterDiagnosis, repairs: Sequence[HostRepair], *, verbose
     answer = [
         *(line for text in done for line in labelled("DONE", text, 3)),
         *labelled(label, diagnosis.sentence, 6),
-        *labelled("TO DO", diagnosis.decision, 4),
+        *labelled("TO DO", diagnosis.decision, 6),
         *labelled("NOTE", next((one.prevention for one in repairs if one.prevention), ""), 3),
     ]
     if diagnosis.next_command:

@@ -19,13 +19,14 @@ from backstay.errors.suggest import fragment
 from backstay.text.plural import counted
 
 COLUMNS = 100
+MOST_LINES = 15
 LISTED_STEPS = 20
 
 _INDENT = " " * len("CAUSE: ")
 
 
 def as_text(facts: Facts, diagnosis: Diagnosis, outcome: Outcome | None, *, verbose: bool, prevention: str = "") -> str:
-    """The answer in at most 15 lines. The last line is the bare command, which is never broken."""
+    """The answer in at most `MOST_LINES`. The last line is the bare command, which is never broken."""
     command = diagnosis.next_command.with_note("")
     task = "; ".join(filter(None, (diagnosis.decision, diagnosis.next_command.note, prevention)))
     answer = [
@@ -36,9 +37,9 @@ def as_text(facts: Facts, diagnosis: Diagnosis, outcome: Outcome | None, *, verb
         ),
         *labelled("ALSO", "" if verbose else _other_findings(diagnosis), 2),
         *labelled("FIX", diagnosis.repair.title if diagnosis.repair is not None else "", 2),
-        *labelled("TO DO" if diagnosis.decision else "NOTE", task, 4),
-        *([f"NEXT:  {command}"] if command else []),
     ]
+    answer += labelled("TO DO" if diagnosis.decision else "NOTE", task, max(4, MOST_LINES - 1 - len(answer)))
+    answer += [f"NEXT:  {command}"] if command else []
     places = "\n".join(paragraph(f"Looked at: {place}") for place in facts.looked_at)
     details = (places, findings_table(diagnosis.findings)) if verbose else ()
     return "\n\n".join(filter(None, (*details, "\n".join(answer))))

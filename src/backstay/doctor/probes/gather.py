@@ -132,6 +132,8 @@ def _of_host(
         return installed
     directories, silent = (*search.named_backups, *search.backup_directories), installed.silent_mounts
     peers = Probes(math.inf).start("the other members", lambda: members.ask_peers(installed, probes, host, clock))
+    ready = probes.start("the API server", lambda: machine.ask_api_server(installed, clock))
+    other_etcds = probes.start("the other etcds of this host", lambda: members.decide_on_other_etcds(installed, clock))
     running: _Running = {
         "backups": probes.start(
             "the backups", lambda: backup_files.look(host, directories, installed.data_dir, silent)
@@ -168,7 +170,10 @@ def _of_host(
     last = replace(last, certificates=machine.needed_names(last), wrong_certificates=tuple(known(handshakes.result())))
     running = {"compared": probes.start("the data of the members", lambda: members.compare_data(last, clock))}
     running["saved"] = probes.start("the data in the newest backup", lambda: members.own_sources(last))
-    last = _completed(last, running)
+    last = _completed(last, running | {"other_etcds": other_etcds})
+    if last.api_server is not None:
+        status = ready.result()
+        last = replace(last, api_server=replace(last.api_server, ready=None if isinstance(status, Unknown) else status))
     # Read the processes again at the end: an etcd that starts and fails in a loop has changed them in the meantime.
     return probes.start("the processes", lambda: machine.with_processes(last, host)).result_or_error()
 

@@ -23,7 +23,7 @@ from backstay.etcd.connection_options import ConnectionOptions, Endpoint
 from backstay.formats.go_yaml import load_yaml
 from backstay.host import Host, UnitState
 from backstay.host.accounts import ids_of
-from backstay.host.api_server_readiness import DEFAULT_PORT, address_of, readiness
+from backstay.host.api_server_readiness import DEFAULT_PORT, address_of, settled_readiness
 from backstay.host.control_plane import API_SERVER, CONTROLLERS, KUBELET, STOP_ORDER
 from backstay.host.discovery import EtcdHost, HostFiles, Installation, discover, systemd, systemd_unit
 from backstay.host.discovery.manual_start import read_process
@@ -126,7 +126,6 @@ def with_files(facts: Facts, host: Host, clock: Clock) -> Facts:
         open_repair=repair_journal.open_title(host, clock, facts.selected_dir),
         masked_unit=masked_unit(host),
         moved_manifest=_moved_manifest(host, facts.discovery) if facts.discovery and not facts.serves else None,
-        api_server=_with_readiness(facts),
         certificates=_certificates(facts),
         expired_kubelet_certificate=expired_certificate(HostFiles(host.root), facts.now) if has_static_pods else None,
     )
@@ -310,12 +309,12 @@ def _api_server(facts: Facts, found: EtcdHost, files: HostFiles) -> ApiServerFac
     return ApiServerFacts(path, settings, is_running, None, unit, api_server.trusts(settings, etcd) if etcd else None)
 
 
-def _with_readiness(facts: Facts) -> ApiServerFacts | None:
-    """Ask /readyz without credentials. The answer 401 or 403 also proves that the server runs."""
+def ask_api_server(facts: Facts, clock: Clock) -> int | None:
+    """The HTTP status of /readyz, asked without credentials; None without an answer."""
     if facts.api_server is None or not (processes := facts.processes_of(API_SERVER)):
-        return facts.api_server
+        return None
     address = address_of({"bind-address": processes[0].flag("bind-address") or ""})
-    return replace(facts.api_server, ready=readiness(int(processes[0].flag("secure-port") or DEFAULT_PORT), address))
+    return settled_readiness(int(processes[0].flag("secure-port") or DEFAULT_PORT), address, clock)
 
 
 def _certificates(facts: Facts) -> tuple[CertificateFile, ...]:

@@ -15,7 +15,7 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.doctor.cluster_state import members_of
-from backstay.doctor.facts import Answer, Facts, LiveFacts, Peer, StoredFacts
+from backstay.doctor.facts import Answer, Facts, LiveFacts, OtherEtcd, Peer, StoredFacts
 from backstay.doctor.probes import machine
 from backstay.doctor.probes.deadline import Probes
 from backstay.errors import BackstayError
@@ -29,11 +29,11 @@ from backstay.formats.membership import Member
 from backstay.history.fingerprint import Fingerprint, fingerprint_of
 from backstay.history.heads import KnownState
 from backstay.host import Host
-from backstay.host.discovery import Installation
+from backstay.host.discovery import Installation, InstallationKind
 from backstay.host.discovery.urls import ADVERTISED, DEFAULT_PEER_URL, host_of, urls_of
-from backstay.recover import JoinPlan, RecoverPlan
+from backstay.recover import JoinPlan
 from backstay.recover.bootstrap.old_cluster import known_members, members_on_disk, present_store, still_belongs
-from backstay.recover.observation import files_of_member, read_member, with_data
+from backstay.recover.observation import files_of_member, observe_cluster, read_member, with_data
 from backstay.recover.peers import accepts, ask_member, client_hash_at, client_url_of
 from backstay.recover.states import (
     State,
@@ -43,10 +43,14 @@ from backstay.snapshot.opened import open_file
 from backstay.text.values import MemberId
 from backstay.verdict.membership import name_of
 from backstay.verdict.state import HERE, ClusterState, DataHash, RaftLog, Source, Status
+from backstay.verdict.table import decide
 
 DIAL_SECONDS = 2.0
 COMMAND_SECONDS = 3.0
 HASH_SECONDS = 10.0
+
+_STARTED = (InstallationKind.STATIC_POD, InstallationKind.SYSTEMD, InstallationKind.CONTAINER)
+"""Something starts these installations. Of the other kinds, only files may be left."""
 
 
 def ask(options: ConnectionOptions, clock: Clock) -> LiveFacts:
@@ -99,6 +103,16 @@ def compare_data(facts: Facts, clock: Clock) -> ClusterState | None:
         etcd = replace(etcd, credentials=facts.options.credentials.with_defaults(etcd.credentials))
     state = with_data(members_of(facts), etcd, clock, facts.last_backups)
     return state if state.sources or state.members[0].log != RaftLog() else None
+
+
+def decide_on_other_etcds(facts: Facts, clock: Clock) -> tuple[OtherEtcd, ...]:
+    """The verdict on each further etcd that this host starts; none if the user has selected one."""
+    found, etcd = facts.discovery, facts.installation
+    if found is None or etcd is None or found.is_selected or facts.unreadable:
+        return ()
+    others = [other for other in found.others_than(etcd) if other.is_enabled and other.kind in _STARTED]
+    with ThreadPoolExecutor(len(others) or 1, thread_name_prefix="backstay-other-etcds") as pool:
+        return tuple(pool.map(lambda other: OtherEtcd(other, decide(observe_cluster(other, clock))), others))
 
 
 def own_sources(facts: Facts) -> ClusterState | None:
@@ -183,7 +197,7 @@ def _of_last_recovery(host: Host, clock: Clock) -> tuple[Member, ...]:
     recovery = machine.last_recovery(host, clock)
     plan = recovery.plan if recovery is not None and recovery.state is not State.ROLLED_BACK else None
     urls = [(host_of(url), url) for url in plan.endpoints] if isinstance(plan, JoinPlan) else []
-    urls += [(other.name, other.url) for other in plan.others] if isinstance(plan, RecoverPlan) else []
+    urls += [(other.name, other.url) for other in recovery.expected] if recovery is not None else []
     return tuple(Member(MemberId(0), (), name, (url,)) for name, url in urls if url)
 
 

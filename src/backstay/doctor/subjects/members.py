@@ -320,7 +320,9 @@ def _join_this_host(own: Answer) -> str:
     (member,) = own.members
     url = next(iter(member.client_urls), own.url)
     join = suggest(OWN, "sudo backstay recover --join {} --founder {}", url, hex_id(member.member_id))
-    return f"on each of these hosts that still exists, run `{join}`"
+    return advice(
+        "on each of these hosts, run `{}`; for one that is gone, run `sudo backstay recover --leave NAME` here", join
+    )
 
 
 def _described(member: MemberState) -> str:

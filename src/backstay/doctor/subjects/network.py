@@ -33,6 +33,7 @@ from backstay.host.logs import message_of
 from backstay.host.member.processes import data_directory_of
 from backstay.https.loopback import is_loopback
 from backstay.https.proxies import UnsupportedProxy, proxy_for
+from backstay.recover.host.reachability import OPEN_THE_PORTS
 
 PORT_TAKEN = declare(
     "port-taken",
@@ -65,7 +66,7 @@ PEERS_BLOCKED = declare(
     Severity.ERROR,
     "Members of etcd run, but do not reach each other's peer port (usually 2380). Often a firewall allows only the client "
     "port.",
-    "allow the TCP ports 2379 and 2380 between all members, in the firewall of each host and in the security groups of the cloud",
+    OPEN_THE_PORTS,
 )
 PEER_PORT_LOCAL = declare(
     "peer-port-local",
@@ -82,11 +83,11 @@ PEER_SCHEME = declare(
 )
 OPEN_CLIENT_PORT = declare(
     "open-client-port",
-    Severity.ERROR,
+    Severity.WARNING,
     "etcd's client port can be reached from other hosts and requires no client certificate. Unless etcd requires a password, "
     "anybody on the network can read and write everything.",
     "in etcd's settings, use only https in --listen-client-urls, and set --cert-file, --key-file, --client-cert-auth "
-    "and --trusted-ca-file; until then, block the port in the firewall",
+    "and --trusted-ca-file; until then, let the firewall allow only etcd's clients and members on this port",
 )
 NO_CLIENT_CERTIFICATE = declare(
     "no-client-certificate",
@@ -326,8 +327,9 @@ def name_unresolved(facts: Facts, proof: Finding) -> Advice:
     return Decision(proof.remedy, suggest(READ_ONLY, "getent hosts {}", name))
 
 
-blocked = manual(
-    "member-unreachable",
-    PEERS_BLOCKED,
-    look=lambda facts: suggest(READ_ONLY, "sudo iptables -S | grep -e DROP -e REJECT -e 23"),
-)
+def show_firewall() -> Command:
+    """The command that shows the rules which may block etcd."""
+    return suggest(READ_ONLY, "sudo iptables -S | grep -e DROP -e REJECT -e 23")
+
+
+blocked = manual("member-unreachable", PEERS_BLOCKED, look=lambda facts: show_firewall())

@@ -60,19 +60,26 @@ MEMBER_SLOW = declare(
 MEMBER_NOT_STARTED = declare(
     "member-not-started",
     Severity.WARNING,
-    "A voting member was added to the cluster, but its etcd has never started. The member counts for the quorum, so the "
+    "The cluster lists a voting member whose etcd has never started. The member counts for the quorum, so the "
     "cluster tolerates fewer failures.",
-    "start etcd on the host of this member, without data and with --initial-cluster-state=existing; or remove the member, if "
-    "the cluster still has a quorum",
+    "start etcd on the host of this member, without data; a member that was added later needs --initial-cluster-state=existing. "
+    "Or remove the member, if the cluster still has a quorum",
 )
 MEMBERS_MOVED = declare(
     "members-moved",
     Severity.ERROR,
     "etcd waits for the other members at the addresses that are stored in its data, but --initial-cluster names other "
     "addresses. Either all hosts have got new addresses, or the data is left over from an earlier installation.",
-    "if you need the data, choose one host that will create a new cluster from its data. First run `sudo backstay recover "
+    "if you need the data, run `backstay recover --hosts LIST`. Without ssh, choose one host that will create a new cluster "
+    "from its data. First run `sudo backstay recover "
     "--stand-by --for NAME` on every host, including the chosen one; this stops the control planes. NAME is the etcd --name of "
     "the chosen host. Then follow the printed steps. If the data is left over, give etcd an empty data directory on each host",
+)
+NOT_HEALTHY = declare(
+    "not-healthy",
+    Severity.ERROR,
+    "A cluster is not healthy, although no other check has found a cause on this host.",
+    "examine all hosts of the cluster with the option --hosts of doctor; for a second etcd on this host, use --data-dir",
 )
 HASHES_DIFFER = declare(
     "hashes-differ",
@@ -109,7 +116,7 @@ def members(facts: Facts) -> Iterator[Finding]:
         found = kind.at(subject, problem.why or problem.what)
         yield replace(found, severity=Severity.WARNING) if status is None and _runs(health.endpoint, facts) else found
     for peer in silent:  # the members of k0s serve only their own hosts
-        if facts.serves and not peer.url and not peer.is_unstarted:
+        if facts.serves and not peer.url and peer.name not in _unstarted(facts):
             yield MEMBER_UNREACHABLE.at(f"member {peer.name}", f"its peer port on {peer.host} accepts no connection")
     if facts.etcd_processes and not statuses and 2 * len(silent) > len(facts.peers):
         # No member has said that it lacks a leader. A firewall or a high load looks the same.
@@ -122,7 +129,7 @@ def members(facts: Facts) -> Iterator[Finding]:
         if (lag := highest - status.raft_applied_index) > LAG_LIMIT:
             yield MEMBER_LAGS.at(f"member {health.endpoint}", f"{lag} log entries behind the newest member")
     for name, host in _unstarted(facts).items():
-        yield MEMBER_NOT_STARTED.at(f"member {name}", f"added for {host}, but never started")
+        yield MEMBER_NOT_STARTED.at(f"member {name}", f"it is listed for {host}, but has never started")
     yield from _moved(facts)
 
 
@@ -153,10 +160,13 @@ def _runs(endpoint: Endpoint, facts: Facts) -> bool:
 
 
 def _unstarted(facts: Facts) -> dict[str, str]:
-    """The host of each voter that has never started, by its id. After a restart without a quorum, etcd lists no members."""
+    """The host of each voter that has never served, by its name or id. Such a member has not published its client URLs.
+
+    After a restart without a quorum, etcd lists no members.
+    """
     if facts.live is not None and facts.live.members:
-        new = (member for member in facts.live.members if not member.name and not member.is_learner)
-        return {hex_id(member.member_id): host_of(member.peer_urls[0]) for member in new}
+        new = (one for one in facts.live.members if not (one.name and one.client_urls) and not one.is_learner)
+        return {member.name or hex_id(member.member_id): host_of(member.peer_urls[0]) for member in new}
     return {peer.name: peer.host for peer in facts.peers if peer.is_unstarted}
 
 
@@ -188,9 +198,10 @@ def _describe(facts: Facts) -> str:
     if 2 * len(running) > total:
         return f"{len(running)} of {total} members run, but have no leader{since}: they may be overloaded, or not reach each other"
     answers = f"{listed(running)} {plural(len(running), 'runs', 'run')}, " if running else ""
-    needs = f"It needs {total // 2 + 1} of its {total} members"
+    needs = f"The cluster needs {total // 2 + 1} of its {total} members"
     has = "has" if (facts.live is not None and facts.live.statuses) or _holds_elections(facts) else "may have"
-    return f"The cluster {has} no quorum{since}. {needs}: {answers}{listed(silent)} {plural(len(silent), 'does', 'do')} not answer"
+    # The silent members may have a quorum among themselves, behind a firewall.
+    return f"This member {has} no quorum{since}. {needs}: {answers}{listed(silent)} {plural(len(silent), 'does', 'do')} not answer"
 
 
 def _holds_elections(facts: Facts) -> bool:
@@ -219,7 +230,11 @@ def lost(facts: Facts, proof: Finding) -> Advice:
     ):
         return recovery.ask_the_others(facts)._replace(unknown=None)  # the summary names them
     return _look_at_silent_member(facts) or Decision(
-        "wait a minute, in case the members are electing a leader; else the log names those that do not answer",
+        advice(
+            "{}wait a minute, in case the members are electing a leader; else check the firewall: the log names those that do "
+            "not answer",
+            recovery.doctor_first(facts),
+        ),
         service.etcd_log(facts),
     )
 
@@ -236,7 +251,9 @@ def added_member_is_missing(facts: Facts, proof: Finding) -> Advice:
     host, is_alone = next(iter(new.values())), all(peer.name in new for peer in facts.peers)
     task = f"start etcd on {host} for the first time, with --initial-cluster-state=existing and an empty data directory"
     if not is_alone or not facts.is_recoverable:
-        return Decision(f"{task}; or start the other members again", service.doctor_on(host, facts))
+        return Decision(
+            f"{recovery.doctor_first(facts)}{task}; or start the other members again", service.doctor_on(host, facts)
+        )
     stored = facts.stored.members if isinstance(facts.stored, StoredFacts) else ()
     if any(member.peer_urls == (DEFAULT_PEER_URL,) for member in stored if member.name) and not is_loopback(host):
         why = (
@@ -246,6 +263,19 @@ def added_member_is_missing(facts: Facts, proof: Finding) -> Advice:
     return Decision(
         f"{task}; or go on without it: `{recovery.continue_alone(facts, new)}`", service.doctor_on(host, facts)
     )
+
+
+@rule("member-unreachable", MEMBER_NOT_STARTED)
+def not_started(facts: Facts, proof: Finding) -> Advice:
+    """The cluster serves, but tolerates one failure fewer than its list suggests."""
+    name, host = next(iter(_unstarted(facts).items()))
+    task = advice(
+        "{}start etcd on {}, as doctor there advises. If no such host will come, run `sudo backstay recover --leave {}`",
+        recovery.doctor_first(facts),
+        host,
+        name,
+    )
+    return recovery.other_etcd_first(facts) or Decision(task, service.doctor_on(host, facts))
 
 
 @rule("member-unreachable", MEMBER_UNREACHABLE)
@@ -258,16 +288,24 @@ def unreachable(facts: Facts, proof: Finding) -> Advice:
 
 
 def _look_at_silent_member(facts: Facts) -> Decision | None:
+    if (here := recovery.other_etcd_first(facts)) is not None:
+        return here
     healths = facts.live.healths if facts.live is not None else ()
     hosts = [health.endpoint.host for health in healths if health.status is None]
     hosts = [host for host in hosts if host not in ("127.0.0.1", "localhost", "::1", *facts.addresses)]
     if hosts and all(any(peer.host == host and peer.listens for peer in facts.peers) for host in hosts):
-        task = f"etcd runs on {listed(hosts)}, but does not answer this host: run doctor there, or open its client port"
+        task = advice(
+            "etcd runs on {}, but does not answer this host: {}run doctor there, or open its client port",
+            listed(hosts),
+            recovery.doctor_first(facts),
+        )
         return Decision(task, service.doctor_on(hosts[0], facts))
     if not (hosts := hosts or [peer.host for peer in facts.peers if not peer.listens]):
         return None
     task = advice(
-        "run doctor on {}, and start etcd there; replace a lost host with `sudo backstay recover --join URL`",
+        "{}run doctor on {}, and start etcd there, or check the firewall if it runs already; replace a lost host with "
+        "`sudo backstay recover --join URL`",
+        recovery.doctor_first(facts),
         listed(hosts),
     )
     return Decision(task, service.doctor_on(hosts[0], facts))

@@ -8,6 +8,7 @@ ends no other cluster that serves, and does not replace the votes of other hosts
 from __future__ import annotations
 
 from datetime import UTC, datetime
+from typing import assert_never
 
 from backstay import errors
 from backstay.errors import BackstayError
@@ -15,14 +16,14 @@ from backstay.errors.suggest import OWN, advice, fragment, options, suggest
 from backstay.recover.bootstrap.cluster_state import source_of, state_of
 from backstay.recover.bootstrap.facts import RecoverFacts, refuse_healthy
 from backstay.recover.first_member import VALID_SECONDS, Vote, missing_votes
-from backstay.recover.peers import join_url_of
+from backstay.recover.peers import all_hosts_first, join_url_of
 from backstay.recover.votes import refuse_bound
 from backstay.text.values import hex_id
+from backstay.verdict import verdicts
 from backstay.verdict.guard import members_to_confirm
 from backstay.verdict.membership import name_of
-from backstay.verdict.state import FIRST_REVISION, Data, MemberState, Source
+from backstay.verdict.state import FIRST_REVISION, ClusterState, Data, MemberState, Source
 from backstay.verdict.table import Request, decide
-from backstay.verdict.verdicts import Bootstrap, Start
 from backstay.verdict.writes import has_log_of, with_other_history
 
 
@@ -62,6 +63,7 @@ def refuse_living_majority(facts: RecoverFacts) -> None:
     names = [member.name for member in serving]
     url = join_url_of(serving[0])
     newest = max(member.revision for member in serving)
+    first = _all_hosts_first(facts)
     stop_them = (
         f"run `{_vote_here(facts)}` on each of the other hosts. That command stops etcd there, and prints a --seen option. Then "
         "repeat your command here, with the option of each host"
@@ -71,7 +73,7 @@ def refuse_living_majority(facts: RecoverFacts) -> None:
             f"etcd runs again on {', '.join(names)}, but with less data than you want to recover",
             where=url,
             why="etcd there has never had a key: the disks of these hosts were emptied, and etcd then created a new cluster",
-            next_step=stop_them,
+            next_step=f"{first}{stop_them}",
         )
     why = "etcd there answers requests that need a majority of the members"
     if 0 < newest < facts.source.revision:
@@ -93,7 +95,7 @@ def refuse_living_majority(facts: RecoverFacts) -> None:
         f"backstay does not create a new cluster, because the cluster still works on {', '.join(names)}",
         where=url,
         why=why,
-        next_step=f"choose one way. {ways}",
+        next_step=f"{first}choose one way. {ways}",
     )
 
 
@@ -110,7 +112,8 @@ def _refuse_running(facts: RecoverFacts) -> None:
         raise errors.MEMBERS_RUNNING.error(
             f"members of the old cluster still run: {names}",
             where=join_url_of(facts.running[0]),
-            next_step=f"run `{_vote_here(facts)}` on each of these hosts. That stops etcd there, and prints a --seen option. "
+            next_step=f"{_all_hosts_first(facts)}run `{_vote_here(facts)}` on each host that has lost its data, and only then on "
+            "each of these hosts. That stops etcd there, and prints a --seen option. "
             "Then repeat your command here, and add each printed option. With these options, backstay checks whether one of the "
             "hosts has newer data. If you cannot stop etcd there, you can skip these hosts with "
             f"`{fragment('--cluster-name {}', facts.cluster_name)}`. The new cluster then lacks all writes that only "
@@ -146,7 +149,7 @@ def _refuse_second_founder(facts: RecoverFacts, gone: set[str]) -> None:
         f"cannot create a new cluster, because etcd on {', '.join(missing)} could start again and continue the old cluster",
         where=facts.cluster_name,
         why="; ".join(reasons) or "then there would be two clusters with different data",
-        next_step=_vote_commands(facts, missing, gone),
+        next_step=f"{_all_hosts_first(facts)}{_vote_commands(facts, missing, gone)}",
     )
 
 
@@ -187,6 +190,10 @@ def _vote_commands(facts: RecoverFacts, missing: tuple[str, ...], gone: set[str]
     )
 
 
+def _all_hosts_first(facts: RecoverFacts) -> str:
+    return all_hosts_first((facts.old.own, *facts.old.others))
+
+
 def _vote_here(facts: RecoverFacts) -> str:
     """The command by which another host votes for this host."""
     return suggest(OWN, "sudo backstay recover --stand-by --for {}", facts.voter.name)
@@ -206,12 +213,9 @@ def _vote_for(founder: str) -> str:
 def objection_to(facts: RecoverFacts) -> BackstayError | None:
     """The error if the verdict prefers the data of another host, or if that data contradicts the source."""
     state, source = state_of(facts), source_of(facts)
-    verdict = decide(state, Request(source=source, is_named=facts.choice.is_named))
-    if isinstance(verdict, Start):  # `_refuse_running` and the votes account for those members
-        verdict = verdict.otherwise
     confirm = fragment("--cluster-name {}", facts.cluster_name)
-    if isinstance(verdict, Bootstrap) and (other := verdict.newer) is not None:
-        instead = f"create the new cluster on {other.name} instead. To do that, {_vote_for(other.name)}"
+    if (other := _newer_member(state, Request(source=source, is_named=facts.choice.is_named))) is not None:
+        instead = f"{_all_hosts_first(facts)}create the new cluster on {other.name} instead. To do that, {_vote_for(other.name)}"
         if source.log is None and other.data is Data.WHOLE and has_log_of(state.members[0], other):
             instead = "this host has that data too: to recover it, leave out --from and --at"
         return errors.DIRECTORY_OUTDONE.error(
@@ -231,6 +235,21 @@ def objection_to(facts: RecoverFacts) -> BackstayError | None:
             ),
         )
     return None
+
+
+def _newer_member(state: ClusterState, request: Request) -> MemberState | None:
+    """The member that the verdict prefers to the source. `_refuse_running` and the votes account for missing members."""
+    match verdict := verdicts.if_missing_are_gone(decide(state, request)):
+        case verdicts.Bootstrap(newer=newer):
+            return newer
+        case verdicts.Stranger():
+            return None  # a line of --seen lists no members, and only this host's data is replaced
+        case verdicts.Finish() | verdicts.Repair() | verdicts.Reconnect() | verdicts.Refusing() | verdicts.Healthy():
+            return None  # the host's own checks have found these before
+        case verdicts.Choose() | verdicts.Join() | verdicts.NeedsKey() | verdicts.NoSource():
+            return None  # the source is chosen already
+        case _:
+            assert_never(verdict)
 
 
 def _why_newer(other: MemberState, source: Source) -> str:

@@ -27,13 +27,14 @@ from backstay.host.discovery import Installation
 from backstay.host.silent_mounts import is_below
 from backstay.recover.bootstrap.old_cluster import OldCluster, find_old_cluster, stored, who_runs, with_remembered
 from backstay.recover.bootstrap.survivors import Survivor, agrees, look
+from backstay.recover.data_stamp import DataStamp, data_has_changed, has_other_data, stamp_of
 from backstay.recover.earlier_recoveries import highest_revision
 from backstay.recover.first_member import Vote, Voter
 from backstay.recover.host.facts import HostFacts, gather_host, why_api_server_unready
 from backstay.recover.host.new_host import FilesOfNewHost
 from backstay.recover.host.plan import HostPlan
 from backstay.recover.host.reachability import PeerSettings, find_obstacles, read_peer_settings, refuse_unreachable
-from backstay.recover.peers import accepts, refusal_of, with_short_deadline
+from backstay.recover.peers import accepts, all_hosts_first, refusal_of, with_short_deadline
 from backstay.recover.sources.candidate import LocalSource, MemberFiles
 from backstay.recover.sources.choice import SourceChoice, choice_of, why_not_all
 from backstay.recover.sources.reader import reopened
@@ -46,7 +47,7 @@ from backstay.snapshot.opened import Unpacking
 from backstay.snapshot.restore import NewCluster, SourceFacts
 from backstay.telemetry import Progress
 from backstay.verdict.membership import name_of
-from backstay.verdict.state import EntryId, MemberState
+from backstay.verdict.state import Data, EntryId, MemberState
 
 TOKEN_BYTES = 8
 
@@ -126,6 +127,7 @@ class RecoverFacts(HostFacts):
     """The line of this host, if the user has given those of others, and the source is a backup."""
     served_revision: int = 0
     """The highest revision of which this host knows that clients may have seen it."""
+    stamp: DataStamp = DataStamp()  # noqa: RUF009 - immutable
 
     @property
     def source(self) -> SourceFacts:
@@ -209,6 +211,7 @@ def gather_facts(
         has_alarm=isinstance(health, EndpointHealth) and bool(health.alarms),
         other_directories=_other_directories(found.data_directory, host),
         is_source_in_use=local.is_within(own),
+        stamp=stamp_of(found.data_directory),
         voter=voter_of(host, found.cluster_name, found.data_directory),
         votes=votes_of(options.seen, stored(found.data_directory)),
         now=int(clock.now().timestamp()),
@@ -291,8 +294,9 @@ def _refuse_running(found: HostFacts, clock: Clock, choice: SourceChoice | None)
         next_step="no data is lost, so no recovery is needed; to return to older data, specify a backup with --from FILE"
         if healthy
         else advice(
-            "if `sudo backstay doctor` shows no better way, stop the control plane of this host with `{}`, then start "
-            "the recovery again",
+            "{}if `sudo backstay doctor` shows no better way, stop the control plane of this host with `{}`, then start "
+            "the recovery again. If other hosts have lost their data, run that command there first",
+            all_hosts_first(stored(found.data_directory).members),
             stand_by,
         ),
     )
@@ -349,7 +353,12 @@ def _running(old: OldCluster, etcd: Installation, clock: Clock) -> tuple[MemberS
 
 
 def look_again(facts: RecoverFacts, clock: Clock) -> RecoverFacts:
-    """Update the facts about running members: an etcd may have started while somebody read the plan."""
+    """`facts` with the members that run now: an etcd may have started while somebody read the plan.
+
+    Raises `RECOVERY_OVERTAKEN` if the member of this host has got other data, because the plan and the guard have not seen that.
+    """
+    if has_other_data(facts.data_directory, facts.stamp, was_empty=facts.choice.own_data is Data.NONE):
+        raise data_has_changed(facts.cluster_name)
     return replace(
         facts,
         why_healthy=_why_healthy(facts.etcd, facts.data_directory, clock),

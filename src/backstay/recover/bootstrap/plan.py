@@ -13,7 +13,7 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.cluster.etcd_binary import EtcdProgram
-from backstay.errors.suggest import OWN, advice, suggest
+from backstay.errors.suggest import OWN, advice, options, suggest
 from backstay.host.control_plane import API_SERVER, CONTROLLERS, ETCD
 from backstay.host.discovery.k0s_snap import K0S_UNIT
 from backstay.host.member.data_dir_swap import DirectoryExchange
@@ -40,7 +40,7 @@ from backstay.text.notices import Routine, notice_fields
 from backstay.text.values import ClusterId, MemberId, hex_id, size_text
 from backstay.verdict.membership import name_of
 from backstay.verdict.state import Data
-from backstay.verdict.writes import is_log_comparable, why_loss_unknown
+from backstay.verdict.writes import count_compared_logs, overlaps_every_majority, why_loss_unknown
 
 __all__ = ["CHANGES", "LOG_BYTES", "Owner", "PlannedStep", "RecoverPlan", "make_plan"]
 
@@ -132,6 +132,13 @@ class RecoverPlan(new_host.InstallingPlan):
     """The leases with at most this TTL, in seconds, are dropped with their keys."""
     source_age: float = 0.0
     """The age in seconds that has decided about the leases; 0 if it is unknown."""
+    gone: tuple[str, ...] = ()
+    """The names of those `others` that nobody expects: a person has given them up, or they have never run."""
+
+    @property
+    def expected(self) -> tuple[OtherHost, ...]:
+        """The hosts that have to join the new cluster."""
+        return tuple(host for host in self.others if host.name not in self.gone)
 
     @property
     def local(self) -> LocalSource:
@@ -155,7 +162,8 @@ class RecoverPlan(new_host.InstallingPlan):
     @property
     def join_command(self) -> str:
         """The command with which each other host joins the new cluster."""
-        return suggest(OWN, "sudo backstay recover --join {} --founder {}", self.join_url, self.founder)
+        gone = options("--gone", self.gone if self.expected else ())  # so that those hosts do not expect them either
+        return suggest(OWN, "sudo backstay recover --join {} --founder {}{}", self.join_url, self.founder, gone)
 
 
 def make_plan(facts: RecoverFacts, options: RecoverOptions, began: datetime, host_root: Path) -> RecoverPlan:
@@ -190,7 +198,7 @@ def make_plan(facts: RecoverFacts, options: RecoverOptions, began: datetime, hos
     files = options.new_files.to_install() if options.new_files is not None else ()
     times = (options.drill_times or WITHOUT_A_DRILL).scaled_to(facts.source.file_size)
     steps = _steps(facts, restore, program, exchanges, host["aside"], times, is_drilled=options.is_drilled)
-    notices = _notices(facts, restore, why_offline, is_by_hand=not options.is_stopped_first)
+    notices = _notices(facts, restore, why_offline, options)
     notices += lease_notices(facts.source, stale_ttl, is_complete=not why_incomplete, keeps_all=options.keeps_leases)
     notices += foreign_lease_notices(choice.foreign_leased_keys, is_complete=not why_incomplete)
     if options.new_files is not None:
@@ -243,10 +251,18 @@ def make_plan(facts: RecoverFacts, options: RecoverOptions, began: datetime, hos
         fence_cluster=hex_id(fence.cluster_id) if fence is not None else "",
         fenced=tuple(map(hex_id, fence.removed)) if fence is not None else (),
         others=tuple(OtherHost(name_of(other), client_url_of(other, facts.etcd)) for other in facts.old.joining),
+        gone=_gone(facts, options),
         join_url=facts.join_url,
         addresses=tuple(_addresses(facts)),
         given_up=tuple(member.name for member in facts.running),
     )
+
+
+def _gone(facts: RecoverFacts, options: RecoverOptions) -> tuple[str, ...]:
+    """A member that has never started has no name, so no host is known that could join in its place."""
+    seen = {line.name for line in facts.seen}
+    lost = (member for member in facts.old.joining if not member.name or member.name in options.gone)
+    return tuple(name_of(member) for member in lost if member.name not in seen)
 
 
 def bump_after(served_revision: int, source_revision: int) -> int:
@@ -410,9 +426,9 @@ def _situation(facts: RecoverFacts, options: RecoverOptions) -> str:
     return sentences.get(data, f"etcd on {name} does not serve")
 
 
-def _notices(facts: RecoverFacts, restore: RestorePlan, why_offline: str, *, is_by_hand: bool) -> list[str]:
+def _notices(facts: RecoverFacts, restore: RestorePlan, why_offline: str, options: RecoverOptions) -> list[str]:
     """Unless the other hosts are recovered by hand, the plan for all hosts says what happens to them."""
-    notices = [*facts.choice.notices, *facts.warnings]
+    notices, is_by_hand = [*facts.choice.notices, *facts.warnings], not options.is_stopped_first
     if is_by_hand and replaces_served_data(facts):
         notices.append(
             f"the cluster of `{facts.cluster_name}` serves ({facts.why_healthy}); to replace its data, you have to "
@@ -435,7 +451,7 @@ def _notices(facts: RecoverFacts, restore: RestorePlan, why_offline: str, *, is_
             "there by mistake, put it back first, or k0s deletes its objects again"
         )
     if facts.old.joining and is_by_hand:
-        notices += _of_others(facts)
+        notices += _of_others(facts, _gone(facts, options))
     if facts.rivals:
         listed = ", ".join(map(str, facts.rivals))
         notices.append(
@@ -450,25 +466,23 @@ def _notices(facts: RecoverFacts, restore: RestorePlan, why_offline: str, *, is_
     return notices
 
 
-def _of_others(facts: RecoverFacts) -> Iterator[str]:
+def _of_others(facts: RecoverFacts, gone: tuple[str, ...]) -> Iterator[str]:
     names = ", ".join(name_of(member) for member in facts.old.joining)
-    yield Routine(
-        f"the new cluster begins with this host alone: until {names} have joined, everything depends on this disk; the command "
-        "with which they join is at the end of the report"
-    )
-    if facts.adopts_log:
-        looked = 1 + sum(is_log_comparable(line.member, source_of(facts)) for line in facts.seen)
-        total = len(facts.old.others) + 1
-        if looked <= total // 2:
-            yield (
-                advice(
-                    "only the data of {} of {} members was compared: writes that only the others have will "
-                    "be lost; to prevent that, run `backstay recover --look` on each host whose disk is intact, and add each "
-                    "line that was printed to this command, with --seen",
-                    looked,
-                    total,
-                )
-            )
+    if expected := ", ".join(name_of(member) for member in facts.old.joining if name_of(member) not in gone):
+        yield Routine(
+            f"the new cluster begins with this host alone: until {expected} have joined, everything depends on this disk; the "
+            "command with which they join is at the end of the report"
+        )
+    source = source_of(facts)
+    compared, voters = count_compared_logs(state_of(facts), source)
+    if facts.adopts_log and not overlaps_every_majority(compared, voters, source):
+        yield advice(
+            "only the data of {} of {} members was compared: writes that only the others have will "
+            "be lost; to prevent that, run `backstay recover --look` on each host whose disk is intact, and add each "
+            "line that was printed to this command, with --seen",
+            compared,
+            voters,
+        )
     if facts.running:
         running = ", ".join(member.name for member in facts.running)
         yield f"these members still run, and will be removed from the cluster with all their writes since the snapshot: {running}"

@@ -158,7 +158,7 @@ def report(work: Work[RecoverPlan]) -> RecoverReport:
         kept=kept,
         reminders=(*plan.reminders, *reminders, *copies, *_left_by_killed_commands(plan)),
         journal=str(journal.path),
-        next_hosts=tuple(host.name for host in plan.others),
+        next_hosts=tuple(host.name for host in plan.expected),
         next_command=plan.join_command if plan.others else "",
         source=plan.sources[0] if plan.sources else None,
         data_directory=str(plan.data_directory),

@@ -198,6 +198,11 @@ def end_of_log(directory: Path) -> LogEnd:
     return LogEnd(log.metadata or NO_LOG.owner, max(ends, default=NO_ENTRY))
 
 
+def read_raft_log(directory: Path) -> RaftLog:
+    """The end of the log in `directory`, as the verdict takes it."""
+    return RaftLog(end_of_log(directory).last, uncommitted_entries(directory))
+
+
 def uncommitted_entries(directory: Path) -> int:
     """How many entries at the end of a log are not marked as committed; 0 if that is unknown."""
     try:

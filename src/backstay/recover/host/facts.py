@@ -19,7 +19,13 @@ from backstay.cluster.start_timeouts import ELECTION_SECONDS
 from backstay.etcd.connection_options import NO_CREDENTIALS, Credentials, Endpoint
 from backstay.host import DiskSpace, Host
 from backstay.host.accounts import ids_of
-from backstay.host.api_server_readiness import DEFAULT_PORT, LOOPBACK, address_of, is_working, readiness
+from backstay.host.api_server_readiness import (
+    DEFAULT_PORT,
+    LOOPBACK,
+    address_of,
+    is_working,
+    settled_readiness,
+)
 from backstay.host.control_plane import API_SERVER, Component, Supervisor
 from backstay.host.discovery import (
     EtcdHost,
@@ -257,7 +263,8 @@ def why_api_server_unready(facts: HostFacts, clock: Clock) -> str:
     if facts.api_server_port is None:
         return ""
     answers = (
-        readiness(facts.api_server_port, facts.api_server_address) for _ in poll(clock, timeout=ELECTION_SECONDS)
+        settled_readiness(facts.api_server_port, facts.api_server_address, clock)
+        for _ in poll(clock, timeout=ELECTION_SECONDS)
     )
     return "" if any(map(is_working, answers)) else f"the API server of {facts.cluster_name} is not ready"
 

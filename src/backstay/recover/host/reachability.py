@@ -20,13 +20,19 @@ from backstay.cluster.etcd_binary import version_numbers
 from backstay.cluster.etcd_search import release_of
 from backstay.cluster.peer_handshake import Fault, try_peer
 from backstay.errors import ErrorKind
-from backstay.errors.suggest import advice
+from backstay.errors.suggest import Command, advice
 from backstay.host import Host
 from backstay.host.discovery import HostFiles, Installation
 from backstay.host.discovery.urls import ADVERTISED, DEFAULT_PEER_URL, absent_addresses, host_of, port_of, urls_of
 from backstay.host.member.interface import Obstacle
 from backstay.https.loopback import is_loopback
+from backstay.verdict.description import describe, describe_links
+from backstay.verdict.verdicts import Members, Reconnect
 
+OPEN_THE_PORTS = (
+    "allow etcd's TCP ports (usually 2379 and 2380) between all members, in the firewall of each host and in the security groups "
+    "of the cloud"
+)
 _SAME_AUTHORITY = "give all members the same --peer-trusted-ca-file, and peer certificates from that CA"
 
 
@@ -111,6 +117,15 @@ def refuse_unreachable(
         )
     return tuple(
         f"the members may not reach each other (--skip-preflight): {why}; {remedy}" for why, remedy in obstacles
+    )
+
+
+def network_refusal(verdict: Reconnect, members: Members, doctor: Command) -> errors.BackstayError:
+    """The error of `recover` for the verdict that only the network is in the way. `members` are all members."""
+    return errors.START_PREVENTED.error(
+        f"a recovery cannot help, so nothing was stopped: {describe(verdict)}",
+        why=describe_links(members),
+        next_step=advice("{}. `{}` looks for other causes", OPEN_THE_PORTS, doctor),
     )
 
 

@@ -1,5 +1,6 @@
 """Makes this host's etcd a new member of a running cluster. The old data of this host is not used.
 
+decision whether a plain `recover` joins at all
 facts    the answers of the cluster, and the refusal of joins that would put it at risk
 plan     the plan, as a value
 steps    stops this host, removes its old entry, adds it as a learner, exchanges the data, makes it a voter, starts the API server

@@ -67,6 +67,8 @@ class JoinOptions:
     """False if a command for all hosts has asked the guard, which then saw all members."""
     endpoints: tuple[str, ...] = ()
     """More addresses of members, for those that this host cannot reach at the addresses which they advertise."""
+    gone: tuple[str, ...] = ()
+    """The members of the old cluster that will not join."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -84,6 +86,7 @@ class JoinFacts(HostFacts):
     endpoints: tuple[str, ...] = ()
     """The addresses at which the other members have answered."""
     new_files: FilesOfNewHost | None = None
+    gone: tuple[str, ...] = ()
 
 
 def gather_join(
@@ -155,6 +158,7 @@ def gather_join(
         old=old,
         endpoints=tuple(str(health.endpoint) for health in healths),
         new_files=options.new_files,
+        gone=options.gone,
         why_healthy=_why_guarded(host_facts, healths, answer.members, clock, has_voted=bool(options.founder))
         if options.is_guarded
         else "",

@@ -11,7 +11,7 @@ from datetime import datetime
 from pathlib import Path
 
 from backstay import errors
-from backstay.errors.suggest import OWN, suggest
+from backstay.errors.suggest import OWN, options, suggest
 from backstay.host.control_plane import API_SERVER, CONTROLLERS, ETCD
 from backstay.host.member.data_dir_swap import DirectoryExchange
 from backstay.recover.bootstrap.plan import LOG_BYTES, can_be_guarded, guard_step, staging_beside, target_directories
@@ -21,7 +21,6 @@ from backstay.recover.host.plan import ID_FORMAT, PlannedStep
 from backstay.recover.join.facts import JoinFacts
 from backstay.text.notices import Routine, notice_fields
 from backstay.text.values import hex_id
-from backstay.verdict.membership import name_of
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -45,10 +44,13 @@ class JoinPlan(new_host.InstallingPlan):
     """The names of the members that keep serving."""
     may_lose_writes: bool = True
     """False if this member was found to have no write that the cluster lacks, as far as its data can be read."""
+    gone: tuple[str, ...] = ()
+    """The members that a person has given up. They are not among the `remaining` ones."""
 
     def join_command(self, member: str) -> str:
         """The command for the next host. `member` is the id of any member, which is used if the founder was not named."""
-        return suggest(OWN, "sudo backstay recover --join {} --founder {}", self.url, self.founder or member)
+        gone = options("--gone", self.gone)
+        return suggest(OWN, "sudo backstay recover --join {} --founder {}{}", self.url, self.founder or member, gone)
 
 
 def plan_join(facts: JoinFacts, began: datetime, host_root: Path) -> JoinPlan:
@@ -63,7 +65,7 @@ def plan_join(facts: JoinFacts, began: datetime, host_root: Path) -> JoinPlan:
     data_target, log_target, exchanges = target_directories(facts, identifier)
     replaced = facts.replaced
     host = of_host(facts, began, host_root)
-    present = {member.name for member in facts.members} | {facts.old.own.name}
+    present = {member.name for member in facts.members} | {facts.old.own.name, *facts.gone}
     voters = tuple(member.name for member in facts.members if not member.is_learner and member is not replaced)
     plan = JoinPlan(
         **host,
@@ -82,7 +84,8 @@ def plan_join(facts: JoinFacts, began: datetime, host_root: Path) -> JoinPlan:
         replaced=hex_id(replaced.member_id) if replaced is not None else "",
         replaced_name=(replaced.name or hex_id(replaced.member_id)) if replaced is not None else "",
         old_member=hex_id(facts.old.own.id) if facts.old.own.id else "",
-        remaining=tuple(name for member in facts.old.others if (name := name_of(member)) not in present),
+        remaining=tuple(name for member in facts.old.others if (name := member.name) and name not in present),
+        gone=facts.gone,
         data_target=data_target,
         log_target=log_target,
     )

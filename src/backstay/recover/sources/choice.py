@@ -11,6 +11,7 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import partial
 from pathlib import Path
+from typing import assert_never
 
 from backstay import errors
 from backstay.errors import BackstayError
@@ -24,7 +25,7 @@ from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.recover.log_end import last_entry, last_write, why_not_the_end
 from backstay.recover.sources.candidate import Candidate, Kind, LocalSource, MemberFiles, changed
 from backstay.recover.sources.comparison import EMPTY, SourceComparison
-from backstay.recover.sources.inventory import describe, known_sources, sources_of
+from backstay.recover.sources.inventory import describe, known_sources, sources_of, with_values
 from backstay.recover.sources.member import LocalMember
 from backstay.recover.sources.reader import Reading, caught
 from backstay.recover.sources.rows import SourceRow, iso_time, options_of, row_of
@@ -36,10 +37,11 @@ from backstay.sources.source import NEWEST
 from backstay.sources.stored import StoredSource
 from backstay.text.notices import Routine
 from backstay.text.plural import counted
+from backstay.verdict import verdicts
 from backstay.verdict.source_options import SourceOptions
 from backstay.verdict.state import HERE, NO_ENTRY, ClusterState, Data, EntryId, MemberState, Source, Status
 from backstay.verdict.table import decide
-from backstay.verdict.verdicts import Bootstrap, Choose, Conflict, NeedsKey
+from backstay.verdict.verdicts import Conflict
 
 RUNNERS_UP = 4
 """The plan lists this many usable sources after the best one, and as many that were left out. Unreachable ones are all listed."""
@@ -136,16 +138,25 @@ def find_best(
     state = ClusterState(
         members=(member,), sources=tuple(sources), has_all_sources=True, max_key_loss=comparison.max_key_loss
     )
-    match decide(state):
-        case Bootstrap(source=Source() as source):
+    match verdict := decide(state):
+        case verdicts.Bootstrap(source=Source() as source):
             return sources[source]
-        case Choose(sources=offered) if len(offered) > 1:
-            lines = [describe(source, offered) for source in offered]
+        case verdicts.Choose(sources=offered) if len(offered) > 1:
+            valued = [with_values(source, comparison, sources[source]) for source in offered]
+            lines = [describe(source, valued) for source in valued]
             if (answer := ask(lines)) is None:
                 raise source_unclear(lines, [command_for(source.options) for source in offered])
             return sources[offered[answer]]
-        case NeedsKey(locked=locked):
+        case verdicts.NeedsKey(locked=locked):
             raise _missing_key(comparison, sources[locked], candidates, command_for)
+        case verdicts.Bootstrap() | verdicts.Choose() | verdicts.NoSource() | verdicts.Healthy() | verdicts.Refusing():
+            pass  # no source is better than what the member serves
+        case verdicts.Start() | verdicts.Join() | verdicts.Reconnect() | verdicts.Stranger():
+            pass  # these need other members
+        case verdicts.Finish() | verdicts.Repair():
+            pass  # the host's own checks have found these before
+        case _:
+            assert_never(verdict)
     if served is None:
         raise _nothing_found(comparison)
     return served  # the plan refuses to recover it

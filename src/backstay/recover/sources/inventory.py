@@ -5,11 +5,12 @@ They have fingerprints, so no key and no value of etcd leaves the host.
 
 from __future__ import annotations
 
+from array import array
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
 
 from backstay.history.breaks import has_data_of
-from backstay.history.fingerprint import Fingerprint
+from backstay.history.fingerprint import Fingerprint, key_hash
 from backstay.history.heads import KnownState, without_suspicions
 from backstay.history.relation import Relation, unique_keys
 from backstay.policy.key_loss import MAX_KEY_LOSS
@@ -17,7 +18,10 @@ from backstay.recover.bootstrap.survivors import uncommitted_entries
 from backstay.recover.log_end import last_entry
 from backstay.recover.sources.candidate import Candidate, Kind
 from backstay.recover.sources.comparison import SourceComparison
+from backstay.recover.sources.reader import caught
 from backstay.recover.sources.rows import options_of, row_of
+from backstay.sources import Selection
+from backstay.sources.stored import StoredSource
 from backstay.verdict.state import FIRST_REVISION, HERE, RaftLog, Source
 
 
@@ -92,13 +96,32 @@ def merge(inventories: Collection[Inventory]) -> tuple[Source, ...]:
     return tuple(source for inventory in inventories for source in inventory.sources if counts(source))
 
 
+def with_values(source: Source, comparison: SourceComparison, candidate: Candidate) -> Source:
+    """`source` with the hashes of its values, if `candidate` can be read.
+
+    A fingerprint cannot compare values: it hashes whole records, and the same value may have been written at another revision.
+    """
+
+    def read() -> array[int]:
+        items = StoredSource(comparison.reader.read(candidate).store).items(Selection())
+        return array("Q", (key_hash(b"%d %b%b" % (len(item.key), item.key, item.value)) for item in items))
+
+    values = caught(read) if source.state is not None and candidate not in comparison.unreadable else None
+    return replace(source, values=values) if isinstance(values, array) else source
+
+
 def describe(source: Source, among: Iterable[Source]) -> str:
-    """One line for a person who has to choose."""
+    """One line for a person who has to choose `among` several sources. A number that is unknown is left out."""
     parts = [source.time.replace("+00:00", "Z") or "time unknown"]
     if source.state is not None:
         state = source.fingerprint
-        only = unique_keys(state, (other.fingerprint for other in among if other.state is not None))
-        parts += [f"revision {state.revision}", f"keys: {state.key_count}", f"only here, or with another value: {only}"]
+        others = [other for other in among if other is not source and other.state is not None]
+        parts += [f"revision {state.revision}", f"keys: {state.key_count}" if state.key_count is not None else ""]
+        if source.values is not None and all(other.values is not None for other in others):
+            only = set(source.values).difference(*(other.values or () for other in others))
+            parts.append(f"only here, or with another value: {len(only)}")
+        elif (count := unique_keys(state, (other.fingerprint for other in others))) is not None:
+            parts.append(f"only here: {count}")
     return f"{name_with_host(source)}: {', '.join(filter(None, [*parts, source.problem]))}"
 
 

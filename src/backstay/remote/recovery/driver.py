@@ -18,6 +18,7 @@ from backstay import errors
 from backstay.cluster.start_timeouts import ELECTION_SECONDS
 from backstay.errors.suggest import OWN, Command, advice, options, suggest
 from backstay.recover import JoinReport, RecoverReport
+from backstay.recover.bootstrap.survivors import Survivor
 from backstay.recover.host.plan import ID_FORMAT
 from backstay.recover.rollback import RollbackLoss
 from backstay.recover.states import Event, State
@@ -25,7 +26,7 @@ from backstay.recover.votes import seconds_of
 from backstay.remote.hosts import Hosts
 from backstay.remote.lock import announce, lock_host
 from backstay.remote.recovery import steps
-from backstay.remote.recovery.inspection import is_serving
+from backstay.remote.recovery.inspection import is_serving, read_files_of_member
 from backstay.remote.recovery.journal import (
     HostProgress,
     last_progress,
@@ -43,10 +44,11 @@ from backstay.remote.recovery.tunnels import link_hosts
 from backstay.remote.tunnel import needs_tunnel
 from backstay.runtime.clock import SystemClock
 from backstay.verdict.description import describe
+from backstay.verdict.guard import stop_order
 from backstay.verdict.source_options import SourceOptions
 from backstay.verdict.state import Status
 from backstay.verdict.table import decide
-from backstay.verdict.verdicts import Conflict, Healthy
+from backstay.verdict.verdicts import Conflict, Healthy, Members
 
 T = TypeVar("T")
 
@@ -223,13 +225,27 @@ class Driver:
         if not self._has_begun(founder):
             self._refuse_second_bootstrap()
             self._announce("stopping all hosts")
-            self._begin_outage()
-            members = [name for name in self._doing(Action.BOOTSTRAP, Action.JOIN) if not self._parts[name].is_new]
-            votes = self._hosts.run(lambda host: host.call(steps.stand_by, self._request.public), members)
+            votes = self._stop_members()
         self._announce(f"{founder} creates the new cluster")
         seen = tuple(vote for name, vote in votes.items() if name != founder)
         request = self._request if plan.source.needs_secrets else self._request.public
         return self._run_step(lambda: self._hosts[founder].call(steps.bootstrap, request, seen))
+
+    def _stop_members(self) -> dict[str, Survivor]:
+        """Stop all members, those without data first. Returns the vote of each."""
+        request, votes = self._request.public, dict[str, Survivor]()
+        names = [name for name in self._doing(Action.BOOTSTRAP, Action.JOIN) if not self._parts[name].is_new]
+        members = self._hosts.run(lambda host: host.call(read_files_of_member, request, host.name), names)
+        *earlier, last = stop_order(members.values()) or [()]
+
+        def stop(group: Members) -> None:
+            votes.update(self._hosts.run(lambda host: host.call(steps.stand_by, request), [one.host for one in group]))
+
+        for group in earlier:
+            stop(group)
+        self._begin_outage()  # a StatefulSet then stops its pods in an order of its own
+        stop(last)
+        return votes
 
     def _refuse_second_bootstrap(self) -> None:
         """Raise `RECOVERY_OVERTAKEN` if another host has begun, although the founder has not.

@@ -2,26 +2,37 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass, replace
 from enum import Enum
+from functools import partial
 
 from backstay import errors
-from backstay.cluster.start_timeouts import ELECTION_SECONDS
+from backstay.cluster.port_probe import Reach, try_ports
+from backstay.cluster.start_timeouts import ELECTION_SECONDS, LASTING_SECONDS
 from backstay.errors.unknown import Unknown
 from backstay.etcd.health import serves_reads
 from backstay.formats.membership import Member
 from backstay.host.control_plane import is_locked
 from backstay.recover import JoinPlan, peers
-from backstay.recover.bootstrap.old_cluster import known_members, stored
-from backstay.recover.bootstrap.survivors import IN_USE, Survivor, look, wal_directory_of, why_log_may_be_cut
+from backstay.recover.bootstrap.old_cluster import known_members, members_on_disk, stored
+from backstay.recover.bootstrap.survivors import (
+    IN_USE,
+    Survivor,
+    look,
+    read_raft_log,
+    wal_directory_of,
+    why_log_may_be_cut,
+)
+from backstay.recover.data_stamp import DataStamp, has_other_data, stamp_of
 from backstay.recover.host.eligibility import external_etcd
 from backstay.recover.host.facts import HostFacts, why_api_server_unready
 from backstay.recover.host.new_host import is_new
 from backstay.recover.host.reachability import PeerSettings, read_peer_settings
 from backstay.recover.host.relocation import node_name
-from backstay.recover.observation import ask_own_member, files_of_member
+from backstay.recover.observation import ask_own_member, files_of_member, read_own_member
 from backstay.recover.sources.comparison import NEEDS_KEY, SourceComparison
-from backstay.recover.sources.inventory import Inventory, sources_of
+from backstay.recover.sources.inventory import Inventory, sources_of, with_values
 from backstay.recover.sources.reader import LOCKED
 from backstay.remote.recovery.request import Request, source_request, this_host
 from backstay.remote.session import Session
@@ -56,6 +67,7 @@ class HostState:
     member: MemberState
     settings: PeerSettings
     line: Survivor | None = None
+    stamp: DataStamp = DataStamp()  # noqa: RUF009 - immutable
 
     def __str__(self) -> str:
         member = self.member
@@ -83,25 +95,29 @@ def inspect_host(session: Session, request: Request, name: str) -> HostState:
         return HostState(role=role, member=member, settings=PeerSettings(name=member.name))
     here.tools.progress.begin("examining etcd", None)
     facts = here.facts()
-    serves = _serves(session, facts, ELECTION_SECONDS)
+    stamp, status = stamp_of(facts.data_directory), _watch(session, facts, ELECTION_SECONDS, partial(_may_elect, facts))
+    serves = status is Status.SERVES
     line = look(facts, stands_by=False, progress=here.tools.progress)
     if line.data == IN_USE and stored(facts.data_directory).revision > FIRST_REVISION:  # an emptied one proves nothing
         line = replace(line, has_whole_log=not why_log_may_be_cut(wal_directory_of(facts), may_be_restored=True))
-    own = ask_own_member(facts.etcd, files_of_member(facts.etcd), session.clock)
+    files = files_of_member(facts.etcd)
+    own = ask_own_member(facts.etcd, files, session.clock) if serves else read_own_member(facts.etcd, files)
+    is_running = status is not Status.STOPPED
     member = replace(
         own,
         host=name,
         status=Status.SERVES if serves else line.member.status,
+        keeps_running=status is Status.RUNS,
         url=facts.join_url,
         lists=own.lists or known_members(facts.etcd, ()),
         data=line.member.data,
-        revision=line.revision or own.revision or (stored(facts.data_directory).revision if serves else 0),
+        revision=line.revision or own.revision or (stored(facts.data_directory).revision if is_running else 0),
         compact_revision=line.compact_revision,
         log=own.log._replace(has_its_end=line.has_whole_log, lacks_preallocation=line.lacks_preallocation),
         unfinished=Unfinished.JOIN if is_joining and not here.recovery.has_failed_for_good() else None,
     )
     settings = replace(read_peer_settings(facts.etcd, session.host), urls=member.peer_urls)
-    return HostState(role=Role.MEMBER, member=member, settings=settings, line=line)
+    return HostState(role=Role.MEMBER, member=member, settings=settings, line=line, stamp=stamp)
 
 
 def find_refusal(session: Session, request: Request) -> str:
@@ -111,7 +127,19 @@ def find_refusal(session: Session, request: Request) -> str:
 
 def is_serving(session: Session, request: Request, seconds: float) -> bool:
     """Whether the member serves, now or within these `seconds`."""
-    return _serves(session, this_host(session, request).facts(), seconds)
+    return _watch(session, this_host(session, request).facts(), seconds) is Status.SERVES
+
+
+def has_changed(session: Session, request: Request, stamp: DataStamp, was_empty: bool) -> bool:
+    """Whether the member has got other data since it had this `stamp`."""
+    return has_other_data(this_host(session, request).facts().data_directory, stamp, was_empty=was_empty)
+
+
+def read_files_of_member(session: Session, request: Request, name: str) -> MemberState:
+    """The member with the end of its log and its revision, as its files have them now. Its status is not examined."""
+    facts = this_host(session, request).facts()
+    log, revision = read_raft_log(wal_directory_of(facts)), stored(facts.data_directory).revision
+    return MemberState(host=name, name=facts.cluster_name, status=Status.STOPPED, log=log, revision=revision)
 
 
 def read_log_end(session: Session, request: Request) -> EntryId:
@@ -131,14 +159,19 @@ def ask_members(session: Session, request: Request, members: tuple[Member, ...])
     return peers.ask_members(members, this_host(session, request).facts().etcd, session.clock)
 
 
-def list_sources(session: Session, request: Request, member: MemberState) -> Inventory:
-    """The sources that no other source of this host contains, and the data of its `member`."""
+def list_sources(session: Session, request: Request, member: MemberState, reads_values: bool) -> Inventory:
+    """The sources that no other source of this host contains, and the data of its `member`.
+
+    Only a person who has to choose needs the hashes of their values, and reading those takes time.
+    """
     here = this_host(session, request)
     here.tools.progress.begin("comparing the sources", None)
     with here.chooser(source_request(here)) as chooser:
         comparison = chooser.compare(here.facts(), here.recovery.stopped())
         candidates, states = comparison.reader.candidates, comparison.states
         found = sources_of(comparison, candidates, member.host)
+        if reads_values:
+            found = {with_values(source, comparison, one): one for source, one in found.items()}
         heads = [one for source, one in found.items() if source.state is not None and not source.is_replaced]
         newest = max((states[head].fingerprint.revision for head in heads), default=0)
         older = (one for one, state in states.items() if one not in heads and state.fingerprint.revision < newest)
@@ -171,11 +204,14 @@ def _locked_base(comparison: SourceComparison, member: MemberState, sources: lis
     return [Source(host=member.host, name="a backup with the log", problem=NEEDS_KEY, log=member.log, is_locked=True)]
 
 
-def _serves(session: Session, facts: HostFacts, seconds: float) -> bool:
-    endpoint = facts.etcd.endpoint
+def _watch(
+    session: Session, facts: HostFacts, seconds: float, is_worth_waiting: Callable[[], bool] = lambda: True
+) -> Status:
+    """Watch the member until it serves or ends, for at most these `seconds`. `RUNS` means that it has done neither."""
+    endpoint, began = facts.etcd.endpoint, session.clock.monotonic()
     for _ in poll(session.clock, timeout=seconds):
         if not is_locked(facts.data_directory / "member/snap/db") and not peers.accepts(endpoint):
-            break
+            return Status.STOPPED
         answer = serves_reads(peers.with_short_deadline([endpoint], facts.etcd.credentials), clock=session.clock)
         if isinstance(answer, Unknown):
             raise errors.CLUSTER_HEALTHY.error(
@@ -185,5 +221,17 @@ def _serves(session: Session, facts: HostFacts, seconds: float) -> bool:
                 next_step="run `sudo backstay doctor`",
             )
         if answer:
-            return True
-    return False
+            return Status.SERVES
+        if session.clock.monotonic() - began >= LASTING_SECONDS and not is_worth_waiting():
+            break
+    return Status.RUNS
+
+
+def _may_elect(facts: HostFacts) -> bool:
+    """Whether a majority of the voters listens. Otherwise no election can end, and waiting for one only prolongs the outage."""
+    voters = [member for member in members_on_disk(facts.etcd) if not member.is_learner]
+    if len(voters) < 2 or facts.etcd.has_own_network:
+        return True
+    attempts = try_ports([url for member in voters for url in member.peer_urls], resolves_like_etcd=True)
+    listening = {url for url, attempt in attempts.items() if attempt.reach is Reach.ACCEPTED}
+    return 2 * sum(not listening.isdisjoint(member.peer_urls) for member in voters) > len(voters)

@@ -12,6 +12,7 @@ from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.recover.sources.choice import OtherHostSources
 from backstay.recover.sources.inventory import Inventory, merge, name_with_host
 from backstay.remote.hosts import Hosts
+from backstay.remote.links import with_blocked_links
 from backstay.remote.recovery.inspection import (
     HostState,
     Role,
@@ -105,15 +106,21 @@ def observe_members(hosts: Hosts, request: Request) -> Observation:
         found |= _with_refusals(hosts, request, {member.host: found[member.host] for member in members})
     else:
         found |= _with_later_logs(hosts, request, {one.host: found[one.host] for one in members if one.serves})
+    linked = with_blocked_links(hosts, [found[member.host].member for member in members], request.data_dir)
+    found |= {member.host: replace(found[member.host], member=member) for member in linked}
     return Observation(found, tuple(elsewhere.values()))
 
 
-def with_sources(seen: Observation, hosts: Hosts, request: Request, names: list[str]) -> Observation:
+def with_sources(
+    seen: Observation, hosts: Hosts, request: Request, names: list[str], *, reads_values: bool = False
+) -> Observation:
     """`seen` with the sources on these hosts. The data of a serving member grows, so it is read last."""
     inventories = dict(seen.inventories)
     for serves in (False, True):
         wanted = [name for name in names if seen.hosts[name].member.serves is serves]
-        inventories |= hosts.run(lambda host: host.call(list_sources, request, seen.hosts[host.name].member), wanted)
+        inventories |= hosts.run(
+            lambda host: host.call(list_sources, request, seen.hosts[host.name].member, reads_values), wanted
+        )
     return replace(seen, inventories=inventories)
 
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from functools import partial
+from itertools import groupby
 from urllib.parse import urlsplit
 
 from backstay import errors
@@ -16,14 +17,17 @@ from backstay.errors.suggest import advice
 from backstay.formats.membership import Member
 from backstay.history.fingerprint import Fingerprint
 from backstay.history.heads import KnownState
+from backstay.host.member.interface import Obstacle
 from backstay.recover import RecoverPlan
-from backstay.recover.host.reachability import find_obstacles, refuse_unreachable
+from backstay.recover.data_stamp import data_has_changed
+from backstay.recover.host.reachability import OPEN_THE_PORTS, find_obstacles, refuse_unreachable
 from backstay.recover.sources.candidate import Kind
 from backstay.recover.sources.choice import Ask, source_unclear
 from backstay.recover.sources.inventory import describe
 from backstay.recover.sources.reader import LOCKED
 from backstay.remote.hosts import Hosts
-from backstay.remote.recovery.inspection import Role, is_serving
+from backstay.remote.links import find_blocked_links
+from backstay.remote.recovery.inspection import Role, has_changed, is_serving
 from backstay.remote.recovery.observer import Observation, is_entry_of, observe_members, with_sources
 from backstay.remote.recovery.plan import BEST_SOURCE, Action, ClusterPlan, PlannedHost, PlannedSource, RemovedMember
 from backstay.remote.recovery.preview import Preview, preview_bootstrap, preview_host, read_files
@@ -36,7 +40,7 @@ from backstay.text.notices import notice_fields, notices_of
 from backstay.text.values import MemberId, hex_id
 from backstay.verdict import description, table, verdicts
 from backstay.verdict.guard import members_to_confirm
-from backstay.verdict.membership import name_of, serving_clusters
+from backstay.verdict.membership import members_with, name_of, serving_clusters
 from backstay.verdict.source_options import SourceOptions
 from backstay.verdict.state import ClusterState, MemberState, Source
 from backstay.verdict.verdicts import Members, Verdict
@@ -64,21 +68,39 @@ class Planner:
             return self._plan_named(*self._places_of(wanted))
         verdict = self._decide_with_key()
         if isinstance(verdict, verdicts.Choose):
-            chosen = self._ask(verdict, ask)
-            return self._plan_named([chosen.host], chosen.options)
-        if isinstance(verdict, verdicts.Bootstrap) and verdict.source is not None:
-            return self._plan_bootstrap([verdict.founder.host], verdict.source.options, is_named=False)
-        return self._plan_joins(verdict)
+            verdict = self._decide_with_values()
+        match verdict:
+            case verdicts.Choose():
+                chosen = self._ask(verdict, ask)
+                return self._plan_named([chosen.host], chosen.options)
+            case verdicts.Bootstrap(founder, Source() as source):
+                return self._plan_bootstrap([founder.host], source.options, is_named=False)
+            case verdicts.Join():
+                return self._plan_joins(verdict)
+            case _:  # `Refusals` has a case for each of the others
+                raise self._refusal(verdict)
 
-    def refuse_changes(self) -> None:
-        """Raise `RECOVERY_OVERTAKEN` if a member has begun to serve while somebody was reading the plan."""
+    def refuse_changes(self, plan: ClusterPlan) -> None:
+        """Observe again, because facts age while a person reads the `plan`.
+
+        Raises `RECOVERY_OVERTAKEN` if a member has begun to serve, or has other data. Raises `START_PREVENTED` for the network.
+        """
+        request, state, seen = self._request.public, self._seen.state, self._seen.hosts
         down = [member.host for member in self._seen.having(Role.MEMBER) if not member.serves]
-        answers = self._hosts.run(lambda host: host.call(is_serving, self._request.public, 0.0), down)
+        answers = self._hosts.run(lambda host: host.call(is_serving, request, 0.0), down)
         if back := [name for name, serves in answers.items() if serves]:
             raise errors.RECOVERY_OVERTAKEN.error(
                 f"etcd on {', '.join(back)} serves again, so nothing was changed",
                 next_step="run the same command again",
             )
+        replaced = [part.host for part in plan.doing(Action.BOOTSTRAP, Action.JOIN) if not part.is_new]
+        answers = self._hosts.run(
+            lambda host: host.call(has_changed, request, seen[host.name].stamp, state.is_empty(seen[host.name].member)),
+            replaced,
+        )
+        if changed := [name for name, is_changed in answers.items() if is_changed]:
+            raise data_has_changed(", ".join(changed))
+        refuse_unreachable(self._blocked_connections(plan), skip=request.skip_preflight)
 
     # Observe and decide
 
@@ -104,6 +126,18 @@ class Planner:
             self._with_secrets.add(host)
             self._seen = with_sources(self._seen, self._hosts, self._request, [host])
 
+    def _decide_with_values(self) -> Verdict:
+        """The verdict once more, with the values of the sources, so that a person gets true numbers to choose by."""
+        members = sorted(self._seen.having(Role.MEMBER), key=lambda member: member.serves)
+        for _, alike in groupby(members, key=lambda member: (member.serves, member.host in self._with_secrets)):
+            names = [member.host for member in alike]
+            self._seen = with_sources(self._seen, self._hosts, self._request_for(names[0]), names, reads_values=True)
+        return table.decide(self._seen.state, table.Request(gone=self._gone))
+
+    def _refusal(self, verdict: Verdict) -> BackstayError:
+        has_tried_key = any(source.host in self._with_secrets for source in _locked_in(verdict))
+        return self._refusals.of_verdict(verdict, self._seen, has_tried_key=has_tried_key)
+
     def _ask(self, verdict: verdicts.Choose, ask: Ask) -> Source:
         """The source that a person chooses. Raises `SOURCE_UNCLEAR` if nobody does."""
         offered: dict[object, Source] = {}
@@ -111,11 +145,8 @@ class Planner:
             # Each host lists what it cannot read in a shared repository.
             offered.setdefault(source if source.state is not None else (source.options, source.time), source)
         verdict = replace(verdict, sources=tuple(offered.values()))
-        served = {member.host for member in self._seen.having(Role.MEMBER) if member.serves}
-        lines = [
-            describe(source, verdict.sources) + (", serves now" if source.is_own and source.host in served else "")
-            for source in verdict.sources
-        ]
+        state = self._seen.state
+        lines = [describe(source, verdict.sources) + _holders_text(state, source) for source in verdict.sources]
         if (answer := ask(lines)) is None:
             raise self._refusals.of_choice(verdict, lines)
         return verdict.sources[answer]
@@ -144,16 +175,15 @@ class Planner:
         own = state.data_of(state.member_on(places[0]))
         if own is not None and own.options == replace(wanted, text=wanted.text.rstrip("/"), rolls_forward=True):
             verdict = table.decide(state, table.Request(source=own, gone=self._gone))
-            if not isinstance(verdict, verdicts.Bootstrap):
+            if isinstance(verdict, verdicts.Join):
                 return self._plan_joins(verdict)
+            if not isinstance(verdict, verdicts.Bootstrap):
+                raise self._refusal(verdict)
             wanted = own.options if state.member_on(own.host).serves else wanted
         return self._plan_bootstrap(places, wanted, is_named=True)
 
-    def _plan_joins(self, verdict: Verdict) -> ClusterPlan:
-        """The plan for the verdict `Join`. Raises the refusal for any other verdict."""
-        if not isinstance(verdict, verdicts.Join):
-            has_tried_key = any(source.host in self._with_secrets for source in _locked_in(verdict))
-            raise self._refusals.of_verdict(verdict, self._seen, has_tried_key=has_tried_key)
+    def _plan_joins(self, verdict: verdicts.Join) -> ClusterPlan:
+        """The plan in which the cluster goes on serving, and the other hosts join it."""
         state, joining = self._seen.state, verdict.joining
         kept = next(member for member in verdict.kept if member.is_examined)
         # etcd adds no member while a voter is down. A join removes its own old member.
@@ -220,11 +250,36 @@ class Planner:
         settings = {name: host.settings for name, host in self._seen.hosts.items()}
         first = [settings[part.host] for part in plan.doing(Action.BOOTSTRAP, Action.KEEP) if part.member]
         obstacles = find_obstacles(first, [settings[part.host] for part in plan.doing(Action.JOIN)], self._clock.now())
+        obstacles = obstacles or self._blocked_connections(plan)
         return replace(
             plan,
             replaces_serving=tuple(member.name for member in members_to_confirm(state, replaced, kept)),
             notices=(*plan.notices, *refuse_unreachable(obstacles, skip=self._request.skip_preflight)),
         )
+
+    def _blocked_connections(self, plan: ClusterPlan) -> list[Obstacle]:
+        """Try the connections that `plan` needs: all members reach each other's peer port, and a joining one their client ports."""
+        parts = plan.doing(Action.BOOTSTRAP, Action.KEEP, Action.JOIN)
+        members = {part.host: self._seen.hosts[part.host].member for part in parts if part.member}
+        joining = [part.host for part in plan.doing(Action.JOIN)]
+        if not joining:
+            return []
+        peers = {name: member.peer_urls for name, member in members.items()}
+        clients = {
+            name: (member.url,)
+            for name, member in members.items()
+            if member.url and not any(needs_tunnel(member.url, other.peer_urls) for other in members.values())
+        }
+        blocked = (
+            find_blocked_links(self._hosts, origins, targets, self._request.data_dir)
+            for origins, targets in ((list(members), peers), (joining, clients))
+        )
+        return [
+            Obstacle(f"{name} cannot connect to {link.host} at {link.url}: {link.why}", OPEN_THE_PORTS)
+            for of_ports in blocked
+            for name, links in of_ports.items()
+            for link in links[:1]
+        ]
 
     def _plan_of(self, actions: Mapping[str, Action]) -> ClusterPlan:
         rows = (
@@ -330,6 +385,16 @@ def _situation(members: Members, *, is_named: bool) -> str:
     if is_named:
         return f"etcd serves on {serving}, and this recovery replaces its data"
     return f"etcd serves on {serving}, but no majority has all data of the cluster"
+
+
+def _holders_text(state: ClusterState, source: Source) -> str:
+    """The end of a line in a choice: the members that have this data. One member must not look like a majority."""
+    holders = members_with(state, source)
+    serving = description.names_of(tuple(member for member in holders if member.serves))
+    stopped = description.names_of(
+        tuple(member for member in holders if not member.serves and member.host != source.host)
+    )
+    return (f", serves now on {serving}" if serving else "") + (f", also on {stopped}" if stopped else "")
 
 
 def _locked_in(verdict: Verdict) -> list[Source]:

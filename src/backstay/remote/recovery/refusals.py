@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from typing import assert_never
 
 from backstay import errors
 from backstay.errors import BackstayError
 from backstay.errors.suggest import OWN, Command, advice, fragment, on_host, options, suggest
+from backstay.recover.host.reachability import network_refusal
 from backstay.recover.sources.choice import source_unclear
 from backstay.recover.sources.inventory import name_with_host
 from backstay.remote.hosts import Hosts
@@ -58,18 +60,28 @@ class Refusals:
                         "backup, and remove the hold that `backstay status` then names"
                     ),
                 )
+            case verdicts.Reconnect():
+                return network_refusal(verdict, seen.state.members, self._doctor)
             case verdicts.Refusing() | verdicts.Repair():
-                doctor = suggest(OWN, "backstay doctor {}", self.hosts.option)
                 return errors.CLUSTER_HEALTHY.error(
                     f"there is nothing to recover: all members serve the same data, but {describe(verdict)}",
-                    next_step=f"run `{doctor}`",
+                    next_step=f"run `{self._doctor}`",
                 )
-        problems = (f"{host}: {why}" for host, found in seen.inventories.items() for why in found.problems[:3])
-        return errors.SOURCE_NOT_FOUND.error(
-            "no host has usable data to recover from",
-            why="\n".join(problems),
-            next_step=f"name the backups: `{self.command(Command('--from REPO --identity KEYFILE'))}`",
-        )
+            case verdicts.Choose():
+                return self.of_choice(verdict, [name_with_host(source) for source in verdict.sources])
+            case verdicts.Join():
+                return errors.CLUSTER_HEALTHY.error(
+                    f"{describe(verdict)}, and has this data already", next_step=f"run `{self.command(Command(''))}`"
+                )
+            case verdicts.NoSource() | verdicts.Bootstrap():  # a bootstrap is refused only if it has no source
+                problems = (f"{host}: {why}" for host, found in seen.inventories.items() for why in found.problems[:3])
+                return errors.SOURCE_NOT_FOUND.error(
+                    "no host has usable data to recover from",
+                    why="\n".join(problems),
+                    next_step=f"name the backups: `{self.command(Command('--from REPO --identity KEYFILE'))}`",
+                )
+            case _:
+                assert_never(verdict)
 
     def of_choice(self, verdict: verdicts.Choose, lines: Sequence[str]) -> BackstayError:
         """The error if nobody chooses."""
@@ -105,6 +117,10 @@ class Refusals:
     def selection(self) -> Command:
         """The options of this command that name the cluster."""
         return fragment("{}{}", self.hosts.option, options("--gone", self.gone))
+
+    @property
+    def _doctor(self) -> Command:
+        return suggest(OWN, "backstay doctor {}", self.hosts.option)
 
     def _unaccounted(self, missing: tuple[MemberState, ...], *, serves: bool) -> BackstayError:
         include = "scale the StatefulSet up" if self.hosts.statefulset else "add its host to --hosts"

@@ -57,7 +57,7 @@ _TASKS = {
 def diagnose_statefulset(volumes: Volumes, checks: Sequence[str], login: Login) -> ClusterDiagnosis:
     """One answer for all pods."""
     names = tuple(check.name for check in CHECKS if check.name in checks)
-    found = [_examine(volumes.hosts, pod, names, login) for pod in volumes.hosts.names]
+    found = _examine_pods(volumes, names, login)
     rows = tuple(_for_pod(with_removal(row, found), volumes) for row in found)
     diagnosis = conclude(rows, volumes.target.option, unfinished_work(last_progress(volumes.hosts).values()))
     if diagnosis.cause == NONE and volumes.cronjob and all(row.revision == FIRST_REVISION for row in rows):
@@ -84,8 +84,17 @@ def with_removal(row: HostDiagnosis, rows: Sequence[HostDiagnosis]) -> HostDiagn
     )
 
 
+def _examine_pods(volumes: Volumes, checks: tuple[str, ...], login: Login) -> list[HostDiagnosis]:
+    """A row for each pod. They are examined at once, because each Job waits for a member without a quorum.
+
+    With a password, one pod at a time: each Job logs in at all members, and pods often have only a fraction of a processor.
+    """
+    if login.user or any(state.has_password for state in volumes.states.values()):
+        return [_examine(volumes.hosts, pod, checks, login) for pod in volumes.hosts.names]
+    return examine_all(volumes.hosts, checks, login)
+
+
 def _examine(hosts: Hosts, pod: str, checks: tuple[str, ...], login: Login) -> HostDiagnosis:
-    """One pod at a time: each Job logs in at all members, and pods often have only a fraction of a processor."""
     connected = {name: host for name, host in hosts.connected.items() if name == pod}
     (row,) = examine_all(replace(hosts, names=(pod,), connected=connected), checks, login)
     return row

@@ -57,6 +57,7 @@ class VolumeState:
     is_held: bool
     restores_itself: bool
     lacks_etcdctl_user: bool
+    has_password: bool
 
 
 def enter_pod(session: Session, pod: PodDescription) -> VolumeState:
@@ -84,6 +85,7 @@ def enter_pod(session: Session, pod: PodDescription) -> VolumeState:
         is_held=hold_file.is_held(etcd.data_dir),
         restores_itself=flags.get("disaster-recovery", "").lower() in ("yes", "true", "1"),
         lacks_etcdctl_user=lacks_etcdctl_user,
+        has_password=bool(password),
     )
 
 

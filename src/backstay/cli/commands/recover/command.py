@@ -27,23 +27,17 @@ from backstay.durable import LocalDisk
 from backstay.errors.known_values import selecting
 from backstay.errors.suggest import advice
 from backstay.host import LocalHost
-from backstay.host.discovery.urls import host_of
 from backstay.recover import JoinOptions, RecoverOptions, RecoveryTools, look, parse_survivor
 from backstay.recover.bootstrap.survivors import RUNNING
 from backstay.recover.distributions import Distribution, distribution_of
 from backstay.recover.host.new_host import is_new
 from backstay.recover.lock import refuse_other_administrator
-from backstay.recover.peers import join_url_of
 from backstay.recover.votes import Answers
 from backstay.resolve.clusters import host_root
 from backstay.resolve.recovery_choice import SourceRequest
 from backstay.resolve.recovery_host import RecoveryHost
 from backstay.resolve.repositories import SYSTEM_STATE
 from backstay.resolve.sources import Sources
-from backstay.verdict.description import describe, names_of
-from backstay.verdict.membership import serving_without
-from backstay.verdict.table import decide
-from backstay.verdict.verdicts import Choose, Conflict, Join, Start
 
 if TYPE_CHECKING:
     from backstay.remote.statefulset.connection import Target
@@ -107,7 +101,12 @@ _PATH = click.Path(path_type=Path, readable=False)
     is_flag=True,
     help="Print a line for --seen, so that another host can compare its etcd data with this host's data.",
 )
-@click.option("--leave", "leave_name", metavar="NAME", help="Remove the member NAME from the cluster permanently.")
+@click.option(
+    "--leave",
+    "leave_name",
+    metavar="NAME",
+    help="Remove the member NAME from the cluster permanently, or stop waiting for it after a recovery.",
+)
 @click.option("--resume", is_flag=True, help="Finish the recovery that was interrupted.")
 @click.option(
     "--rollback", is_flag=True, help="Undo a finished or interrupted recovery: restore the old data and the manifests."
@@ -244,7 +243,8 @@ def command(
     _refuse_strays("--from, or alone", founds, {"--at": sources.at, "--cluster": sources.cluster, "--lease": lease})
     _refuse_strays("--join", join, {"--founder": founder, "--replaces": replaces})
     has_others = founds or stand_by or rollback or resume
-    _refuse_strays("--from, --stand-by, --resume, --rollback, or alone", has_others, {"--gone": gone, "--seen": seen})
+    _refuse_strays("--from, --stand-by, --resume, --rollback, or alone", has_others, {"--seen": seen})
+    _refuse_strays("--from, --join, --stand-by, --resume, --rollback, or alone", has_others or join, {"--gone": gone})
     _refuse_strays("--stand-by, --from, or alone", stand_by or founds or source, {"--for": whom})
     _refuse_contradictions({"--for": whom, "--apply": applies})
     _refuse_strays("--rollback", rollback, {"--before": before})
@@ -290,7 +290,7 @@ def command(
         ending.callback(progress.finish)
         ending.enter_context(selecting(found.selector if found.is_selected else ""))
         if founds and not (source or sources.at or seen) and here.recovery.stopped() is None:
-            join = _url_to_join(here, distribution)
+            join = here.url_to_join(prints_steps=distribution is not None)
         if distribution is Distribution.K0S and (stand_by or leave_name):
             raise needs_all_controllers("--stand-by and --leave do not work with k0s")
         if distribution is not None and (founds or join) and not whom:
@@ -301,7 +301,7 @@ def command(
         if join is not None and distribution is not None:
             return prepare_join(call, distribution, join, here, LocalDisk())
         if join is not None:
-            return conversation.join(JoinOptions(url=join, founder=founder, replaces=replaces), request)
+            return conversation.join(JoinOptions(url=join, founder=founder, replaces=replaces, gone=gone), request)
         if founds and distribution is not None:
             return _prepare(conversation, distribution, here.options(options), request)
         if founds:
@@ -316,52 +316,6 @@ def command(
             _look(call, here)
         else:
             conversation.stand_by(leave_name or "", whom or "", answers)
-    return None
-
-
-def _url_to_join(here: RecoveryHost, distribution: Distribution | None) -> str | None:
-    """The address of the other members, if the verdict is that this host joins them.
-
-    Raises `CLUSTER_HEALTHY` and `MEMBERS_DISAGREE`.
-    """
-    if (state := here.observe()) is None:
-        return None
-    verdict = decide(state)
-    if isinstance(verdict, Start):  # the join names a silent member, if that is an obstacle
-        verdict = verdict.otherwise
-    if isinstance(verdict, Join) and verdict.joining:
-        return join_url_of(verdict.kept[0])
-    if isinstance(verdict, Choose) and verdict.conflict is Conflict.MEMBERS_DIFFER:
-        hosts = ",".join(host_of(next(iter(member.peer_urls), member.url)) for member in verdict.members)
-        raise errors.MEMBERS_DISAGREE.error(
-            describe(verdict),
-            next_step=advice(
-                "do not compact, defragment or restart etcd. `backstay recover --hosts {}` shows the data of each member, and "
-                "asks which one is right",
-                hosts,
-            ),
-        )
-    own = state.members[0]
-    serving = serving_without(own, state.members)
-    if distribution is not None and serving and not own.serves:
-        # Only backstay's own steps pass the guard, so printed ones must not replace a cluster unless a person names the data.
-        raise errors.CLUSTER_HEALTHY.error(
-            f"the cluster still works on {names_of(serving)}, but this host has data that it lacks",
-            next_step=advice(
-                "to keep the data of that cluster, run `sudo backstay recover --join {}`. To replace it on all hosts, name "
-                "the right data with --from",
-                join_url_of(serving[0]),
-            ),
-        )
-    if isinstance(verdict, Choose) and serving and not serving[0].open_break:
-        here.reporter.warn(
-            advice(
-                "etcd on {} serves other data than this host has. To keep that data instead, run `sudo backstay recover "
-                "--join {}`",
-                names_of(serving),
-                join_url_of(serving[0]),
-            )
-        )
     return None
 
 

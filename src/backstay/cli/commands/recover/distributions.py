@@ -21,12 +21,10 @@ from backstay.recover import RecoverOptions
 from backstay.recover.distributions import Distribution, DistributionProcedure, Step, plan_join, prepare
 from backstay.recover.host.eligibility import why_k0s_needs_steps
 from backstay.recover.host.plan import ID_FORMAT
+from backstay.recover.join.decision import printed_join_warnings
 from backstay.repository.points.companions import CompanionFile
 from backstay.resolve.recovery_host import RecoveryHost
 from backstay.telemetry import Progress
-from backstay.verdict.guard import members_to_confirm
-from backstay.verdict.membership import serving_without
-from backstay.verdict.state import ClusterState
 
 SEVERAL = "this cluster has several controllers of k0s, and one of them cannot recover it alone"
 
@@ -98,7 +96,7 @@ def prepare_file(
 def prepare_join(call: Call, distribution: Distribution, url: str, here: RecoveryHost, disk: Disk) -> int:
     """Write the settings that this host needs to join, and print the commands."""
     way = plan_join(distribution, url, here.tools.host.root)
-    warnings = _join_warnings(here.observe(), url)
+    warnings = printed_join_warnings(state, url) if (state := here.observe()) is not None else []
     for warning in warnings:  # before the question
         call.reporting.warn(warning)
     rows: list[tuple[str, object]] = [("Distribution", distribution.title)]
@@ -117,17 +115,6 @@ def prepare_join(call: Call, distribution: Distribution, url: str, here: Recover
     }
     call.show(result, lambda: _text(rows, way.notes, way.steps, dry_run=call.dry_run))
     return ExitStatus.OK if call.dry_run else ExitStatus.WARNINGS
-
-
-def _join_warnings(state: ClusterState | None, url: str) -> list[str]:
-    """What the guard says. It does not refuse here: after a distribution's restore, every other host has to give up its writes."""
-    if state is None:
-        return []
-    own = state.members[0]
-    if not members_to_confirm(state, [own], kept=serving_without(own, state.members)):
-        return []
-    why = "serves" if own.serves else "has acknowledged writes that the serving members lack"
-    return [f"etcd on this host {why}, and these steps replace its data: first make sure that {url} has the right data"]
 
 
 def _procedure_text(distribution: Distribution, way: DistributionProcedure, *, dry_run: bool) -> str:

@@ -106,7 +106,7 @@ def recover_hosts(call: Call, options: ClusterOptions, *, resume: bool, rollback
             _confirm(call, plan, options.cluster_name)
         with outliving_the_terminal():
             if planner is not None:
-                planner.refuse_changes()
+                planner.refuse_changes(plan)
             report = driver.recover(plan)
             progress.finish()
     doctor = suggest(OWN, "backstay doctor {}", hosts.option)

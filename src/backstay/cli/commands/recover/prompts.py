@@ -87,6 +87,11 @@ class Conversation:
         """It must be finished before anything is printed."""
         return self.here.tools.progress
 
+    @property
+    def _has_asked(self) -> bool:
+        """Whether a person may have taken time over a question, so that the facts must be observed again."""
+        return not self.call.yes or (not self.cluster_name and sys.stdin.isatty())
+
     def bootstrap(self, options: RecoverOptions, request: SourceRequest, program: Path | None) -> int:
         """Start a new cluster on this host from the source that `request` names, or from the best one."""
         request = self.asking(request)
@@ -138,7 +143,7 @@ class Conversation:
             if plan.is_built:
                 raise _BackupUnreadable(f"{choice.name} cannot be restored: {built}")
             raise built
-        if plan.is_built or not self.call.yes:
+        if plan.is_built or self._has_asked:
             refuse_unasked(look_again(facts, self.call.clock), typed, options.gone)
         return self.recovery.with_unpacking(options.unpacking).begin(plan, facts.source, choice.local.fetched, built)
 
@@ -152,8 +157,11 @@ class Conversation:
             text = partial(texts.join_plan_text, plan, in_full=wants_details(self.call))
             if not show_plan(self.call, self.progress, plan, text, has_heading=True):
                 return ExitStatus.OK
-            refuse_healthy_member(facts, self._typed_name(facts.cluster_name, is_wanted=bool(facts.why_healthy)))
+            typed = self._typed_name(facts.cluster_name, is_wanted=bool(facts.why_healthy))
+            refuse_healthy_member(facts, typed)
             self.call.confirm(texts.question("Join", in_full=wants_details(self.call)))
+            if self._has_asked:
+                refuse_healthy_member(self.here.join_facts(options, facts.new_files), typed)
             return self.carry_out(lambda: self.recovery.join(plan, facts.new_files))
 
     def roll_back(self, before: str, answers: Answers) -> None:
@@ -186,11 +194,12 @@ class Conversation:
         """
         began = later_than(answers.seen, self.recovery.moment())
         facts, host = self.here.facts(), self.here.tools.host
-        leave_plan = plan_leave(facts, leaving, self.call.clock) if leaving else None
+        leave_plan = plan_leave(facts, leaving, self.call.clock, self.recovery.expected()) if leaving else None
         if leave_plan is not None and not leave_plan.is_here:
             if show_plan(self.call, self.progress, leave_plan, lambda: texts.leave_plan_text(leave_plan)):
                 self.call.confirm("Do this now?")
                 self.carry_out(lambda: leave(leave_plan, facts.etcd.credentials, self.call.clock))
+                self.recovery.give_up(leave_plan.name)
             return
         if founder:
             refuse_unknown_founder(

@@ -57,8 +57,8 @@ def plan_text(plan: RecoverPlan, *, in_full: bool) -> str:
         ("Loses", loss_text(row, plan.why_incomplete if plan.adopts_log else "") if plan.why_incomplete else "nothing"),
         *_effects(plan),
     ]
-    if plan.others:
-        rows.append(("Then", f"{', '.join(host.name for host in plan.others)} must join, as the report will say"))
+    if plan.expected:
+        rows.append(("Then", f"{', '.join(host.name for host in plan.expected)} must join, as the report will say"))
     return plan_screen(plan, plan.situation, details, [pairs(rows)], in_full=in_full)
 
 
@@ -192,13 +192,17 @@ def join_rows(kept: Sequence[str], losing: Sequence[str]) -> list[tuple[str, obj
 
 def leave_plan_text(plan: LeavePlan) -> str:
     """The plan to remove a member, for people."""
-    summary = pairs([("Leaves", f"{plan.name} (member {plan.member})"), ("Remain", ", ".join(plan.remaining))])
+    summary = pairs([("Leaves", _with_id(plan.name, plan.member)), ("Remain", ", ".join(plan.remaining))])
     return "\n\n".join([*notes(plan.notices), summary])
 
 
 def leave_text(report: LeaveReport) -> str:
     """The report of a removed member, for people."""
-    return pairs([("Left", f"{report.name} (member {report.member})"), ("Remain", ", ".join(report.remaining))])
+    return pairs([("Left", _with_id(report.name, report.member)), ("Remain", ", ".join(report.remaining))])
+
+
+def _with_id(name: str, member: str) -> str:
+    return f"{name} (member {member})" if member else name
 
 
 def stand_by_plan_text(plan: StandByPlan) -> str:
@@ -296,7 +300,7 @@ def stand_by_text(report: StandByReport) -> str:
     if report.founder == report.host:
         return (
             f"{pairs(rows)}\n\nNow create the new cluster here with `backstay recover --from`, and the --seen options that the "
-            "other hosts printed"
+            f"other hosts printed. For `backstay doctor` on another host, this one has:\n {options('--seen', [report.survivor])}"
         )
     where = "Where the cluster is recovered,"
     if report.founder:

@@ -1,0 +1,56 @@
+"""Opens connections to the ports of members, to tell a firewall from a member that is down.
+
+A port that does not answer proves nothing by itself. But if it answers worse from another host than from the member's own host,
+something between the two is in the way. That also works for a stopped member: its host refuses, where a firewall drops.
+"""
+
+from __future__ import annotations
+
+import socket
+from collections.abc import Sequence
+from concurrent.futures import ThreadPoolExecutor
+from enum import IntEnum
+from typing import NamedTuple
+
+from backstay.host.discovery.urls import host_of, port_of
+
+CONNECT_SECONDS = 3.0
+
+
+class Reach(IntEnum):
+    """How far a connection has come, from worst to best."""
+
+    UNREACHABLE = 0
+    REFUSED = 1
+    ACCEPTED = 2
+
+
+class Attempt(NamedTuple):
+    """The result of one connection. `why` is the reason for a failure, in the words of the system."""
+
+    reach: Reach
+    why: str = ""
+
+
+def try_ports(urls: Sequence[str], *, resolves_like_etcd: bool) -> dict[str, Attempt]:
+    """Connect to all `urls` at once.
+
+    A URL that proves nothing is left out: a Unix socket, and a name that only etcd may know, as in a container.
+    """
+    with ThreadPoolExecutor(len(urls) or 1, thread_name_prefix="backstay-ports") as pool:
+        attempts = pool.map(lambda url: _try_port(url, resolves_like_etcd=resolves_like_etcd), urls)
+        return {url: attempt for url, attempt in zip(urls, attempts, strict=True) if attempt is not None}
+
+
+def _try_port(url: str, *, resolves_like_etcd: bool) -> Attempt | None:
+    host, port = host_of(url), port_of(url)
+    if not url.startswith(("http:", "https:")) or not host or not port:
+        return None
+    try:
+        socket.create_connection((host, port), timeout=CONNECT_SECONDS).close()
+    except (socket.gaierror, UnicodeError):
+        return Attempt(Reach.UNREACHABLE, f"the name {host} has no address") if resolves_like_etcd else None
+    except OSError as problem:
+        reach = Reach.REFUSED if isinstance(problem, ConnectionRefusedError) else Reach.UNREACHABLE
+        return Attempt(reach, problem.strerror or str(problem))
+    return Attempt(Reach.ACCEPTED)

@@ -1,0 +1,61 @@
+"""Notices that the data of a member has changed while a person was reading a plan.
+
+The answer to a question covers the data that the plan has shown. A colleague may mount the right disk meanwhile, or put the old
+directory back: then the plan would replace data that nobody has looked at.
+"""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from pathlib import Path
+from typing import NamedTuple
+
+from backstay import errors
+from backstay.history.fingerprint import fingerprint_of
+from backstay.recover.bootstrap.old_cluster import stored_in
+from backstay.snapshot.opened import open_file
+from backstay.verdict.state import FIRST_REVISION
+
+
+class DataStamp(NamedTuple):
+    """Identifies the database file of a member. It stays the same while etcd writes to the file. Zeros stand for no file."""
+
+    device: int = 0
+    inode: int = 0
+
+
+def stamp_of(data_directory: Path) -> DataStamp:
+    """The stamp of the database in `data_directory`."""
+    with suppress(OSError):
+        status = _database(data_directory).stat()
+        return DataStamp(status.st_dev, status.st_ino)
+    return DataStamp()
+
+
+def has_other_data(data_directory: Path, earlier: DataStamp, *, was_empty: bool) -> bool:
+    """Whether the member has data that a plan has not seen: another database with writes, or its first keys of users.
+
+    A new database without a write does not count, because an etcd that fails at each start creates one.
+    """
+    database = _database(data_directory)
+    if stored_in(database).revision <= FIRST_REVISION:
+        return False
+    if stamp_of(data_directory) != earlier:
+        return True
+    with suppress(errors.BackstayError):
+        if was_empty:
+            with open_file(database) as store:
+                return not fingerprint_of(store).is_empty
+    return False
+
+
+def data_has_changed(names: str) -> errors.BackstayError:
+    """The error for the members with these `names`."""
+    return errors.RECOVERY_OVERTAKEN.error(
+        f"the data of {names} is no longer what the plan has shown, so nothing was changed",
+        next_step="run the same command again",
+    )
+
+
+def _database(data_directory: Path) -> Path:
+    return data_directory / "member" / "snap" / "db"

@@ -1,0 +1,59 @@
+"""Finds the connections between the hosts that a firewall blocks. `cluster.port_probe` has the rule. Changes nothing."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from pathlib import Path
+
+from backstay.cluster.port_probe import Attempt, try_ports
+from backstay.host.discovery import discover
+from backstay.remote.hosts import Hosts
+from backstay.remote.session import Session
+from backstay.verdict.state import BlockedLink, MemberState
+
+_ROUNDS = 3
+"""A link must fail in each round: a member that keeps crashing may listen for one host, and be gone for the next."""
+
+
+def with_blocked_links(hosts: Hosts, members: Sequence[MemberState], data_dir: Path | None) -> list[MemberState]:
+    """`members`, each with the running members whose peer port its host cannot reach."""
+    running = {member.host: member.peer_urls for member in members if member.is_examined and member.is_running}
+    blocked = find_blocked_links(hosts, list(running), running, data_dir)
+    return [replace(member, blocked_links=blocked.get(member.host, ())) for member in members]
+
+
+def find_blocked_links(
+    hosts: Hosts, origins: Sequence[str], targets: Mapping[str, tuple[str, ...]], data_dir: Path | None
+) -> dict[str, tuple[BlockedLink, ...]]:
+    """For each of the `origins`, the hosts in `targets` that it cannot reach at any of their URLs.
+
+    Pods are not tried: the connections would be those of backstay's Jobs, to which other network policies apply.
+    """
+    suspects = {(origin, target) for origin in origins for target in targets if origin != target}
+    urls = tuple(url for of_target in targets.values() for url in of_target)
+    blocked: dict[tuple[str, str], BlockedLink] = {}
+    for _ in range(0 if hosts.statefulset else _ROUNDS):
+        seen = hosts.run(
+            lambda host: host.call(connect_to, urls, data_dir), {name for pair in suspects for name in pair}
+        )
+        links = {pair: blocked_link(pair[1], targets[pair[1]], seen[pair[0]], seen[pair[1]]) for pair in suspects}
+        blocked = {pair: link for pair, link in sorted(links.items()) if link is not None}
+        suspects = set(blocked)
+    return {origin: tuple(link for pair, link in blocked.items() if pair[0] == origin) for origin in origins}
+
+
+def blocked_link(
+    host: str, urls: Sequence[str], from_afar: Mapping[str, Attempt], from_itself: Mapping[str, Attempt]
+) -> BlockedLink | None:
+    """The link to the member on `host`, if each of its `urls` answers worse from afar than from that host itself. Pure."""
+    tried = [url for url in urls if url in from_afar and url in from_itself]
+    if not tried or any(from_afar[url].reach >= from_itself[url].reach for url in tried):
+        return None
+    return BlockedLink(host, tried[0], from_afar[tried[0]].why)
+
+
+def connect_to(session: Session, urls: tuple[str, ...], data_dir: Path | None) -> dict[str, Attempt]:
+    """Runs on the host: the result of a connection to each of the `urls`."""
+    etcd = discover(session.host.root, data_dir=data_dir).chosen
+    return try_ports(urls, resolves_like_etcd=etcd is not None and etcd.uses_host_network)

@@ -1,0 +1,60 @@
+"""Which members only lack a connection to the others.
+
+New data never cures a running member whose data is sound. A recovery would stop it, and then meet the same firewall.
+"""
+
+from __future__ import annotations
+
+from backstay.verdict.membership import can_be_joined, is_listed_by, is_majority
+from backstay.verdict.state import FIRST_REVISION, ClusterState, Data, MemberState
+from backstay.verdict.verdicts import Members
+from backstay.verdict.writes import lacks_writes
+
+
+def cut_off_members(state: ClusterState, groups: list[Members]) -> Members:
+    """The members that would serve with the others, if they could reach them. `groups` are the members that serve.
+
+    A member counts only if the result would be one cluster: a majority serves and lists it, or it makes a majority with other
+    such members. Without a majority, a connection is not enough.
+    """
+    waiting = [member for member in state.members if not member.serves and _runs_with_sound_data(state, member)]
+    if not groups:
+        clusters = (tuple(other for other in waiting if _list_each_other(member, other)) for member in waiting)
+        return next((cluster for cluster in clusters if _would_serve_its_data(state, cluster)), ())
+    # If a member with other writes got through, raft would mix both histories. So that is a conflict (row 3).
+    listed = (member for member in waiting if _list_each_other(member, groups[0][0]))
+    cut_off = tuple(member for member in listed if not any(lacks_writes(state, group, member) for group in groups))
+    return cut_off or _with_blocked_links(groups)
+
+
+def _runs_with_sound_data(state: ClusterState, member: MemberState) -> bool:
+    """Whether `member` runs as a voter, and nothing in its data explains why it does not serve."""
+    if not member.is_running or member.is_learner or member.data in (Data.DAMAGED, Data.NONE):
+        return False
+    is_unreachable = any(link.host == member.host for other in state.members for link in other.blocked_links)
+    if member.blocked_links or is_unreachable:
+        return True
+    # No connection has failed, but a network can also lose large packets, or block pods and not their hosts.
+    data = state.data_of(member)
+    return member.keeps_running and (not state.has_all_sources or (data is not None and data.is_complete))
+
+
+def _would_serve_its_data(state: ClusterState, cluster: Members) -> bool:
+    """Whether these members can elect a leader, and emptied ones cannot do that alone while another member has data."""
+    if len(cluster) < 2 or not is_majority(cluster):
+        return False
+    emptied = tuple(member for member in cluster if member.is_unwritten)
+    return not (emptied and is_majority(emptied) and any(member.revision > FIRST_REVISION for member in state.members))
+
+
+def _list_each_other(member: MemberState, other: MemberState) -> bool:
+    """Whether raft takes both for voters of one cluster, and looks for them where they listen."""
+    voters = {listed.id for listed in other.lists if not listed.is_learner}
+    return member.id in voters and is_listed_by(other, member) and can_be_joined((member, other))
+
+
+def _with_blocked_links(groups: list[Members]) -> Members:
+    """The members that serve the same data, but cannot reach each other. They both reach the leader, until that fails."""
+    serving = groups[0] if len(groups) == 1 else ()
+    hosts = {member.host for member in serving}
+    return tuple(member for member in serving if any(link.host in hosts for link in member.blocked_links))
