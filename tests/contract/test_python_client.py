@@ -4,13 +4,16 @@ from __future__ import annotations
 
 import asyncio
 import threading
+from pathlib import Path
 
 import pytest
+import trustme
 
 from backstay import connect, connect_async, errors
 from backstay.client import Etcd, Value, key, put
 from backstay.errors import BackstayError
-from tests.support.etcd_process import StartEtcd
+from tests.support.etcd_process import EtcdProcess, StartEtcd, Tls, free_ports
+from tests.support.faulty_proxy import PASS, REFUSE, FaultyProxy
 from tests.support.peers import Peer
 
 
@@ -27,6 +30,39 @@ def test_a_watch_goes_on_after_a_restart_and_misses_nothing(newest_peer: Peer, s
         change = next(changes)
         assert (change.key, change.value) == ("n/2", b"after")
         changes.close()
+
+
+def test_a_learner_among_the_endpoints_is_passed_over(newest_peer: Peer, start_etcd: StartEtcd, tmp_path: Path) -> None:
+    voter, (port,) = start_etcd(newest_peer), free_ports(1)
+    voter.etcdctl("member", "add", "learner", "--learner", f"--peer-urls=http://127.0.0.1:{port}")
+    with (
+        EtcdProcess(
+            newest_peer, tmp_path / "learner", name="learner", peer_port=port, ready_path="/version",
+            initial_cluster=f"{voter.name}={voter.peer_url},learner=http://127.0.0.1:{port}", initial_cluster_state="existing",
+        ) as learner,
+        connect([learner.endpoint, voter.endpoint], timeout=60) as etcd,
+    ):  # fmt: skip
+        etcd.put("color", "blue")
+        assert etcd.get("color") == b"blue"
+
+
+def test_a_forwarder_that_closes_tls_connections_is_an_outage_that_may_pass(newest_peer: Peer, tmp_path: Path) -> None:
+    authority, tls = trustme.CA(), Tls(tmp_path / "ca.crt", tmp_path / "server.crt", tmp_path / "server.key")
+    issued = authority.issue_cert("127.0.0.1")
+    authority.cert_pem.write_to_path(tls.authority)
+    issued.cert_chain_pems[0].write_to_path(tls.certificate)
+    issued.private_key_pem.write_to_path(tls.key)
+    with (
+        EtcdProcess(newest_peer, tmp_path / "etcd", tls=tls) as server,
+        FaultyProxy(int(server.endpoint.rpartition(":")[2])) as forwarder,
+        connect(f"https://127.0.0.1:{forwarder.port}", ca=tls.authority) as etcd,
+    ):
+        etcd.put("color", "blue")
+        forwarder.behave(REFUSE)
+        with pytest.raises(errors.EndpointUnreachable):
+            etcd.get("color")
+        forwarder.behave(PASS)
+        assert etcd.get("color") == b"blue"
 
 
 def test_client_and_async_client_keep_their_contract_with_one_server(

@@ -78,6 +78,34 @@ def test_the_async_client_learns_of_a_lost_lock_and_a_lost_lease(server: EtcdPro
     asyncio.run(main())
 
 
+def test_the_end_of_asyncio_run_releases_the_lock_of_a_task(server: EtcdProcess, client: Etcd) -> None:
+    async def hold(has_it: asyncio.Event) -> None:
+        async with connect_async(server.endpoint, timeout=SECONDS) as etcd, etcd.lock("abandoned"):
+            has_it.set()
+            await asyncio.Future()
+
+    async def main() -> asyncio.Task[None]:
+        task = asyncio.create_task(hold(has_it := asyncio.Event()))
+        await has_it.wait()
+        return task
+
+    assert asyncio.run(main()).cancelled()
+    assert not client.get(prefix="abandoned/")
+
+
+def test_a_lease_outside_its_block_writes_no_key_that_never_expires(client: Etcd) -> None:
+    with pytest.raises(errors.BackstayError, match="not granted"):
+        client.put("forever", "", lease=client.lease())
+    assert client.get("forever") is None
+
+
+def test_a_pickled_lock_guards_a_transaction(client: Etcd) -> None:
+    with client.lock("pickled") as lock:
+        copy = pickle.loads(pickle.dumps(lock))
+        assert client.transact(when=[copy.is_held()], then=[put("guarded", "")])
+    assert not client.transact(when=[copy.is_held()], then=[put("guarded", "")])
+
+
 def test_another_condition_warns_in_an_if() -> None:
     with pytest.warns(RuntimeWarning, match="transact"):
         assert not key("a").equals("b")

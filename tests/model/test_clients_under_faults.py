@@ -152,6 +152,21 @@ def test_a_holder_is_told_before_another_gets_its_lock_and_one_with_a_choice_kee
     assert not kept.is_lost
 
 
+def test_a_member_that_is_cut_off_cannot_say_that_a_lock_is_held(cluster: FailingCluster) -> None:
+    follower = next(number for number in range(3) if not cluster.status(number)["is_leader"])
+    others = [endpoint for number, endpoint in enumerate(cluster.endpoints) if number != follower]
+    cluster.ctl(0, "auth", "disable")  # a new login would fail first
+    with (
+        connect(cluster.endpoints[follower]) as lonely,
+        connect(others) as other,
+        lonely.lock("taken", seconds=600) as lock,
+        cluster.failing(follower, "cut off"),
+    ):
+        other.delete(lock.key)
+        with pytest.raises(BackstayError):
+            bool(lock.is_held())
+
+
 def test_a_write_is_not_sent_again_if_it_may_have_been_applied(cluster: FailingCluster) -> None:
     with connect(cluster.endpoints, **LOGIN) as etcd:
         etcd.put("once", "first")

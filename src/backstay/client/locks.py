@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from backstay.client.transactions import Held
+from backstay.client.transactions import Held, PickledLock
 from backstay.client.values import Text, as_bytes
 from backstay.etcd.recipes.lock_and_election import Candidate
 
@@ -19,7 +19,10 @@ class Lock:
     def is_held(self) -> Held:  # used by: programs
         """Whether this program still holds the lock: in an `if`, or as a condition of `transact`."""
         session = self._candidate.session
-        return Held(self._candidate.is_there.message, self._candidate.check, lambda: session.is_lost or session.is_over)
+        return Held(self._candidate.is_there.message, self._candidate.check, lambda: session.is_known_to_be_gone)
+
+    def __reduce__(self) -> tuple[type[PickledLock], tuple[bytes, int, int]]:
+        return PickledLock, (self.key, self.revision, self.lease_id)
 
     @property
     def is_lost(self) -> bool:

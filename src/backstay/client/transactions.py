@@ -53,6 +53,19 @@ class Held(Compare):
         return answer if isinstance(answer, bool) else (yield from answer.__await__())
 
 
+@dataclass(frozen=True, slots=True)
+class PickledLock:
+    """A lock as another process gets it. It has no connection, but can still guard a transaction."""
+
+    key: bytes
+    revision: int
+    lease_id: int
+
+    def is_held(self) -> Condition:  # used by: programs
+        """The condition that the lock is still held."""
+        return Condition.create_revision(self.key, "=", self.revision)
+
+
 class Leased(Protocol):
     """A lease: when the lease ends, etcd deletes its keys."""
 

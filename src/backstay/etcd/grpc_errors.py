@@ -46,7 +46,7 @@ MOST_LOGINS = 3
 """For one call. A new token can be refused too, if it is short-lived or if users and roles are being changed."""
 
 NO_LEADER = "etcdserver: no leader"
-_NOT_PROPOSED = (NO_LEADER, "raft proposal dropped")
+_NOT_PROPOSED = (NO_LEADER, "raft proposal dropped", "etcdserver: rpc not supported for learner")
 """etcd answers with these texts before a request has reached raft's log, so the request has had no effect."""
 _ABANDONED = "context canceled"
 """A member that stops gives up its running requests with this text. They may still be applied."""

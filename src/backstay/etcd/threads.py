@@ -26,6 +26,9 @@ class Event(threading.Event):
 class Worker:
     """Runs `work` in the background, on a thread that does not keep the process alive."""
 
+    was_cancelled = False
+    """Only a task of an event loop can be cancelled."""
+
     def __init__(self, work: Callable[[], object], name: str) -> None:
         self._thread = threading.Thread(target=work, name=name, daemon=True)
         self._thread.start()

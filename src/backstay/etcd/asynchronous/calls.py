@@ -20,6 +20,7 @@ from backstay.etcd.messages import methods
 from backstay.etcd.messages.methods import CallShape, Method, Request, Response
 from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.etcd.transport.calls import PASSED_OVER, together
+from backstay.etcd.transport.diagnosis import after_answers
 from backstay.runtime.clock import Clock, SystemClock
 from backstay.telemetry.log import log_request
 
@@ -208,8 +209,8 @@ class AsyncCaller:
                             endpoint, self.options, self.clock, patient=link.was_connected and (not has_choice)
                         )
                 except PASSED_OVER as problem:
-                    link.failure = problem
-                    raise
+                    link.failure = after_answers(problem) if link.was_connected else problem
+                    raise link.failure from problem.__cause__
                 link.connection = AsyncConnection(dialed, self.options)
         if self._is_closed:
             link.connection.close()

@@ -13,7 +13,7 @@ from backstay.etcd.asynchronous import AsyncClient
 from backstay.etcd.asynchronous.session import AsyncSession
 from backstay.etcd.asynchronous.tasks import Worker, pause
 from backstay.etcd.asynchronous.watch import AsyncWatcher
-from backstay.etcd.messages.results import Header, KeyValue, RangeResult
+from backstay.etcd.messages.results import Header, KeyValue, RangeResult, TxnResult
 from backstay.etcd.messages.transactions import Compare, Operation, SortOrder, SortTarget, prefix_end
 from backstay.etcd.messages.watch import EventType, WatchBatch, WatchCompacted
 from backstay.etcd.recipes.lock_and_election import Leader, WaitTimeout
@@ -75,14 +75,20 @@ class AsyncCandidate:
 
     async def check(self) -> bool:
         """Whether this candidate's key exists, and the session is not lost. Asks etcd, and raises the errors of the client."""
+        if self.session.is_inherited:
+            return (await self._look_up()).succeeded
         try:
-            if not self.session.is_lost and (not (await self.session.client.kv.txn((self.is_there,), ())).succeeded):
+            if not self.session.is_lost and (not (await self._look_up()).succeeded):
                 self.session.end()
                 return False
         except errors.BackstayError:
             if not self.session.is_lost:
                 raise
         return not self.session.is_lost
+
+    async def _look_up(self) -> TxnResult:
+        """Ask whether the key exists. Without a linearizable read in it, a member that lags would answer from its own state."""
+        return await self.session.client.kv.txn((self.is_there,), (Operation.range(self.key, count_only=True),))
 
     async def _advance(self, value: bytes, ends: float) -> Header | None:
         """The header if this candidate is the oldest. Otherwise wait for the one before it, at most until the time `ends`."""
@@ -133,7 +139,7 @@ class AsyncCandidate:
         """End the session as soon as the key is deleted, for example by an administrator."""
         while not self.session.is_over:
             try:
-                answer = await self.session.client.kv.txn((self.is_there,), ())
+                answer = await self._look_up()
                 if answer.succeeded:
                     await self._wait_for_deletion(self.key, answer.header.revision, math.inf)
                 else:

@@ -29,7 +29,7 @@ class AsyncSession:
 
     def __init__(self, client: AsyncClient, *, ttl_seconds: int = DEFAULT_TTL_SECONDS) -> None:
         self.client = client
-        self.lease_id = LeaseId(0)
+        self._lease_id: LeaseId | None = None
         self.ended = Event()
         "Set when it is certain that the lease, or the key for which it was granted, no longer exists."
         self._ttl_seconds = ttl_seconds
@@ -45,7 +45,7 @@ class AsyncSession:
     async def __aenter__(self) -> AsyncSession:
         asked_at = time.monotonic()
         granted = await self.client.lease.grant(self._ttl_seconds)
-        self.lease_id, self._ttl_seconds = (granted.lease_id, granted.ttl_seconds)
+        self._lease_id, self._ttl_seconds = (granted.lease_id, granted.ttl_seconds)
         self._extend(asked_at)
         self._renewer = Worker(self._keep, "backstay-session")
         return self
@@ -60,12 +60,27 @@ class AsyncSession:
 
         In a forked child, this does nothing: the lease belongs to the parent.
         """
-        if self._process != os.getpid() or self._renewer is None:
+        if self.is_inherited or self._renewer is None:
             return
         self._was_late, self._is_closed = (self.is_lost, True)
         self._stop_waiting()
         options = self.client.options
-        await self._renewer.wait(options.command_timeout_seconds * min(len(options.endpoints), 2))
+        seconds = options.command_timeout_seconds * min(len(options.endpoints), 2)
+        await self._renewer.wait(seconds)
+        if self._renewer.was_cancelled:
+            await self._revoke(seconds)
+
+    @property
+    def lease_id(self) -> LeaseId:
+        """The id that etcd gave the lease. Raises `USAGE` before that: with the id 0, a key would never expire."""
+        if self._lease_id is None:
+            raise errors.USAGE.error("the lease was not granted yet", next_step="use the lease inside its `with` block")
+        return self._lease_id
+
+    @property
+    def is_inherited(self) -> bool:
+        """Whether this is a forked child, which does not see its parent's renewals."""
+        return self._process != os.getpid()
 
     @property
     def is_lost(self) -> bool:
@@ -76,6 +91,11 @@ class AsyncSession:
     def is_over(self) -> bool:
         """Whether the session has certainly ended, or is closed."""
         return self._is_over.is_set()
+
+    @property
+    def is_known_to_be_gone(self) -> bool:
+        """Whether the session is lost or over, so that nobody need ask etcd."""
+        return self.is_over or (self.is_lost and (not self.is_inherited))
 
     async def wait_lost(self, timeout: float | None = None) -> bool:
         """Wait until the lease is lost, for at most `timeout` seconds or until the end of the block. Returns `is_lost`."""
@@ -138,13 +158,13 @@ class AsyncSession:
                 failures = 0
             except errors.BackstayError as problem:
                 failures += 1
-                if not problem.kind.retryable:
+                if not problem.kind.retryable and self.is_lost:
                     self.end()
-        await self._revoke()
+        await self._revoke(self._ttl_seconds)
 
-    async def _revoke(self) -> None:
-        """Revoke the lease, or try until it would have expired anyway. A second revocation is only refused."""
-        ends, failures = (time.monotonic() + self._ttl_seconds, 0)
+    async def _revoke(self, seconds: float) -> None:
+        """Revoke the lease, or try for `seconds`. A second revocation is only refused."""
+        ends, failures = (time.monotonic() + seconds, 0)
         while time.monotonic() < ends:
             try:
                 await self.client.lease.revoke(self.lease_id, timeout_seconds=self._attempt_seconds(failures))

@@ -35,6 +35,11 @@ class Worker:
         _running.add(self._task)
         self._task.add_done_callback(_running.discard)
 
+    @property
+    def was_cancelled(self) -> bool:
+        """Whether the work was cancelled before its end."""
+        return self._task.cancelled()
+
     async def wait(self, timeout: float | None = None) -> None:
         """Wait until the work has ended, for at most `timeout` seconds."""
         await asyncio.wait([self._task], timeout=_finite(timeout))

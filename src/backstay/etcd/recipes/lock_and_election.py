@@ -19,7 +19,7 @@ from operator import attrgetter
 
 from backstay import errors
 from backstay.etcd.client import Client
-from backstay.etcd.messages.results import Header, KeyValue, RangeResult
+from backstay.etcd.messages.results import Header, KeyValue, RangeResult, TxnResult
 from backstay.etcd.messages.transactions import Compare, Operation, SortOrder, SortTarget, prefix_end
 from backstay.etcd.messages.watch import EventType, WatchBatch, WatchCompacted
 from backstay.etcd.recipes.session import RETRY_SECONDS, Session
@@ -88,14 +88,20 @@ class Candidate:
 
     def check(self) -> bool:
         """Whether this candidate's key exists, and the session is not lost. Asks etcd, and raises the errors of the client."""
+        if self.session.is_inherited:
+            return self._look_up().succeeded
         try:
-            if not self.session.is_lost and not self.session.client.kv.txn((self.is_there,), ()).succeeded:
+            if not self.session.is_lost and not self._look_up().succeeded:
                 self.session.end()
                 return False
         except errors.BackstayError:
             if not self.session.is_lost:
                 raise
         return not self.session.is_lost
+
+    def _look_up(self) -> TxnResult:
+        """Ask whether the key exists. Without a linearizable read in it, a member that lags would answer from its own state."""
+        return self.session.client.kv.txn((self.is_there,), (Operation.range(self.key, count_only=True),))
 
     def _advance(self, value: bytes, ends: float) -> Header | None:
         """The header if this candidate is the oldest. Otherwise wait for the one before it, at most until the time `ends`."""
@@ -142,7 +148,7 @@ class Candidate:
         """End the session as soon as the key is deleted, for example by an administrator."""
         while not self.session.is_over:
             try:
-                answer = self.session.client.kv.txn((self.is_there,), ())
+                answer = self._look_up()
                 if answer.succeeded:
                     self._wait_for_deletion(self.key, answer.header.revision, math.inf)
                 else:

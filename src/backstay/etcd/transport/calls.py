@@ -31,7 +31,7 @@ from backstay.etcd.messages.methods import CallShape, Method, Request, Response
 from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.etcd.threads import Mutex, pause
 from backstay.etcd.transport.connection import Connection, RunningCall
-from backstay.etcd.transport.diagnosis import OtherScheme
+from backstay.etcd.transport.diagnosis import OtherScheme, after_answers
 from backstay.etcd.transport.dialer import dial
 from backstay.runtime.clock import Clock, SystemClock
 from backstay.telemetry.log import log_request
@@ -228,8 +228,8 @@ class Caller:
                     with log_request(_log, f"connecting to {endpoint}"):
                         dialed = dial(endpoint, self.options, self.clock, patient=link.was_connected and not has_choice)
                 except PASSED_OVER as problem:
-                    link.failure = problem
-                    raise
+                    link.failure = after_answers(problem) if link.was_connected else problem
+                    raise link.failure from problem.__cause__
                 link.connection = Connection(dialed, self.options)
         if self._is_closed:
             link.connection.close()

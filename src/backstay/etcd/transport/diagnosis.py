@@ -86,6 +86,18 @@ def explain(
     )
 
 
+def after_answers(problem: errors.BackstayError) -> errors.BackstayError:
+    """An error of `explain` for an endpoint that has answered this client before.
+
+    The credentials were right then. So if the connection is now closed without a reason, the member is down behind a forwarder.
+    """
+    if not isinstance(problem, errors.EndpointTls) or not isinstance(problem.__cause__, NoGreeting | ssl.SSLEOFError):
+        return problem
+    return errors.ENDPOINT_UNREACHABLE.error(
+        f"{problem.where} accepts connections, but closes them", where=problem.where, why=problem.why
+    )
+
+
 def _certificate(endpoint: Endpoint) -> bytes:
     """The server's certificate, even if it is not valid. Raises `OSError`, or `ssl.SSLError` if the TLS handshake fails."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
