@@ -21,11 +21,13 @@ from bench.cells import OURS
 from bench.document import publish
 from bench.measure import Measurement, of_several, run
 from bench.stores import cache_directory
+from tests.support import peers
 from tests.support.small_api_server import small_api_server
 
 _NAMESPACE = "namespace-7"
 _INTRODUCTION = """In a cell such as "2.10, 1.90", the first figure is for an encrypted repository with two
-backups, and the second for the plain snapshot file. In the last row, the second figure is for a repository with a tenth of the
+backups, and the second for the plain snapshot file. For `kube shell`, it is for `kube get` on the same
+repository. In the last row, the second figure is for a repository with a tenth of the
 namespaces, each of the same size."""
 _MIB = 1 << 20
 _Words = Sequence[str | Path]
@@ -70,7 +72,13 @@ def _rows(size: int, namespaces: int) -> Iterator[tuple[str, _Words, _Words]]:
         plan: _Words = ["restore", "-n", _NAMESPACE, "--dry-run", "--kubeconfig", server.kubeconfig]
         yield "the plan of its `kube restore`", [*plan, *repository], [*plan, *file]
     yield "`kube top`", ["top", *repository], ["top", *file]
-    yield "that export, with ten times the namespaces", [*export, *repository], [*export, *tenth]
+    pods, kubectl = ["pods", "-n", _NAMESPACE], peers.newest_kubernetes().directory / "kubectl"
+    yield (
+        "`kube shell -- kubectl get pods`",
+        ["shell", *repository, "--", kubectl, "get", *pods],
+        ["get", *repository, *pods],
+    )
+    yield "`kube export`, with ten times the namespaces", [*export, *repository], [*export, *tenth]
 
 
 def _repository(size: int, namespaces: int) -> _Words:

@@ -22,7 +22,7 @@ def test_backstay_alone_fits_a_terminal_and_every_command_on_it_parses(capsys: p
     page = capsys.readouterr().out
     assert len(page.splitlines()) <= 24
     commands = re.findall(r"^  (?:sudo )?backstay (.*?)  ", page, re.MULTILINE)
-    assert len(commands) == 13
+    assert len(commands) == 14
     assert max(map(len, page.splitlines())) <= 80
     for line in commands:
         parse(build_root(), line.split())

@@ -32,8 +32,9 @@ from tests.support.small_api_server import small_api_server
 README = (Path(__file__).parents[2] / "README.md").read_text(encoding="utf-8")
 BLOCK = README.partition("```sh\n")[2].partition("```")[0]
 COMMANDS = re.findall(r"^sudo backstay .*", BLOCK, re.MULTILINE)
-ELSEWHERE = ("console", "kube restore", "doctor", "recover")
-"""These need a browser, an API server or a kubelet. Their guides run them; here they are only parsed, by `test_guides.py`."""
+ELSEWHERE = ("console", "kube shell", "kube restore", "doctor", "recover")
+"""These need a browser, a terminal, an API server or a kubelet. Other tests run them; here they are
+only parsed, by `test_guides.py`."""
 SET_UP = ("config init", "deploy systemd")
 PAGES = ("", "/backup", "/objects", "/objects?q=web", "/object/pods/shop/web-1", "/keys", "/size")
 
@@ -127,6 +128,7 @@ def test_on_day_30_only_the_step_that_reads_an_older_backup_asks_for_the_key(
 
         for command in ("snapshot save", "drill", "status", "console", "kube get", "kube top"):
             assert step(command) == 0, host.said
+        assert step("kube shell", "--", "/bin/true") == 0, host.said
         assert "backstay recover --from near --at" in pages[PAGES.index("/backup")]
         assert "start the console with --identity" in pages[-1], "what changed since the night before"
 

@@ -80,6 +80,7 @@ WRITES: dict[str, tuple[str, ...]] = {
     "cluster up": ("--directory",),
     "pki init": ("directory",),
     "encryption new-key": ("file",),
+    "kube shell": ("--write-kubeconfig",),
     "kube export": ("--output",),
     "kube audit": ("--remedy",),
 }
@@ -192,6 +193,7 @@ TABLE: tuple[CommandRow, ...] = (
     *_section(
         Section.KUBERNETES,
         ("kube get", "Show the objects in a backup, as kubectl get does", "kube.get"),
+        ("kube shell", "Use kubectl, helm or k9s on a backup", "kube.shell"),
         ("kube tree", "Draw the hierarchy of keys with counts and bytes", "kube.tree:tree"),
         ("kube counts", "Count objects by kind and by what they are for", "kube.counts:counts"),
         ("kube top", "Show why the database is large", "kube.top:top"),

@@ -38,6 +38,7 @@ STEPS: dict[str, tuple[Example, ...]] = {
     "Look inside": (
         Example("console", "sudo backstay console", "backups and changes in the browser"),
         Example("kube get", "sudo backstay kube get backup.db pods -A", "objects, as kubectl shows them"),
+        Example("kube shell", "sudo backstay kube shell backup.db", "kubectl, helm and k9s on a backup"),
         Example("kube top", "sudo backstay kube top live", "why the database is large"),
     ),
     "Get something back": (

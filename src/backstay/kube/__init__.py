@@ -1,6 +1,7 @@
 """What etcd's keys and values mean to Kubernetes: names, envelopes, encryption at rest, typed protobuf, JSON.
 
     source --> objects (what a cluster had at one revision) --> audit, compare, export, history --> printers
+    objects --> read_only_api (kubectl on a backup)
     objects --> restore --> api_server (a living cluster)
     key, value --> keys (which object) --> encryption (plain bytes) --> envelope (which encoding) --> decode (JSON as stored)
                --> conversion (JSON as the API server returns it)

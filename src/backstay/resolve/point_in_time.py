@@ -82,6 +82,19 @@ def file_of_opened(objects: Objects) -> Path:
     return source.path
 
 
+def label_of_opened(objects: Objects) -> str:
+    """One word that tells a person which state this is: the cluster and the time of a backup, or a file; and the revision."""
+    from backstay.sources.repository.source import RepositorySource
+    from backstay.sources.stored import StoredSource
+
+    source, name = _undecrypted(objects), "live"
+    if isinstance(source, RepositorySource):
+        name = f"{source.point.manifest.cluster}-backup-{source.point.manifest.time:%Y-%m-%dT%H%M%SZ}"
+    elif isinstance(source, StoredSource):
+        name = source.path.absolute().name
+    return f"{name}@{objects.revision}"
+
+
 def _undecrypted(objects: Objects) -> Source:
     from backstay.sources.decryption import DecryptedSource
 

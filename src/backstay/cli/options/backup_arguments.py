@@ -17,7 +17,15 @@ from typing import Any
 import click
 
 from backstay import errors
-from backstay.cli.grammar import CompletedArgument, TypedOption, Word, arguments_of, options_by_name, value_of
+from backstay.cli.grammar import (
+    END_OF_OPTIONS,
+    CompletedArgument,
+    TypedOption,
+    Word,
+    arguments_of,
+    options_by_name,
+    value_of,
+)
 from backstay.cli.invocation import Invocation
 from backstay.cli.options.option_groups import CommandBody
 from backstay.resolve.default_repository import (
@@ -54,13 +62,23 @@ class RepositoryArgument(CompletedArgument):
 
 
 class SourceArgument(CompletedArgument):
-    """SOURCE. With `before_type`, the next argument may be a Kubernetes type, which shows that SOURCE was left out."""
+    """SOURCE. With `before_type`, the next argument may be a Kubernetes type, which shows that SOURCE was left out.
 
-    def __init__(self, *args: Any, before_type: bool = False, **attributes: Any) -> None:
+    With `before_command`, the words after `--` are a command, and never SOURCE.
+    """
+
+    def __init__(self, *args: Any, before_type: bool = False, before_command: bool = False, **attributes: Any) -> None:
         super().__init__(*args, **attributes)
-        self._before_type = before_type
+        self._before_type, self._before_command = before_type, before_command
 
     def complete(self, ctx: click.Context, words: list[Word]) -> list[Word]:
+        if not self._before_command or END_OF_OPTIONS not in words:
+            return self._completed(ctx, words)
+        end = words.index(END_OF_OPTIONS)
+        own = self._completed(ctx, words[:end])
+        return [*own, *words[end:]] if arguments_of(own) else own
+
+    def _completed(self, ctx: click.Context, words: list[Word]) -> list[Word]:
         arguments, cluster = arguments_of(words), value_of("--cluster", words)
         if cluster and arguments and arguments[0].startswith("latest") and _names_backup(ctx, words, arguments[:1]):
             # The source is opened without regard to --cluster, which decides where `latest` is.
@@ -76,9 +94,11 @@ class SourceArgument(CompletedArgument):
         return [name, *words]
 
 
-def source_argument(*, before_type: bool = False) -> Callable[[CommandBody], CommandBody]:
+def source_argument(*, before_type: bool = False, before_command: bool = False) -> Callable[[CommandBody], CommandBody]:
     """Add the argument SOURCE; the function gets `source`."""
-    return click.argument("source", cls=SourceArgument, metavar="[SOURCE]", before_type=before_type)
+    return click.argument(
+        "source", cls=SourceArgument, metavar="[SOURCE]", before_type=before_type, before_command=before_command
+    )
 
 
 def _names_backup(ctx: click.Context, words: list[Word], arguments: list[str]) -> bool:

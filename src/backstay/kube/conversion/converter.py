@@ -30,10 +30,7 @@ class Converter:
         `json` for anything else.
         """
         if not is_of_kubernetes(identity.group):
-            name = identity.group_resource
-            if name not in self._custom:
-                self._custom[name] = CustomType(self._definition(name))
-            return self._custom[name].served(json)
+            return self.custom_type(identity.group_resource).served(json)
         made = in_served_version(json, self._release)
         api_version, kind = text(made, "apiVersion"), text(made, "kind")
         if not is_served(api_version, kind, self._release):
@@ -43,3 +40,16 @@ class Converter:
             )
         self._defaults.fill(made)
         return made, ""
+
+    def in_version(self, identity: Identity, json: JsonObject, api_version: str) -> JsonObject | None:
+        """An object that `served` has returned, in another version of its type; None if it cannot be converted to that one."""
+        if not is_of_kubernetes(identity.group):
+            return self.custom_type(identity.group_resource).in_version(json, api_version)
+        made = in_served_version(json, self._release, prefers_stable=True)
+        return self.served(identity, made)[0] if text(made, "apiVersion") == api_version else None
+
+    def custom_type(self, name: str) -> CustomType:
+        """The type that the CustomResourceDefinition `name` defines."""
+        if name not in self._custom:
+            self._custom[name] = CustomType(self._definition(name))
+        return self._custom[name]

@@ -33,6 +33,17 @@ class CustomType:
             if _has_default(schema := mapping(version, "schema", "openAPIV3Schema"))
         }
 
+    @property
+    def versions(self) -> tuple[str, ...]:
+        """The served versions that can be had without a webhook."""
+        return tuple(version for version in self._served if not self._needs_webhook or version == self._preferred)
+
+    def in_version(self, json: JsonObject, api_version: str) -> JsonObject | None:
+        """The object in another served version; None if only the webhook can convert it, or if it has no definition."""
+        if self._needs_webhook or api_version.rpartition("/")[2] not in self._served:
+            return None
+        return {**json, "apiVersion": api_version}
+
     def served(self, json: JsonObject) -> tuple[JsonObject, str]:
         """The object as served, and an empty text. If it cannot be converted: the stored object and the reason."""
         api_version = text(json, "apiVersion")

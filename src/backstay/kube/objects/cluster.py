@@ -225,6 +225,10 @@ class Objects(Closing):
         """
         return self._decoded(choice, only, sieve)
 
+    def items(self, choice: Choice) -> Iterator[KeyValue]:
+        """The stored items of the chosen objects, for a caller that will `decode` only some of them."""
+        return self._items(choice)
+
     def get(self, resource: Resource, name: str, namespace: str = "") -> KubernetesObject | None:
         """One object; None if it does not exist at this revision."""
         for prefix in self.layout.prefixes:
@@ -247,6 +251,19 @@ class Objects(Closing):
         if json is found.json and not why:
             return found
         return replace(found, json=json, problem=Problem("not-converted", why) if why else None)
+
+    def in_version(self, found: KubernetesObject, api_version: str) -> KubernetesObject:
+        """A decoded object in another version of its type. If it cannot be converted, it keeps its version, with a problem."""
+        if found.json is None or found.problem is not None or found.json.get("apiVersion") == api_version:
+            return found
+        json = self._converter.in_version(found.identity, found.json, api_version)
+        if json is None:
+            return replace(found, problem=Problem("not-converted", f"it cannot be converted to {api_version}"))
+        return replace(found, json=json)
+
+    def custom_versions(self, resource: Resource) -> tuple[str, ...]:
+        """The versions to which objects of a custom resource can be converted; none if it has no definition."""
+        return self._converter.custom_type(resource.group_resource).versions
 
     def with_defaults(self, identity: Identity, json: JsonObject) -> JsonObject:
         """An object that was changed after reading, with the default values that a server adds. It may change `json`."""

@@ -110,21 +110,24 @@ def _rows(
         yield item, [one_line(cell) for cell in cells]
 
 
-def _cells(
-    columns: Sequence[Column], item: JsonObject, section: Section, options: Options, context: Context
-) -> list[str]:
+def row_of(columns: Sequence[Column], item: JsonObject, context: Context) -> list[Cell]:
+    """The cells of an object. If it could not be decoded, they are its name and the reason."""
     why = text(item, UNREADABLE)
     if not why:
-        return [_shown(column, item, section, options, context) for column in columns]
-    cells = [_shown(column, item, section, options, context) if column.is_name else "" for column in columns]
+        return [column.cell(item, context) for column in columns]
+    cells = [column.cell(item, context) if column.is_name else "" for column in columns]
     if "" in cells:
         cells[cells.index("")] = f"<{why}>"
     return cells
 
 
-def _shown(column: Column, item: JsonObject, section: Section, options: Options, context: Context) -> str:
-    shown = cell_text(column.cell(item, context))
-    return f"{section.prefix}/{shown}" if column.is_name and options.with_kind else shown
+def _cells(
+    columns: Sequence[Column], item: JsonObject, section: Section, options: Options, context: Context
+) -> list[str]:
+    cells = [cell_text(cell) for cell in row_of(columns, item, context)]
+    if not options.with_kind:
+        return cells
+    return [f"{section.prefix}/{cell}" if column.is_name else cell for column, cell in zip(columns, cells, strict=True)]
 
 
 def cell_text(cell: Cell) -> str:

@@ -81,7 +81,9 @@ class HttpConnection(asyncio.Protocol):
             return False
         self._advance()
         exchange.disconnected()  # this ends a streamed answer. A short answer is still sent, because the client may wait for it
-        return self._current is exchange
+        return (
+            self._current is exchange and self._transport is not None and self._transport.can_write_eof()
+        )  # TLS cannot
 
     def connection_lost(self, problem: Exception | None) -> None:
         self._expect(None)

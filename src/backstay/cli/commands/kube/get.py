@@ -73,7 +73,7 @@ def command(
 
     For the stored bytes of a key, use `backstay get`.
     """
-    selects_fields = output.form.names_fields or output.listing.order is not None or bool(choice.fields.terms)
+    selects_fields = output.form.names_fields or output.listing.order is not None or bool(choice.selectors.fields.terms)
     is_any_field_needed = selects_fields or output.form.name == "writers"
     kube = replace(kube, with_managed_fields=output.managed_fields or is_any_field_needed)
     # On a terminal, objects that are printed one by one replace the progress display.

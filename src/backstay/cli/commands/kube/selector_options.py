@@ -12,8 +12,7 @@ from backstay.cli.options.option_groups import CommandBody, Family, attach
 from backstay.runtime.quick_dataclass import dataclass
 
 if TYPE_CHECKING:
-    from backstay.kube.printers.field_selectors import FieldSelector
-    from backstay.kube.printers.label_selectors import LabelSelector
+    from backstay.kube.printers.selectors import Selectors
     from backstay.kube.values import KubernetesObject
 
 
@@ -23,31 +22,20 @@ class Choice:
 
     namespace: str | None
     everywhere: bool
-    labels: LabelSelector
-    fields: FieldSelector
+    selectors: Selectors
     show_secrets: bool
 
     @property
     def has_selector(self) -> bool:
         """Whether objects are chosen by a label or a field."""
-        return bool(self.labels.requirements or self.fields.terms)
+        return not self.selectors.is_empty
 
     def shown(self, obj: KubernetesObject) -> KubernetesObject | None:
         """The object as it may be shown; None if the selectors leave it out."""
         from backstay.kube.redaction import redact
 
-        # Remove the values of Secrets first. Otherwise, somebody could guess them with selectors.
         shown = obj if self.show_secrets else redact(obj)
-        return shown if self._fits(shown) else None
-
-    def _fits(self, obj: KubernetesObject) -> bool:
-        if not self.has_selector:
-            return True
-        if obj.json is None:
-            return False
-        metadata = obj.json.get("metadata")
-        labels = metadata.get("labels") if isinstance(metadata, dict) else None
-        return self.labels.fits(labels) and self.fields.fits(obj.json)
+        return shown if self.selectors.fit(shown) else None
 
 
 def choice_options(function: CommandBody) -> CommandBody:
@@ -71,9 +59,10 @@ def _choice(
 ) -> Choice:
     from backstay.kube.printers.field_selectors import read_field_selector
     from backstay.kube.printers.label_selectors import read_label_selector
+    from backstay.kube.printers.selectors import Selectors
 
     try:
         labels, fields = read_label_selector(selector), read_field_selector(field_selector)
     except errors.FormatError as problem:
         raise errors.USAGE.error(problem.what, why=problem.why) from problem
-    return Choice(namespace, everywhere, labels, fields, show_secrets)
+    return Choice(namespace, everywhere, Selectors(labels, fields), show_secrets)

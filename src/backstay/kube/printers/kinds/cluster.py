@@ -276,6 +276,10 @@ def _migrated(item: JsonObject, _: Context) -> str:
     return f"{text(resource, 'resource')}.{group}" if group else text(resource, "resource")
 
 
+def _migrated_version(item: JsonObject, _: Context) -> str:
+    return ".".join(text(item, "spec", "resource", name) for name in ("resource", "version", "group"))
+
+
 def _migration_status(item: JsonObject, _: Context) -> str:
     word = "Unknown"
     for condition in items(item, "status", "conditions"):
@@ -290,3 +294,4 @@ MIGRATION = (
     Column("Resource", _migrated),
     Column("Status", _migration_status),
 )
+MIGRATION_WITHOUT_STATUS = (Column("Name", name_of), Column("Resource", _migrated_version))

@@ -87,10 +87,12 @@ _TABLES: dict[str, Columns] = {
 # compared, so the columns may have changed somewhat earlier.
 _OLDER: dict[str, tuple[Release, Columns]] = {
     "customresourcedefinitions.apiextensions.k8s.io": (Release(1, 37), WITHOUT_TABLE),
+    "ingressclasses.networking.k8s.io": (Release(1, 37), (NAME, *networking.INGRESS_CLASS[1:])),
     "nodes": (Release(1, 37), cluster.NODE_WITHOUT_ARCHITECTURE),
     "priorityclasses.scheduling.k8s.io": (Release(1, 34), cluster.PRIORITY_CLASS_WITHOUT_PREEMPTION),
     "resourcequotas": (Release(1, 34), cluster.RESOURCE_QUOTA_WITH_AGE_FIRST),
     "serviceaccounts": (Release(1, 37), cluster.SERVICE_ACCOUNT_WITH_SECRETS),
+    "storageversionmigrations.storagemigration.k8s.io": (Release(1, 37), cluster.MIGRATION_WITHOUT_STATUS),
 }
 _ONE_DEFAULT = Release(1, 37)
 """From this release on, only one StorageClass is marked as the default."""

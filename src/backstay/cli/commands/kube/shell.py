@@ -1,0 +1,113 @@
+"""`backstay kube shell`: kubectl, helm and other clients of Kubernetes on any source."""
+
+from __future__ import annotations
+
+import shutil
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import click
+
+from backstay import errors
+from backstay.cli.commands.kube.options import KubeSettings, kube_options
+from backstay.cli.context import Call, own_command
+from backstay.cli.options.backup_arguments import source_argument
+from backstay.cli.options.shared import Format
+from backstay.durable.atomic_write import write_durable
+from backstay.durable.disk import LocalDisk
+from backstay.durable.scratch import scratch_place
+from backstay.durable.temporary import scratch_directory
+
+if TYPE_CHECKING:
+    from backstay.kube.objects import Objects
+
+
+@own_command(
+    examples="""
+    backstay kube shell backup.db
+    backstay kube shell near --at yesterday -- kubectl describe deploy web -n shop
+    backstay kube shell backup.db --show-secrets -- helm get values web -n shop
+    backstay kube shell backup.db -- k9s
+    backstay kube shell backup.db --write-kubeconfig backup.kubeconfig
+    """
+)
+@click.option("--show-secrets", is_flag=True, help="Let clients read Secrets; helm needs that.")
+@click.option(
+    "--write-kubeconfig",
+    "file",
+    type=click.Path(path_type=Path),
+    metavar="FILE",
+    help="Run nothing: write the kubeconfig to this new file, and serve until Ctrl-C.",
+)
+@kube_options
+@source_argument(before_command=True)
+@click.argument("words", nargs=-1, metavar="[-- COMMAND...]")
+def command(
+    call: Call, *, source: str, words: tuple[str, ...], kube: KubeSettings, show_secrets: bool, file: Path | None
+) -> int:
+    """Use kubectl, helm or k9s on SOURCE: serve it as a read-only Kubernetes API.
+
+    Your shell, or COMMAND, runs with a KUBECONFIG for that API, and its exit status is returned. Your own kubeconfig is not
+    changed. Without --show-secrets, Secrets can be listed as a table, but not read.
+    """
+    import asyncio
+
+    _check(call, words, file)
+    with (
+        kube.open(source, call.reporting) as objects,
+        scratch_directory(scratch_place(call.environment), in_clear=True) as private,
+    ):
+        return asyncio.run(_serve(call, objects, private, words, file, show_secrets))
+
+
+def _check(call: Call, words: tuple[str, ...], file: Path | None) -> None:
+    if file is not None and words:
+        raise errors.USAGE.error(
+            "--write-kubeconfig runs no command", next_step="give either --write-kubeconfig or a command"
+        )
+    if file is None and call.output is not Format.TABLE:
+        raise errors.USAGE.error(
+            "--output needs --write-kubeconfig, because otherwise the output is the command's",
+            next_step="to pass options to the command, write `--` before it",
+        )
+    if words and shutil.which(words[0], path=call.environment.get("PATH")) is None:
+        raise errors.USAGE.error(
+            f"the program `{words[0]}` was not found",
+            next_step="install it, or give its path. To see objects without another program, use `backstay kube get`",
+        )
+
+
+async def _serve(
+    call: Call,
+    objects: Objects,
+    private: Path,
+    words: tuple[str, ...],
+    file: Path | None,
+    show_secrets: bool,
+) -> int:
+    from backstay.cli.commands.kube import user_program
+    from backstay.kube.read_only_api.api import Api
+    from backstay.kube.read_only_api.server import serving
+    from backstay.resolve.point_in_time import label_of_opened
+
+    context, state = label_of_opened(objects), objects.source.describe()
+    async with serving(Api(objects, call.clock, show_secrets=show_secrets), private, call.now()) as endpoint:
+        kubeconfig = (file or private / "kubeconfig").absolute()
+        with user_program.stop_signals() as stopped:
+            write_durable(LocalDisk(), kubeconfig, endpoint.kubeconfig(context))
+            if file is not None:
+                try:
+                    found = {"kubeconfig": str(kubeconfig), "context": context, "server": endpoint.url}
+                    call.show(
+                        found,
+                        lambda: f"{file} leads to {state}.\nIt is read-only. Ctrl-C ends it, and removes the file.",
+                    )
+                    await stopped.get()
+                finally:
+                    kubeconfig.unlink(missing_ok=True)
+                return 0
+            variables = {"KUBECONFIG": str(kubeconfig), "KUBECACHEDIR": str(private / "cache")}
+            if words:
+                return await user_program.run(user_program.with_variables(words, call.environment, variables), stopped)
+            call.reporting.note(f"This shell has a read-only cluster: {state}. Ctrl-D leaves it.")
+            return await user_program.run(user_program.shell(call.environment, variables, context, private), stopped)

@@ -1,0 +1,113 @@
+"""Runs the user's shell or command for `kube shell`.
+
+On a control-plane host, the shell's startup file often sets KUBECONFIG to the real cluster. Somebody who believes to be in a backup
+might then change that cluster. So our variables are set again after the startup files, and an unknown shell is not used.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import re
+import shlex
+import shutil
+import signal
+from collections.abc import Iterator, Mapping, Sequence
+from pathlib import Path
+from typing import NamedTuple
+
+from backstay import errors
+from backstay.durable.os_errors import translated
+
+REDIRECTING = ("KUBERNETES_MASTER", "HELM_KUBEAPISERVER", "HELM_KUBECONTEXT", "HELM_KUBETOKEN", "HELM_KUBECAFILE")
+"""The variables that would take precedence over the kubeconfig."""
+_FROM_THE_TERMINAL = (signal.SIGINT, signal.SIGQUIT)
+"""The program gets these signals too, and decides whether it ends."""
+_KILLED = 128
+_KNOWN_SHELLS = ("bash", "zsh", "fish", "sh", "dash", "ash")
+_UNSAFE_IN_A_PROMPT = re.compile(r"[^\w.:@+-]", re.ASCII)
+
+
+class Program(NamedTuple):
+    """A command and its whole environment."""
+
+    words: Sequence[str]
+    environment: Mapping[str, str]
+
+
+def with_variables(words: Sequence[str], environment: Mapping[str, str], variables: Mapping[str, str]) -> Program:
+    """A command whose clients of Kubernetes follow `variables`."""
+    kept = {name: value for name, value in environment.items() if name not in REDIRECTING}
+    return Program(words, {**kept, **variables})
+
+
+def shell(environment: Mapping[str, str], variables: Mapping[str, str], context: str, private: Path) -> Program:
+    """The user's shell, with `context` in its prompt. Writes its startup files into `private`."""
+    path = shutil.which(environment.get("SHELL", ""), path=environment.get("PATH"))
+    if path is None or Path(path).name not in _KNOWN_SHELLS:
+        path = shutil.which("bash", path=environment.get("PATH")) or "/bin/sh"
+    name, prompt = Path(path).name, f"({_UNSAFE_IN_A_PROMPT.sub('_', context)}) "
+    exports = "".join(f"export {variable}={shlex.quote(value)}\n" for variable, value in variables.items())
+    if name == "fish":
+        own = f"functions -c fish_prompt own_prompt; function fish_prompt; echo -n '{prompt}'; own_prompt; end"
+        after = f"{exports}set -e {' '.join(REDIRECTING)}\n{own}"
+        return with_variables((path, "--init-command", after), environment, variables)
+    after = f"{exports}unset {' '.join(REDIRECTING)}\nPS1='{prompt}'\"$PS1\"\n"
+    home = environment.get("HOME") or Path.home()
+    if name == "bash":
+        file = _startup_file(private / "bashrc", f"{home}/.bashrc", after)
+        return with_variables((path, "--rcfile", file), environment, variables)
+    if name == "zsh":
+        theirs, ours = environment.get("ZDOTDIR") or home, shlex.quote(str(private))
+        before = f"ZDOTDIR={shlex.quote(str(theirs))}\n"
+        # Their .zshenv may move ZDOTDIR, and with it their .zshrc.
+        back = f"own_zdotdir=$ZDOTDIR; ZDOTDIR={ours}\n"
+        _write(private / ".zshenv", f'{before}[ -f "$ZDOTDIR/.zshenv" ] && . "$ZDOTDIR/.zshenv"\n{back}{exports}')
+        _write(private / ".zshrc", f'ZDOTDIR=$own_zdotdir\n[ -f "$ZDOTDIR/.zshrc" ] && . "$ZDOTDIR/.zshrc"\n{after}')
+        return with_variables((path,), environment, {**variables, "ZDOTDIR": str(private)})
+    file = _startup_file(private / "shrc", environment.get("ENV", ""), after)
+    return with_variables((path,), environment, {**variables, "ENV": file})
+
+
+def _startup_file(file: Path, theirs: str, after: str) -> str:
+    quoted = shlex.quote(theirs)
+    _write(file, f"[ -f {quoted} ] && . {quoted}\n{after}")
+    return str(file)
+
+
+def _write(file: Path, text: str) -> None:
+    with translated(file):
+        file.write_text(text)
+
+
+@contextlib.contextmanager
+def stop_signals() -> Iterator[asyncio.Queue[signal.Signals]]:
+    """In the block, the signals that ask this process to end are queued. Ignored ones stay ignored, as under nohup."""
+    loop, caught = asyncio.get_running_loop(), asyncio.Queue[signal.Signals]()
+    with contextlib.ExitStack() as handlers:
+        for number in (*_FROM_THE_TERMINAL, signal.SIGTERM, signal.SIGHUP):
+            if signal.getsignal(number) is not signal.SIG_IGN:
+                loop.add_signal_handler(number, caught.put_nowait, number)
+                handlers.callback(loop.remove_signal_handler, number)
+        yield caught
+
+
+async def run(program: Program, caught: asyncio.Queue[signal.Signals]) -> int:
+    """Run `program` to its end, and pass on the signals that are `caught`. Returns its exit status as a shell does."""
+    try:
+        child = await asyncio.create_subprocess_exec(*program.words, env=program.environment)
+    except OSError as problem:
+        raise errors.USAGE.error(
+            f"the program `{program.words[0]}` cannot be started", why=problem.strerror or str(problem)
+        ) from problem
+
+    async def pass_on() -> None:
+        while True:
+            if (number := await caught.get()) not in _FROM_THE_TERMINAL:
+                with contextlib.suppress(ProcessLookupError):
+                    child.send_signal(number)
+
+    passing = asyncio.create_task(pass_on())
+    status = await child.wait()
+    passing.cancel()
+    return status if status >= 0 else _KILLED - status

@@ -1,0 +1,150 @@
+"""Answers a request to the API."""
+
+from __future__ import annotations
+
+import functools
+from collections.abc import Mapping, Sequence
+from http import HTTPStatus
+from typing import NamedTuple
+
+from backstay import errors
+from backstay.kube.objects import Objects
+from backstay.kube.printers.field_selectors import read_field_selector
+from backstay.kube.printers.label_selectors import read_label_selector
+from backstay.kube.printers.selectors import Selectors
+from backstay.kube.read_only_api import access
+from backstay.kube.read_only_api.discovery import Discovery, ServedType
+from backstay.kube.read_only_api.pages import Pages
+from backstay.kube.read_only_api.representations import Form, Representation, form_of
+from backstay.kube.read_only_api.request_info import RequestInfo, read_path
+from backstay.kube.read_only_api.status import Failure, unknown_path
+from backstay.kube.values import JsonObject
+from backstay.runtime.clock import Clock
+from backstay.server.http.messages import Request
+
+_Query = Mapping[str, str]
+_YES = ("true", "True", "1")
+_LONGEST_NUMBER = 9
+_PLAIN = {"/healthz": b"ok", "/livez": b"ok", "/readyz": b"ok", "/openapi/v2": b""}
+"""The answers that are not JSON. kubectl fetches the schemas before it writes, and would fail there, without our reason for
+refusing the write. So it gets an empty document."""
+
+
+class Answer(NamedTuple):
+    """A complete answer."""
+
+    body: JsonObject | bytes
+    warnings: Sequence[str] = ()
+    code: HTTPStatus = HTTPStatus.OK
+
+
+class Watch(NamedTuple):
+    """The beginning of a watch, after which nothing happens for `seconds`; 0 is until the client leaves."""
+
+    events: Sequence[JsonObject]
+    warnings: Sequence[str]
+    seconds: int
+
+
+class Api:
+    """The API of one state. Sources are not thread-safe, so only one thread may call it."""
+
+    def __init__(self, objects: Objects, clock: Clock, *, show_secrets: bool) -> None:
+        self._objects = objects.at(objects.revision)  # a running etcd moves on, but all answers show one state
+        self._clock, self._show_secrets = clock, show_secrets
+        self._pages = Pages(self._objects, show_secrets=show_secrets)
+
+    def answer(self, request: Request, body: bytes) -> Answer | Watch:
+        """The answer to an authenticated request."""
+        try:
+            try:
+                self._objects.source.require_unchanged()
+                return self._answer(request, body)
+            except errors.BackstayError as problem:
+                message = "; ".join(filter(None, (problem.what, problem.why)))
+                raise Failure(HTTPStatus.INTERNAL_SERVER_ERROR, message) from problem
+        except Failure as failure:
+            return Answer(failure.status, code=failure.code)
+
+    @functools.cached_property
+    def _discovery(self) -> Discovery:
+        return Discovery(self._objects)
+
+    def _answer(self, request: Request, body: bytes) -> Answer | Watch:
+        info = read_path(request.path)
+        is_reading = request.method in ("GET", "HEAD")
+        if info is None or not info.resource:
+            if not is_reading:
+                raise Failure(HTTPStatus.FORBIDDEN, access.READ_ONLY)
+            return Answer(self._about(request.path) if info is None else self._discovery.document(request.path, info))
+        form = form_of(request.headers.get("accept", ""))
+        why = self._refusal("get" if is_reading else "create", info)
+        if why and (why != access.SECRETS_HIDDEN or form is Form.WHOLE):
+            raise Failure(HTTPStatus.FORBIDDEN, why)
+        served = self._discovery.find(info)
+        if info.subresource not in ("", "status") or (is_reading and served.resource in access.REVIEWS):
+            raise unknown_path()
+        if not is_reading:
+            reviewed = access.review(served.resource, body, self._objects.resources, show_secrets=self._show_secrets)
+            return Answer(reviewed, code=HTTPStatus.CREATED)
+        return self._read(info, served, form, {name: values[-1] for name, values in request.query.items()})
+
+    def _refusal(self, verb: str, info: RequestInfo) -> str:
+        return access.refusal(verb, info.group, info.resource, info.subresource, show_secrets=self._show_secrets)
+
+    def _about(self, path: str) -> JsonObject | bytes:
+        """What the server says about itself."""
+        path, release = path.rstrip("/"), self._objects.release
+        if path == "/version":
+            return {"major": str(release.major), "minor": str(release.minor), "gitVersion": f"v{release}.0+backstay"}
+        if path == "/openapi/v3":
+            return {"paths": {}}
+        if path not in _PLAIN:
+            raise unknown_path()
+        return _PLAIN[path]
+
+    def _read(self, info: RequestInfo, served: ServedType, form: Form, query: _Query) -> Answer | Watch:
+        include = query.get("includeObject", "Metadata")
+        if include == "Object" and self._refusal("get", info):
+            include = "Metadata"
+        shown = Representation(form, served, self._objects, self._clock.now(), include)
+        if info.name:
+            page = self._pages.one(served, info.namespace, info.name)
+            return Answer(shown.single(page.objects[0]), page.warnings)
+        if query.get("watch") in _YES:
+            return self._watch(info, served, shown, query)
+        revision = str(self._objects.revision)
+        if query.get("resourceVersionMatch") == "Exact" and query.get("resourceVersion") != revision:
+            raise Failure(HTTPStatus.GONE, f"only the resource version {revision} is served")
+        position, limit = _number(query, "continue"), _number(query, "limit")
+        page = self._pages.page(served, info.namespace, _selectors(query), position, limit)
+        more = {"continue": str(page.next_position)} if page.next_position else {}
+        return Answer(shown.listed(page.objects, {"resourceVersion": revision, **more}), page.warnings)
+
+    def _watch(self, info: RequestInfo, served: ServedType, shown: Representation, query: _Query) -> Watch:
+        """A client that has not listed before expects the existing objects as events."""
+        seconds, asked = _number(query, "timeoutSeconds"), query.get("sendInitialEvents")
+        if not (query.get("resourceVersion", "") in ("", "0") if asked is None else asked in _YES):
+            return Watch((), (), seconds)
+        page = self._pages.page(served, info.namespace, _selectors(query))
+        events = [{"type": "ADDED", "object": shown.single(each)} for each in page.objects if each.json is not None]
+        if asked is not None:
+            end = {"resourceVersion": str(self._objects.revision), "annotations": {"k8s.io/initial-events-end": "true"}}
+            events.append({"type": "BOOKMARK", "object": shown.without_content(end)})
+        return Watch(events, page.warnings, seconds)
+
+
+def _selectors(query: _Query) -> Selectors:
+    try:
+        return Selectors(
+            read_label_selector(query.get("labelSelector", "")), read_field_selector(query.get("fieldSelector", ""))
+        )
+    except errors.FormatError as problem:
+        raise Failure(HTTPStatus.BAD_REQUEST, problem.what) from problem
+
+
+def _number(query: _Query, name: str) -> int:
+    written = query.get(name) or "0"
+    if not written.isdecimal() or len(written) > _LONGEST_NUMBER:
+        raise Failure(HTTPStatus.BAD_REQUEST, f"{written!r} is not a valid value of {name}")
+    return int(written)

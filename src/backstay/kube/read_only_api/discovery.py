@@ -1,0 +1,150 @@
+"""The types that the API serves, their versions, and the documents that list them.
+
+An API server converts an object to every version of its type. backstay converts only as far as `kube.conversion` can, so it offers
+fewer versions: one for a built-in type, and for a type whose definition needs a webhook. Alpha and beta types are off in most
+clusters, and would hide custom types of the same name; they are offered only if an object is stored.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from backstay.kube.objects import Choice, Objects
+from backstay.kube.read_only_api.access import READING, REVIEWS
+from backstay.kube.read_only_api.request_info import RequestInfo
+from backstay.kube.read_only_api.status import unknown_path
+from backstay.kube.resources import Resource, is_of_kubernetes
+from backstay.kube.safe_access import text
+from backstay.kube.schema import message_name, shipped_table
+from backstay.kube.schema.versions import is_served
+from backstay.kube.values import JsonObject
+
+_STABLE = ("v2", "v1")
+_UNSTABLE = ("v1beta3", "v1beta2", "v1beta1", "v1alpha3", "v1alpha2", "v1alpha1")
+_VERSION = re.compile(r"v(\d+)(?:(beta|alpha)(\d+))?")
+_STABILITY = (None, "beta", "alpha")
+
+
+class ServedType(NamedTuple):
+    """A resource in one version."""
+
+    resource: Resource
+    version: str
+
+    @property
+    def api_version(self) -> str:
+        """`v1`, `apps/v1`."""
+        return _api_version(self.resource.group, self.version)
+
+
+class Discovery:
+    """The types of `objects`."""
+
+    def __init__(self, objects: Objects) -> None:
+        objects.learn(objects.undefined)
+        built_in = [resource for resource in objects.resources if not resource.is_custom and not resource.is_special]
+        custom = sorted(objects.resources.custom, key=lambda resource: resource.group)
+        found = [ServedType(each, version) for each in built_in for version in _built_in_versions(each, objects)]
+        found += (ServedType(review, "v1") for review in REVIEWS)
+        found += (ServedType(_named(each), version) for each in custom for version in _custom_versions(each, objects))
+        self._groups: dict[str, dict[str, dict[str, ServedType]]] = {}
+        for served in found:
+            types = self._groups.setdefault(served.resource.group, {}).setdefault(served.version, {})
+            types.setdefault(served.resource.resource, served)
+
+    def find(self, info: RequestInfo) -> ServedType:
+        """The type that a request names. Raises `Failure`."""
+        served = self._types(info).get(info.resource)
+        if served is None or (info.namespace and not served.resource.namespaced):
+            raise unknown_path()
+        return served
+
+    def document(self, path: str, info: RequestInfo) -> JsonObject:
+        """The answer for a path that names no resource. Raises `Failure`."""
+        if info.version:
+            listed = [_resource(served.resource) for _, served in sorted(self._types(info).items())]
+            return _typed("APIResourceList", groupVersion=_api_version(info.group, info.version), resources=listed)
+        if info.group:
+            return _typed("APIGroup", **self._group(info.group))
+        if path.strip("/") == "api":
+            return _typed("APIVersions", versions=["v1"], serverAddressByClientCIDRs=[])
+        return _typed("APIGroupList", groups=[self._group(name) for name in self._groups if name])
+
+    def _types(self, info: RequestInfo) -> dict[str, ServedType]:
+        if info.version not in self._groups.get(info.group, ()):
+            raise unknown_path()
+        return self._groups[info.group][info.version]
+
+    def _group(self, name: str) -> JsonObject:
+        if name not in self._groups:
+            raise unknown_path()
+        versions = [
+            {"groupVersion": _api_version(name, version), "version": version}
+            for version in sorted(self._groups[name], key=priority)
+        ]
+        return {"name": name, "versions": versions, "preferredVersion": versions[0]}
+
+
+def priority(version: str) -> tuple[int, int, int, str]:
+    """Sorts versions as Kubernetes prefers them: v2, v1, v2beta1, v1beta2, v1alpha1, then any other name."""
+    found = _VERSION.fullmatch(version)
+    if found is None:
+        return len(_STABILITY), 0, 0, version
+    return _STABILITY.index(found[2]), -int(found[1]), -int(found[3] or 0), ""
+
+
+def _built_in_versions(resource: Resource, objects: Objects) -> list[str]:
+    stable = list(_known(resource, _STABLE, objects))
+    if len(stable) == 1:
+        return stable
+    stored = _stored_version(resource, objects)
+    if stored is None:
+        return stable[:1]
+    return [stored] if stored else [*stable, *_known(resource, _UNSTABLE, objects), "v1"][:1]
+
+
+def _custom_versions(resource: Resource, objects: Objects) -> list[str]:
+    defined = () if is_of_kubernetes(resource.group) else objects.custom_versions(resource)
+    return list(defined) or [_stored_version(resource, objects) or "v1"]
+
+
+def _known(resource: Resource, versions: tuple[str, ...], objects: Objects) -> Iterator[str]:
+    """Those of `versions` in which the cluster's release has the resource."""
+    for version in versions:
+        api_version = _api_version(resource.group, version)
+        message = shipped_table().find(message_name(api_version, resource.kind))
+        if message and message.since <= objects.release and is_served(api_version, resource.kind, objects.release):
+            yield version
+
+
+def _stored_version(resource: Resource, objects: Objects) -> str | None:
+    """The version of the first object; empty if that cannot be decoded, and None if there is no object."""
+    first = next(objects.objects(Choice(resource)), None)
+    return None if first is None else text(first.json, "apiVersion").rpartition("/")[2]
+
+
+def _named(resource: Resource) -> Resource:
+    """`resource` with a kind, which clients need. It is unknown if neither a definition nor an object can be decoded."""
+    return resource._replace(kind=resource.kind or resource.singular.capitalize())
+
+
+def _resource(resource: Resource) -> JsonObject:
+    return {
+        "name": resource.resource,
+        "singularName": resource.singular,
+        "namespaced": resource.namespaced,
+        "kind": resource.kind,
+        "verbs": ("create",) if resource in REVIEWS else READING,
+        "shortNames": resource.short_names,
+        "categories": resource.categories,
+    }
+
+
+def _typed(kind: str, **fields: object) -> JsonObject:
+    return {"kind": kind, "apiVersion": "v1", **fields}
+
+
+def _api_version(group: str, version: str) -> str:
+    return f"{group}/{version}" if group else version

@@ -1,0 +1,93 @@
+"""Reads the objects of a request, a page at a time, in the version that the client has asked for.
+
+The state never changes, so the token of the next page is only a position. The reading of a list pauses between its pages;
+starting again for each page would take quadratic time.
+"""
+
+from __future__ import annotations
+
+import itertools
+from collections.abc import Iterator
+from http import HTTPStatus
+from typing import NamedTuple
+
+from backstay.formats.mvcc import KeyValue
+from backstay.kube.objects import Choice, Objects
+from backstay.kube.printers.selectors import Selectors
+from backstay.kube.read_only_api.discovery import ServedType
+from backstay.kube.read_only_api.status import Failure
+from backstay.kube.redaction import redact
+from backstay.kube.values import PROBLEMS, KubernetesObject
+
+_MOST_PAUSED = 8
+_MOST_NAMED = 20
+"""A client prints each warning, and one missing key can make thousands of Secrets unreadable."""
+
+
+class Page(NamedTuple):
+    """Objects, including those that cannot be decoded."""
+
+    objects: list[KubernetesObject]
+    warnings: list[str]
+    next_position: int = 0
+    """Where the next page begins; 0 if this is the last one."""
+
+
+class Pages:
+    """The objects of a state. Without `show_secrets`, no value of a Secret leaves it."""
+
+    def __init__(self, objects: Objects, *, show_secrets: bool) -> None:
+        self._objects, self._show_secrets = objects, show_secrets
+        self._paused: dict[tuple[Choice, int], Iterator[KeyValue]] = {}
+
+    def one(self, served: ServedType, namespace: str, name: str) -> Page:
+        """One object. Raises `Failure`."""
+        resource = served.resource
+        found = self._objects.get(resource, name, namespace) if namespace or not resource.namespaced else None
+        if found is None:
+            details = {"name": name, "group": resource.group, "kind": resource.resource}
+            raise Failure(HTTPStatus.NOT_FOUND, f'{resource.group_resource} "{name}" not found', details)
+        found = self._shown(found, served)
+        if found.json is None:
+            raise Failure(HTTPStatus.INTERNAL_SERVER_ERROR, _warning(found))
+        return Page([found], _warnings([found]))
+
+    def page(self, served: ServedType, namespace: str, selectors: Selectors, position: int = 0, limit: int = 0) -> Page:
+        """At most `limit` matching objects from `position` on; all of them if `limit` is 0."""
+        choice = Choice(served.resource, namespace or None, selectors.name)
+        items = self._paused.pop((choice, position), None)
+        if items is None:
+            items = itertools.islice(self._objects.items(choice), position, None)
+        matching, faulty = list[KubernetesObject](), list[KubernetesObject]()
+        for next_position, item in enumerate(items, position):
+            if limit and len(matching) == limit:
+                self._pause(choice, next_position, itertools.chain((item,), items))
+                return Page(matching, _warnings(faulty), next_position)
+            found = self._shown(self._objects.decode(item), served)
+            if is_matching := selectors.fit(found):
+                matching.append(found)
+            if found.json is None or (is_matching and found.problem is not None):  # unknown is not "no match"
+                faulty.append(found)
+        return Page(matching, _warnings(faulty))
+
+    def _pause(self, choice: Choice, position: int, items: Iterator[KeyValue]) -> None:
+        if len(self._paused) == _MOST_PAUSED:
+            del self._paused[next(iter(self._paused))]
+        self._paused[choice, position] = items
+
+    def _shown(self, found: KubernetesObject, served: ServedType) -> KubernetesObject:
+        found = self._objects.in_version(found, served.api_version)
+        return found if self._show_secrets else redact(found)
+
+
+def _warnings(objects: list[KubernetesObject]) -> list[str]:
+    faulty = [found for found in objects if found.json is None or found.problem is not None]
+    named = [_warning(found) for found in faulty[:_MOST_NAMED]]
+    if len(faulty) > _MOST_NAMED:
+        named.append(f"{len(faulty) - _MOST_NAMED} more objects cannot be read in full, up to {faulty[-1].identity}")
+    return named
+
+
+def _warning(found: KubernetesObject) -> str:
+    why = PROBLEMS[found.problem.code if found.problem is not None else "no-object"]
+    return f"{found.identity}{' cannot be decoded' if found.json is None else ''}: {why}"

@@ -1,0 +1,143 @@
+"""Serves the API on loopback. Other users of the host can connect, so every request needs a random token.
+
+Clients send a token only over TLS. The certificate is made for this one server, and its key is on the disk only while it is loaded.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import base64
+import contextlib
+import hmac
+import itertools
+import json
+import os
+import secrets
+import ssl
+from collections.abc import AsyncIterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from datetime import datetime, timedelta
+from http import HTTPStatus
+from pathlib import Path
+from typing import NamedTuple
+
+from backstay.cluster.certificates import generate
+from backstay.cluster.certificates.layout import SERVER
+from backstay.durable.os_errors import translated
+from backstay.kube.read_only_api.access import READ_ONLY, USER
+from backstay.kube.read_only_api.api import Answer, Api, Watch
+from backstay.kube.read_only_api.status import Failure
+from backstay.kube.values import JsonObject
+from backstay.server.calls.contract import Conn
+from backstay.server.http.connection import HttpConnection
+from backstay.server.http.messages import Exchange, Headers, Response, TooLarge
+
+HOST = "127.0.0.1"
+_LARGEST_BODY_BYTES = 3 << 20
+"""The limit of an API server."""
+_LIFETIME = timedelta(days=365)
+
+
+class Endpoint(NamedTuple):
+    """All that a client needs to use the server."""
+
+    url: str
+    certificate: bytes
+    token: str
+
+    def kubeconfig(self, context: str) -> bytes:
+        """A kubeconfig with one context, and a cluster of the same name."""
+        cluster = {"server": self.url, "certificate-authority-data": base64.b64encode(self.certificate).decode()}
+        content = {
+            "apiVersion": "v1",
+            "kind": "Config",
+            "current-context": context,
+            "contexts": [{"name": context, "context": {"cluster": context, "user": USER}}],
+            "clusters": [{"name": context, "cluster": cluster}],
+            "users": [{"name": USER, "user": {"token": self.token}}],
+        }
+        return json.dumps(content, indent=2).encode() + b"\n"  # JSON is YAML too
+
+
+@contextlib.asynccontextmanager
+async def serving(api: Api, private_directory: Path, now: datetime) -> AsyncIterator[Endpoint]:
+    """Serve `api` on a free port during the block. Raises the errors of `translated` for `private_directory`."""
+    tls, certificate = _tls(private_directory, now)
+    token, numbers = secrets.token_urlsafe(32), itertools.count(1)
+    worker = ThreadPoolExecutor(1, "kube-api")
+    serve = _Requests(api, token, worker).serve
+    listener = await asyncio.get_running_loop().create_server(
+        lambda: HttpConnection(serve, Conn(next(numbers))), HOST, 0, ssl=tls
+    )
+    try:
+        yield Endpoint(f"https://{HOST}:{listener.sockets[0].getsockname()[1]}", certificate, token)
+    finally:
+        listener.close()
+        worker.shutdown(cancel_futures=True)  # the caller closes the source next
+
+
+class _Requests:
+    """Checks the token of each request, and sends the answer that `worker` computes."""
+
+    def __init__(self, api: Api, token: str, worker: ThreadPoolExecutor) -> None:
+        self._api, self._authorization, self._worker = api, f"Bearer {token}".encode(), worker
+
+    async def serve(self, exchange: Exchange) -> None:
+        given = exchange.request.headers.get("authorization", "").encode()
+        if not hmac.compare_digest(given, self._authorization):
+            _fail(exchange, Failure(HTTPStatus.UNAUTHORIZED, "Unauthorized"))
+            return
+        try:
+            body = await exchange.body(_LARGEST_BODY_BYTES)
+        except TooLarge:
+            _fail(exchange, Failure(HTTPStatus.FORBIDDEN, READ_ONLY))
+            return
+        answer = await asyncio.get_running_loop().run_in_executor(
+            self._worker, self._api.answer, exchange.request, body
+        )
+        if isinstance(answer, Watch):
+            await _watch(exchange, answer)
+        else:
+            _respond(exchange, answer)
+
+
+def _fail(exchange: Exchange, failure: Failure) -> None:
+    _respond(exchange, Answer(failure.status, code=failure.code))
+
+
+def _respond(exchange: Exchange, answer: Answer) -> None:
+    if isinstance(answer.body, bytes):
+        exchange.respond(Response(answer.code, (("Content-Type", "text/plain"),), answer.body))
+    else:
+        exchange.respond(Response(answer.code, _headers(answer.warnings), _line(answer.body)))
+
+
+async def _watch(exchange: Exchange, watch: Watch) -> None:
+    exchange.begin(HTTPStatus.OK, _headers(watch.warnings))
+    for event in watch.events:
+        await exchange.write(_line(event))
+    with contextlib.suppress(TimeoutError):
+        await asyncio.wait_for(exchange.gone.wait(), watch.seconds or None)
+
+
+def _headers(warnings: Sequence[str]) -> Headers:
+    """The headers of JSON that no client may keep on its disk. A warning is a quoted string (RFC 7234, section 5.5)."""
+    quoted = (json.dumps(warning.encode("unicode_escape").decode()) for warning in warnings)
+    said = (("Warning", f"299 - {warning}") for warning in quoted)
+    return (("Content-Type", "application/json"), ("Cache-Control", "no-store"), *said)
+
+
+def _line(value: JsonObject) -> bytes:
+    return json.dumps(value, separators=(",", ":")).encode() + b"\n"
+
+
+def _tls(private_directory: Path, now: datetime) -> tuple[ssl.SSLContext, bytes]:
+    key = generate.new_key(generate.Algorithm.ECDSA_P256)
+    validity = generate.Validity(now - generate.BACKDATED, now + _LIFETIME)
+    certificate = generate.certificate_pem(generate.issue(SERVER, key, (HOST,), validity, None, os.urandom))
+    context, file = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), private_directory / "server.pem"
+    with translated(file):
+        file.write_bytes(generate.key_pem(key) + certificate)  # `ssl` loads a key only from a file
+        context.load_cert_chain(file)
+        file.unlink()
+    return context, certificate
