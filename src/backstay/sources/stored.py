@@ -9,7 +9,6 @@ import itertools
 from array import array
 from bisect import bisect_left
 from collections.abc import Iterator, Sequence
-from pathlib import Path
 
 from backstay.errors.findings import Finding
 from backstay.formats import hashkv, mvcc, schema
@@ -36,11 +35,6 @@ class StoredSource(Closing):
 
     def describe(self) -> str:
         return self._store.describe()
-
-    @property
-    def path(self) -> Path:
-        """The file or the directory."""
-        return self._store.path
 
     @property
     def findings(self) -> tuple[Finding, ...]:
