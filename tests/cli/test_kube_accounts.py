@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import re
 import shlex
+import socket
 import threading
 from pathlib import Path
 from typing import Any
@@ -281,6 +282,17 @@ def test_a_cluster_that_stops_answering_is_reported_with_doctor(
         has_ended.set()
     said = capsys.readouterr().err
     assert "the cluster does not answer" in said and "backstay doctor" in said
+
+
+@pytest.mark.parametrize("words", [("lost", "--from"), ("export", "-o", "-", "--missing-in", "live")])
+def test_an_etcd_that_does_not_answer_is_reported_with_doctor(
+    words: tuple[str, ...], tmp_path: Path, capsys: Capture
+) -> None:
+    with socket.socket() as closed:
+        closed.bind(("127.0.0.1", 0))
+        endpoint = f"--endpoints=http://127.0.0.1:{closed.getsockname()[1]}"
+        assert run(["kube", *words, str(backup(tmp_path, SHOP)), endpoint], {}) == 12
+    assert capsys.readouterr().err.count("backstay doctor") == 1
 
 
 def test_search_finds_the_names_of_lists_maps_and_defaults(tmp_path: Path, capsys: Capture) -> None:

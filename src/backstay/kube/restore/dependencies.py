@@ -121,7 +121,9 @@ class Lacks:
         for secret in former if living else ():
             if secret not in pull_secrets(namespace, living):
                 why = f"{reference} no longer names it as a pull secret"
-                remedy = advice("for the account, {}", self._remedies.by_overwriting(account.identity))
+                remedy = advice(
+                    "to change the account for all its Pods, {}", self._remedies.by_overwriting(account.identity)
+                )
                 yield Lack(secret, step.reference, why, remedy)
             elif self._stored(secret) is None and self._is_missing(secret):
                 yield Lack(secret, step.reference, _NOWHERE, "")

@@ -22,12 +22,12 @@ class Remedies:
 
     def by_naming(self, *identities: Identity) -> str:
         """For an object that the cluster lacks, and those that must come with it."""
-        return advice("`{}` restores it", self._naming(*identities))
+        return advice("restore it with `{}`", self._naming(*identities))
 
     def by_overwriting(self, identity: Identity) -> str:
         """For an object that the cluster has in another form."""
         command = fragment("{} --overwrite {}", self._naming(identity), name_of(identity))
-        return advice("`{}` restores it as in the backup", command)
+        return advice("restore it as in the backup with `{}`", command)
 
     def account_for(self, plan: Plan) -> None:
         """Give a remedy to each object that is left out or adapted. One that the user has asked for becomes a problem."""

@@ -173,7 +173,7 @@ class StorageSteps:
         """For an object that is restored only if the user names it, and so takes the responsibility."""
         naming = self._remedies.by_naming(*identities)
         if self._is_other_cluster:
-            return advice("once the old cluster no longer uses it, {}; --with-volumes brings all along", naming)
+            return advice("once the old cluster no longer uses it, add --with-volumes, or {}", naming)
         return advice("if the storage still has it, {}", naming)
 
     def _is_excluded(self, name: str) -> bool:

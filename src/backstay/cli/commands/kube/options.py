@@ -17,10 +17,12 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from backstay import errors
 from backstay.cli.grammar import Option
 from backstay.cli.options.option_groups import CommandBody, Family, attach
 from backstay.cli.options.sources import source_options
 from backstay.cli.output.reporter import Reporting
+from backstay.errors.suggest import advice, suggests
 from backstay.resolve.decryption_keys import decryption_of, read_text
 from backstay.resolve.sources import Sources, has_several_backups
 from backstay.resolve.store_keys import is_configuration
@@ -58,8 +60,15 @@ class KubeSettings:
         if wanted.isdigit() and not has_several_backups(source, self.sources.access):
             wanted, revision = "", int(wanted)
         settings = self._settings(revision)
-        with opened_objects(self.sources, source, settings, reporting, at=wanted, keys=self.store_keys) as objects:
-            yield objects
+        try:
+            with opened_objects(self.sources, source, settings, reporting, at=wanted, keys=self.store_keys) as objects:
+                yield objects
+        except errors.EndpointUnreachable as problem:
+            if source == "live" and not suggests(problem.next_step, "doctor"):
+                problem.next_step = advice(
+                    "{}\nif the cluster is down, run `sudo backstay doctor` on a control-plane node", problem.next_step
+                )
+            raise
 
     def state_search(self, source: str, reporting: Reporting) -> AbstractContextManager[StateSearch | None]:
         """The search for a state; None if `source` is not a repository, or if the user has chosen a state."""

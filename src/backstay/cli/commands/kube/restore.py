@@ -221,6 +221,8 @@ def command(
         target = _cluster_options(kubeconfig, "--context", context)
         if into_other_cluster:
             target = fragment("{} --into-other-cluster", target)
+        if with_volumes:
+            target = fragment("{} --with-volumes", target)
         reminding = opened.enter_context(ExitStack())
         reminding.enter_context(state.named_in_advice())
         restore = Restore(
