@@ -40,3 +40,10 @@ def test_a_source_is_never_taken_for_a_key(etcd: Etcd, tmp_path: Path, monkeypat
     Path("backstay.toml").write_text(f'[repositories.near]\nlocation = "{tmp_path}/a"')
     for words in ("backup.db", "data", "live", "near@latest", "near / --prefix", "mistyped.db /color", "key --at 2h"):
         assert run(["get", *words.split()], etcd.environment) != 0, words
+
+
+def test_a_user_of_kubectl_is_led_to_kube_get(etcd: Etcd, capsys: pytest.CaptureFixture[str]) -> None:
+    assert run(["get", "pods"], etcd.environment) == 0
+    assert "`backstay kube get live pods`" in capsys.readouterr().err
+    assert run(["ctl", "get", "pods"], etcd.environment) == 0
+    assert capsys.readouterr() == ("", "")

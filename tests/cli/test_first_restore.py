@@ -27,7 +27,8 @@ def test_a_first_restore_names_each_mistake_and_the_command_after_it(
     files = tmp_path / "files"
     files.mkdir()
     shop().file(files / "backup.db")
-    assert "backstay snapshot restore " in said("list", files, status=10)
+    assert "backstay import" in said("list", files, status=0)
+    assert "backstay list " in said("show", files, status=10)
 
     said("init", "near", "--recovery-kit", "kit.txt", status=0, BACKSTAY_PASSPHRASE="right")
     said("backup", "near", "--from", files / "backup.db", "--cluster", "shop", status=0)

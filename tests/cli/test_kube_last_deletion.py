@@ -358,6 +358,16 @@ def test_without_a_loss_in_the_readable_backups_the_search_does_not_say_that_not
     assert not asked.value.args, "the newest backup lacks this object"
 
 
+@pytest.mark.parametrize("words", [("-n", "shpo"), ("-n", "other", "cm/a")])
+def test_a_wrong_namespace_is_pointed_out_before_somebody_fetches_the_key(
+    keyless: History, words: tuple[str, ...]
+) -> None:
+    keyless.start()
+    with pytest.raises(KeyNeeded):
+        keyless.restore(*words)
+    assert "did you mean `-n shop`?" in keyless.said
+
+
 @pytest.mark.parametrize("compacts", [False, True])
 @pytest.mark.parametrize(("empties_etcd", "lost"), [(True, {"shop", "a", "b"}), (False, {"old"})])
 def test_a_backup_that_nobody_has_compared_is_not_taken_for_a_continuation(

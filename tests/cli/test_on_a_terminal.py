@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from backstay.cli.error_handler import render
 from backstay.cli.output import line_wrap
 from tests.support import golden
 from tests.support.terminal import COLUMNS, on_a_terminal
@@ -51,3 +52,18 @@ def test_a_terminal_without_a_width_gets_whole_lines(
 
 def test_colours_can_be_turned_off(damaged: Path) -> None:
     assert "\x1b" not in on_a_terminal("snapshot", "verify", str(damaged), environment={"NO_COLOR": "1"})[1]
+
+
+def test_a_typing_mistake_gets_only_the_mistake_and_the_next_step() -> None:
+    status, said = on_a_terminal("list", "--bogus", environment={"NO_COLOR": "1"})
+    assert (status, re.findall(r"^\s*(\w+):", said, re.MULTILINE)) == (2, ["Error", "next"])
+
+
+def test_ctrl_c_is_no_error_for_the_person_who_has_pressed_it() -> None:
+    assert render(KeyboardInterrupt(), status=130, as_json=False, with_details=False, is_brief=True) == "Interrupted."
+
+
+def test_each_certificate_gets_one_line(tmp_path: Path) -> None:
+    assert on_a_terminal("pki", "init", str(tmp_path / "pki"), "--hosts", "cp1,127.0.0.1", environment={})[0] == 0
+    status, said = on_a_terminal("pki", "show", str(tmp_path / "pki"), environment={"NO_COLOR": "1"})
+    assert (status, len(said.splitlines())) == (0, 6), said

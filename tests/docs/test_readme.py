@@ -131,6 +131,7 @@ def test_on_day_30_only_the_step_that_reads_an_older_backup_asks_for_the_key(
         assert step("kube shell", "--", "/bin/true") == 0, host.said
         assert "backstay recover --from near --at" in pages[PAGES.index("/backup")]
         assert "start the console with --identity" in pages[-1], "what changed since the night before"
+        assert "Next step" not in pages[-1], "the page is an answer, and not an error"
 
         shop = [item.key for item in client.kv.range(b"/", range_end=b"0").items if b"/shop" in item.key]
         for key in shop:
@@ -140,6 +141,7 @@ def test_on_day_30_only_the_step_that_reads_an_older_backup_asks_for_the_key(
         assert shop and all(client.kv.range(key).items for key in shop)
 
         assert step("restore") == errors.KEY_UNAVAILABLE.exit_status and "operator.key" in host.said
+        assert re.search(r"Error: the backup of \d+ \w+ .* needs a secret key", host.said)
         assert host.type("restore", "--identity", str(safe / "operator.key")) == 0, host.said
 
         etcd.stop()

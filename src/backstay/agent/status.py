@@ -527,13 +527,16 @@ def _attempts_finding(copy: CopyStatus, attempts: FailedAttempts) -> Finding:
     if attempts.count > 1:
         evidence = f"{evidence}; at least {attempts.count} attempts in a row have failed"
     again = "run `backstay run --now --cluster NAME` to try again and see the details. {}"
+    if kind is errors.ENDPOINT_UNREACHABLE:
+        again = "run `sudo backstay doctor` on etcd's host, and then `backstay run --now --cluster NAME`. {}"
     remedy = _absence_remedy(copy) or ("" if kind is None else advice(again, kind.meaning))
     return ATTEMPT_FAILED.at(copy.name, evidence, remedy=remedy)
 
 
 def _absence_remedy(copy: CopyStatus) -> str:
-    """What to do about a repository that is not at its location, such as mounting it; empty for any other state."""
-    return copy.failure.next_step if isinstance(copy.failure, errors.RepositoryMissing | errors.StorageAbsent) else ""
+    """What to do about a repository that is missing or refuses access, such as mounting it or using sudo; else empty."""
+    is_plain = isinstance(copy.failure, errors.RepositoryMissing | errors.StorageAbsent | errors.StorageDenied)
+    return copy.failure.next_step if copy.failure is not None and is_plain else ""
 
 
 def _as_note_if(finding: Finding, *, is_advice: bool) -> Finding:

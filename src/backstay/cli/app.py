@@ -123,6 +123,7 @@ def _report(caught: BaseException, arguments: Sequence[str], invocation: Invocat
         status=status,
         as_json=as_json,
         log=invocation.log.path,
+        is_brief=sys.stderr.isatty(),
         with_details="--debug" in arguments or any(map(invocation.environment.get, _DEBUG_VARIABLES)),
     )
     if not as_json and not isinstance(caught, error_handler.EtcdctlFailure):

@@ -14,6 +14,7 @@ A command about a repository uses `repository_command` of `options/repository.py
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from datetime import datetime
@@ -82,7 +83,7 @@ class Call:
         except click.Abort:
             raise errors.INTERRUPTED.error(
                 "the command stopped, because you did not confirm with yes",
-                next_step="run the command again; in a script, add --yes",
+                next_step="" if sys.stdin.isatty() else "run the command again; in a script, add --yes",
             ) from None
 
 

@@ -142,22 +142,35 @@ def log_failure(failure: BaseException) -> None:
 
 
 def render(
-    failure: BaseException, *, status: int, as_json: bool, with_details: bool, log: PurePath | None = None
+    failure: BaseException,
+    *,
+    status: int,
+    as_json: bool,
+    with_details: bool,
+    log: PurePath | None = None,
+    is_brief: bool = False,
 ) -> str:
-    """The text for stderr, without the last line break."""
+    """The text for stderr, without the last line break.
+
+    `is_brief` is for a person at a terminal, who needs no code for a typing mistake, and no error for their own Ctrl-C.
+    """
     if isinstance(failure, EtcdctlFailure) and not as_json:
         return f"Error: {failure.message}"
     error = describe(failure)
     trace = "".join(traceback.format_exception(failure)) if error.kind is errors.UNEXPECTED else ""
     if as_json:
         return _json(error, status, trace, log)
+    if is_brief and error.kind is errors.INTERRUPTED and not error.why and error.next_step == error.kind.next_step:
+        return f"{error.what[:1].upper()}{error.what[1:]}."
     lines = [f"Error: {error.what}"]
-    for label, text in (("where", error.where), ("why", error.why), ("next", error.next_step)):
+    where = "" if is_brief and isinstance(failure, click.UsageError) else error.where
+    for label, text in (("where", where), ("why", error.why), ("next", error.next_step)):
         if text:
             lines += [f"  {label}: " + text.replace("\n", "\n    ")]
     if log is not None:
         lines.append(f"  log: {log}")
-    lines.append(f"  code: {error.kind.code} ({suggest(OWN, 'backstay explain {}', error.kind.code)})")
+    if not (is_brief and error.kind is errors.USAGE):
+        lines.append(f"  code: {error.kind.code} ({suggest(OWN, 'backstay explain {}', error.kind.code)})")
     if with_details:
         lines += [text.rstrip("\n") for text in (error.details, trace) if text]
     return "\n".join(lines)

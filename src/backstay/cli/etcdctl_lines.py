@@ -18,6 +18,10 @@ import click
 from backstay import errors
 from backstay.cli.grammar import TypedOption, UnknownOption, arguments_of, options_by_name, read_words
 from backstay.cli.invocation import Invocation
+from backstay.errors.suggest import OWN, suggest
+
+WITHOUT_CTL = "backstay.without_ctl"
+"""The key in `click.Context.meta` which says that the user has left out the word `ctl`."""
 
 
 def is_for_ctl(ctx: click.Context, words: Sequence[str], own: click.Command | None) -> bool:
@@ -34,6 +38,17 @@ def is_for_ctl(ctx: click.Context, words: Sequence[str], own: click.Command | No
         return False
     keys = _arguments(_ctl().get_command(ctx, name) or own, rest)
     return keys is not None and bool(keys) and not _is_source(ctx, keys[0])
+
+
+def hint_for_missing_key(key: str) -> str:
+    """What to tell a user of kubectl who has typed `backstay get pods`; empty for any other call of `ctl get`."""
+    if not click.get_current_context().meta.get(WITHOUT_CTL):
+        return ""
+    from backstay.cli.options.backup_arguments import is_type
+
+    if not is_type(key):
+        return ""
+    return f"etcd has no key `{key}`; for Kubernetes objects, run `{suggest(OWN, 'backstay kube get live {}', key)}`"
 
 
 def _ctl() -> click.Group:

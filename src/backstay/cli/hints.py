@@ -129,8 +129,6 @@ _MISSING_OPTIONS = {
         "The output always has the size, and `backstay estimate A.db B.db` computes what the backups need",
     "--force --overwrite --delta -f":
         "backstay never replaces existing data: specify a new path",
-    "--apply --start":
-        "The command prints manifests: send them to `kubectl apply -f -`",
     "--stop --remove --uninstall --disable":
         "`sudo backstay deploy systemd --remove` ends the backups",
     "--all -a":
@@ -141,10 +139,32 @@ _MISSING_OPTIONS = {
         "`backstay run` stays in the foreground, and `sudo backstay deploy systemd --start` lets systemd start it",
     "--metrics-port --metrics-addr --metrics-address":
         "`backstay run` writes metrics into `metrics_dir` of backstay.toml, or sends them to `push_to`",
-    "--node-selector --affinity --storage-class --labels --annotations":
-        "Change the manifests that the command prints, or use the Helm chart",
 }  # fmt: skip
 """Options of other tools without a counterpart, and what backstay does instead."""
+
+_KUBECTL_OPTIONS = "-n --namespace -A --all-namespaces -l --selector --include-namespaces --include-resources"
+_MISSING_IN_COMMANDS = {
+    "deploy": {
+        "--apply --start": "The command prints manifests: send them to `kubectl apply -f -`",
+        "--node-selector --affinity --storage-class --labels --annotations":
+            "Change the manifests that the command prints, or use the Helm chart",
+    },
+    "kube restore, kube export": {
+        "--storage-class --node-selector --affinity --labels --annotations --replicas --image --set":
+            "To change objects on their way back, write a patch into a file, and add --patch FILE",
+    },
+    "restore, snapshot restore, recover, restore-keys": {
+        _KUBECTL_OPTIONS: "To bring back a namespace or single objects, use `backstay kube restore`",
+    },
+    "get, keys, list, show": {
+        _KUBECTL_OPTIONS: "To see Kubernetes objects, use `backstay kube get`",
+    },
+    "status": {
+        "--alert --notify --mail --email --webhook":
+            "This command tells nobody: let cron or your monitoring act on its exit status, or on --metrics-file",
+    },
+}  # fmt: skip
+"""Like `_MISSING_OPTIONS`, for answers that are right only for some commands or groups."""
 
 _PLACES = ("--to", "--target", "--dest", "--destination", "--dir", "--directory", "--path", "--file", "--output-file")
 _ALIKE = 0.75
@@ -202,6 +222,9 @@ def unknown_option(problem: click.NoSuchOption, command: click.Command, path: st
     arguments = [parameter for parameter in command.params if isinstance(parameter, click.Argument)]
     if name in _REPOSITORY and any(argument.name == "repository" for argument in arguments):
         return _with_hint(problem, f"The repository is an argument, not an option: `{path} REPO`")
+    for commands, table in _MISSING_IN_COMMANDS.items():
+        if any(f"{path} ".startswith(f"backstay {each} ") for each in commands.split(", ")) and _row_for(table, name):
+            return _with_hint(problem, _row_for(table, name))
     if meant := _same_option(name, own) or (name in _PLACES and _required_path_option(command)):
         return _with_hint(problem, f"Did you mean `{meant}`?{_described(command, meant)}")
     if any(name == f"--{argument.name}" for argument in arguments):

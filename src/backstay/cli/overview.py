@@ -9,9 +9,10 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 import click
+from click.shell_completion import CompletionItem
 
 from backstay.cli.command_groups import LazyGroup
-from backstay.cli.etcdctl_lines import is_for_ctl
+from backstay.cli.etcdctl_lines import WITHOUT_CTL, is_for_ctl
 
 PURPOSE = "Backups of any etcd that are proven to restore, and recovery when it is down."
 
@@ -72,7 +73,14 @@ class RootGroup(LazyGroup):
         may_be_ctl = "ctl" in self.below() and not ctx.resilient_parsing
         if may_be_ctl and is_for_ctl(ctx, args, self.get_command(ctx, args[0])):
             args = ["ctl", *args]
+            ctx.meta[WITHOUT_CTL] = True
         return super().resolve_command(ctx, args)
+
+    def shell_complete(self, ctx: click.Context, incomplete: str) -> list[CompletionItem]:
+        """etcdctl's commands work without `ctl`, but are offered only if none of backstay's own fits."""
+        items = super().shell_complete(ctx, incomplete)
+        ctl = None if items or self.path else self.get_command(ctx, "ctl")
+        return items if ctl is None else ctl.shell_complete(ctx, incomplete)
 
     def commands_named(self, ctx: click.Context, name: str) -> Iterator[click.Command]:
         yield from super().commands_named(ctx, name)

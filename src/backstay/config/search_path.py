@@ -42,12 +42,18 @@ def find(named: str, environment: Mapping[str, str], directory: Path) -> Path:
                 return path
             whole = os.path.abspath(path)
             if os.path.isdir(path):
-                inside = os.path.isfile(path / NAME)
+                step = (
+                    "name one of its files: this command reads only one configuration"
+                    if any(path.glob("*.toml"))
+                    else ""
+                )
+                if os.path.isfile(path / NAME):
+                    step = f"name the file in it: `{fragment('{}', path / NAME)}`"
                 raise errors.CONFIGURATION_NOT_FOUND.error(
                     f"`{text}` is a directory, not a configuration file",
                     where=whole,
                     why=f"{origin} names this directory",
-                    next_step=f"name the file in it: `{fragment('{}', path / NAME)}`" if inside else "",
+                    next_step=step,
                 )
             if _is_hidden(path):
                 raise errors.CONFIGURATION_NOT_FOUND.error(

@@ -125,6 +125,11 @@ def largest_drop(backups: Sequence[Backup], now: datetime, within: timedelta = t
     return worst if worst is not None and worst.keys >= max(5, LARGE_LOSS * (worst.before.keys or 0)) else None
 
 
+def is_only_newest_readable(backups: Sequence[Backup]) -> bool:
+    """Whether the second newest backup needs a key that the newest does not. Then only the running etcd can be compared with it."""
+    return len(backups) > 1 and backups[-2].keys is None and backups[-1].keys is not None
+
+
 def failed_ids(status: ClusterStatus | None) -> frozenset[str]:
     """The ids of the backups that failed their last verification."""
     states = [copy.state for copy in status.copies] if status is not None else []

@@ -36,6 +36,12 @@ class ShownCertificate:
 
 def check_directory(directory: Path, now: datetime) -> tuple[list[ShownCertificate], list[Finding]]:
     """The certificates in `directory`, and what is wrong with them. Raises `SOURCE_NOT_FOUND` if it has none."""
+    if directory.is_file():
+        raise errors.SOURCE_NOT_FOUND.error(
+            f"`{directory}` is a file, but the command shows all certificates of a directory",
+            where=str(directory),
+            next_step="specify the directory above `etcd` (kubeadm: /etc/kubernetes/pki)",
+        )
     present = [kind for kind in KINDS if kind.certificate_in(directory).exists() or kind.key_in(directory).exists()]
     if not present:
         raise errors.SOURCE_NOT_FOUND.error(

@@ -13,8 +13,8 @@ class EndpointUnreachable(BackstayError):
         exit_status=ExitStatus.SOURCE_UNREACHABLE,
         side=Side.CLUSTER,
         meaning="No etcd answers at the endpoint. Usually nothing listens there, or the network blocks the connection.",
-        next_step="check that the address and port are right, and that etcd runs there; on etcd's host, `ss -ltn` lists the "
-        "ports on which programs listen",
+        next_step="check that the address and port are right, and that etcd runs there; on etcd's host, `sudo backstay doctor` "
+        "says why it does not answer",
         retryable=True,
     )
 

@@ -70,6 +70,13 @@ def explain_location(problem: errors.BackstayError, location: str, *, may_be_new
         problem.why, problem.next_step = not_mounted(point)
     elif meant := _nearby_repository(location):
         problem.next_step = f"name `{meant}` if you mean that repository; otherwise {problem.next_step}"
+    elif (
+        problem.kind is errors.REPOSITORY_MISSING
+        and where.scheme == "file"
+        and not may_be_new
+        and _has_toml(where.path)
+    ):
+        problem.next_step = f"for a directory of configurations, write `{fragment('--config {}', where.path)}`"
     elif problem.kind is errors.REPOSITORY_MISSING and where.scheme == "file" and is_folder(where.path):
         problem.why = "the directory has snapshot files, but no repository"
         problem.next_step = (
@@ -136,6 +143,10 @@ def _nearby_repository(location: str) -> str:
         return next(iter(below.values()), "")
     similar = difflib.get_close_matches(str(path.relative_to(existing)), below, n=1)
     return below[similar[0]] if similar else ""
+
+
+def _has_toml(directory: str) -> bool:
+    return any(Path(directory).glob("*.toml"))
 
 
 def _is_vacant(path: Path) -> bool:

@@ -13,6 +13,7 @@ The search ends at the first backup that no available key decrypts (`repository.
 
 from __future__ import annotations
 
+import difflib
 from bisect import bisect_left
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
@@ -24,6 +25,7 @@ from pathlib import Path
 from weakref import WeakKeyDictionary
 
 from backstay import errors
+from backstay.errors.suggest import fragment
 from backstay.kube.export.references import Reference
 from backstay.kube.history.accidents import Accident, BeyondHorizon, EarlierChanges, accidents
 from backstay.kube.history.losses import Horizon, Loss, Losses, Present, Scope
@@ -113,7 +115,20 @@ class StateSearch:
         else:
             purpose = "search older backups for the last loss of these objects"
             at = self._newest_readable().at if self._open(self._newest, scope).has_scope() else ""
+            if not at and (meant := self._meant_namespace(scope)):
+                purpose += f"; or did you mean `{fragment('-n {}', meant)}`?"
         return key_needed(self._repository, self._behind_horizon[-1], purpose, at=at)
+
+    def _meant_namespace(self, scope: Scope) -> str:
+        """The namespace of the newest state that has a named object, or whose name resembles the typed one; empty if none does."""
+        identities = [head.identity for head in self._open(self._newest, scope).objects.heads()]
+        others = [identity for identity in identities if identity.namespace not in ("", scope.namespace)]
+        names = {name for _, name in scope.requests}
+        having = sorted({identity.namespace for identity in others if identity.name in names})
+        similar = difflib.get_close_matches(
+            scope.namespace or "", {identity.namespace for identity in others}, cutoff=0.75
+        )
+        return next(iter([*similar, *having]), "")
 
     def _choose(self, scope: Scope, present: Present) -> StateChoice:
         self._sought = ()

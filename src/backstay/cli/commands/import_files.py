@@ -26,6 +26,7 @@ from backstay.cli.output.tables import Cell, bullets, columns, printable
 from backstay.cli.output.times import time_cell
 from backstay.durable import scratch_directory
 from backstay.errors import ExitStatus
+from backstay.errors.suggest import OWN, suggest
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.lineage.manifest import require_cluster
 from backstay.repository.repository import Repository
@@ -72,7 +73,7 @@ _MOST_NAMED = 5
     metavar="DIR",
     help="The directory for temporary unpacked files.",
 )
-@click.argument("sources", metavar="DIR|FILE...", nargs=-1, required=True, type=click.Path())
+@click.argument("sources", metavar="DIR|FILE...", nargs=-1, type=click.Path())
 @click.argument("repository", metavar="REPO")
 def command(
     call: RepositoryCall,
@@ -93,6 +94,12 @@ def command(
 
     To look at the files without a repository, use `backstay list DIR`.
     """
+    if not sources:
+        raise errors.USAGE.error(
+            "`import` needs the files first, and then the repository",
+            next_step="add what is missing; without a repository, "
+            f"`{suggest(OWN, 'backstay verify {}', call.location)}` says which files of a folder are good",
+        )
     clock, progress = call.clock, call.reporting.watch()
     options = ImportOptions(
         require_cluster(USUAL_CLUSTER if cluster is None else cluster),

@@ -155,5 +155,6 @@ def _shown_text(shown: list[ShownCertificate], found: list[Finding]) -> str:
             )
             for certificate in shown
         ],
+        optional=("KEY", "SUBJECT", "EXPIRES", "USAGES"),
     )
     return "\n\n".join(part for part in (table, findings_table(found)) if part)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from datetime import datetime
 from pathlib import Path
 
@@ -64,6 +65,9 @@ def command(call: RepositoryCall, *, since: str, until: str, cluster: str, html:
     The exit status is that of `backstay status`: it tells of the present, and not of the past.
     """
     now = call.now()
+    for text in (since, until):
+        if re.fullmatch(r"\d+m", text):
+            call.reporting.note(f"`{text}` means minutes; for months, write `{text}o`")
     end = _time_before(until, "--until", now) if until else None
     last, limit = (now, "in the past") if end is None or end > now else (end, "before --until")
     period = ReportPeriod(_time_before(since, "--since", last, limit), end)

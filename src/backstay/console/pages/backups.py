@@ -12,7 +12,7 @@ from backstay.agent.gaps import Span
 from backstay.agent.status import ClusterStatus
 from backstay.agent.status_summary import headline, summary, worst_first
 from backstay.console.backup_list import Backup
-from backstay.console.backup_summary import Drop, failed_ids, largest_drop, proof, verdict
+from backstay.console.backup_summary import Drop, failed_ids, is_only_newest_readable, largest_drop, proof, verdict
 from backstay.console.charts import Label, Timeline, marks, percent, timeline
 from backstay.console.request_context import Visit
 from backstay.console.responses import Answer, Output, Page, Words
@@ -132,6 +132,7 @@ def contents(site: Site, dataset: Dataset, before: str) -> dict[str, Any]:
         "rows": rows,
         "older": rows[-1].backup.at if rows and end > ROWS else "",
         "chosen": (drop.before.at, backups[-1].at) if drop else (_second(backups), backups[-1].at if backups else ""),
+        "is_previous_locked": not drop and is_only_newest_readable(backups),
         "promise": list(_promise(status)),
         "findings": sorted(status.findings, key=lambda finding: -finding.severity) if status is not None else [],
         "copies": status.copies if status is not None and status.promised is not None else (),

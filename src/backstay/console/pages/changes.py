@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from typing import Any, NamedTuple
 
 from backstay.console.backup_list import Backup
-from backstay.console.backup_summary import largest_drop
+from backstay.console.backup_summary import is_only_newest_readable, largest_drop
 from backstay.console.object_versions import Field, field_of
 from backstay.console.pages import change_list, changed_keys
 from backstay.console.pages.change_list import Entry, target_of, wanted_change
@@ -119,7 +119,12 @@ def page(visit: Visit) -> Answer:
         if form == "yaml":
             return Output(_export(visit, first, last, where), "manifests", "lost.yaml")
         return Output(words, form, f"changes.{form}")
+    lacks_key = last.is_running and is_only_newest_readable(visit.site.backups(visit.dataset))
     with visit.states(first, last) as (before, after):
+        if lacks_key:
+            visit.remarks += (
+                "To see what was deleted before the newest backup, start the console with --identity FILE.",
+            )
         visit.dataset.has_objects = after.has_objects or before.has_objects
         if not visit.dataset.has_objects:
             return _keys(visit, before, after, first, last)
@@ -248,6 +253,8 @@ def _moments(visit: Visit) -> tuple[Moment, Moment]:
             return visit.moment_of("to"), visit.moment_of("to")
         drop = largest_drop(backups, visit.site.clock.now())
         until: Backup = visit.moment.backup or backups[-1]
+        if drop is None and until == backups[-1] and is_only_newest_readable(backups):
+            raise RedirectRequired(visit.here(**{"from": until.at, "to": LIVE, "at": None, "rev": None}))
         earlier = [backup for backup in backups if backup.time < until.time]
         begin = drop.before if drop is not None and drop.before.time < until.time else (earlier or backups)[-1]
         raise RedirectRequired(visit.here(**{"from": begin.at, "to": until.at, "at": None, "rev": None}))

@@ -200,8 +200,14 @@ def _read(file: Path) -> list[Document]:
     try:
         return _parse(decode_text(read_small(file)))
     except OSError as problem:
+        is_inline = str(file).lstrip().startswith(("{", "["))
+        step = (
+            "--patch takes a file, not the patch itself: save the patch, and specify its file"
+            if is_inline
+            else "check the path"
+        )
         raise errors.PatchInvalid(
-            "the patch file cannot be read", where=str(file), why=problem.strerror or "", next_step="check the path"
+            "the patch file cannot be read", where=str(file), why=problem.strerror or "", next_step=step
         ) from problem
     except UnicodeDecodeError as problem:
         place = f"{file}:{line_at(problem.object, problem.start)}"

@@ -29,6 +29,8 @@ from backstay.repository.lineage.point_states import PointStates, as_stored, poi
 from backstay.repository.losses import NO_LOSSES, Losses
 from backstay.repository.notes.write_offs import written_off
 from backstay.repository.repository import Repository, sha256_text
+from backstay.runtime.clock import SystemClock
+from backstay.text.times import moment_text
 
 _MOST_NAMED = 10
 _NEVER = datetime.min.replace(tzinfo=UTC)
@@ -391,7 +393,15 @@ def without_lost_history(repository: Repository, point: Manifest) -> Manifest:
 
 def facts_of(repository: Repository, manifest: Manifest) -> PointFacts:
     """The facts of a point; a state-only point has no history. Raises `KEY_UNAVAILABLE`, `OBJECT_DAMAGED`."""
-    facts = open_facts(manifest, repository.id, repository.key_of)
+    try:
+        facts = open_facts(manifest, repository.id, repository.key_of)
+    except errors.KeyUnavailable as problem:
+        raise errors.KEY_UNAVAILABLE.error(
+            f"the backup of {moment_text(manifest.time, SystemClock().now())} UTC needs a secret key, such as operator.key",
+            where=problem.where,
+            why=problem.why,
+            next_step=problem.next_step,
+        ) from problem
     return facts.of_state if manifest.is_state_only else facts
 
 

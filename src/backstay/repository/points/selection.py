@@ -23,6 +23,7 @@ Otherwise a user might restore another cluster because its backup happened to be
 
 from __future__ import annotations
 
+import difflib
 import re
 from collections.abc import Callable, Sequence
 from datetime import datetime, timedelta
@@ -41,6 +42,7 @@ from backstay.repository.repository import Repository
 from backstay.runtime.clock import SystemClock
 
 LATEST = "latest"
+_WORDS = (LATEST, "yesterday", "today")
 _EARLIER = re.compile(r"latest~([0-9]{1,5})", re.IGNORECASE)
 _BEFORE_DELETE = re.compile(r"before-delete[: ](.+)", re.DOTALL)
 _ID = re.compile(r"[0-9a-f]{4,16}(-[0-9]+)?")
@@ -128,6 +130,12 @@ def _named(
         meant = f"{span.begin:%Y-%m-%d}" if span.length >= timedelta(days=1) else f"{span.begin:%Y-%m-%d %H:%M} UTC"
         named = f"{wanted} ({meant})" if span.length else meant
         return _at_time(_of_one_cluster(points), named, span, timeline, now)
+    if meant := difflib.get_close_matches(wanted.lower(), _WORDS, n=1, cutoff=0.8):
+        raise errors.USAGE.error(
+            f"no {'' if locked is None else 'readable '}backup has the name `{wanted}`",
+            next_step=f"did you mean `{meant[0]}`?"
+            + ("" if locked is None else " If it is a tag, add --identity FILE"),
+        )
     if locked is not None:
         raise key_needed(repository, locked, f"look for the tag `{wanted}`")
     raise errors.USAGE.error(

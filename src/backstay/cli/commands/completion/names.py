@@ -38,6 +38,10 @@ def _offer_for(parameter: click.Parameter) -> tuple[Offer | None, bool]:
     shown = parameter.metavar or parameter.name or ""
     if "--cluster" in parameter.opts or "CLUSTER" in shown:
         return _clusters, False
+    if "--tier" in parameter.opts:
+        return _tiers, False
+    if shown == "code":
+        return _codes, False
     if "BACKUP" in shown and "REPO" not in shown:
         return _backups, False
     if (
@@ -92,6 +96,18 @@ def _paths(incomplete: str) -> list[str]:
 
 def _clusters(line: Line) -> list[str]:
     return list(line.configuration().clusters)
+
+
+def _tiers(_line: Line) -> list[str]:
+    from backstay.policy.tiers import BUILT_IN
+
+    return list(BUILT_IN)
+
+
+def _codes(_line: Line) -> list[str]:
+    from backstay.cli.commands.explain.command import explanations
+
+    return [explanation.code for explanation in explanations()]
 
 
 def _repositories(line: Line) -> list[str]:

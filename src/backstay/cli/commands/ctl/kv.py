@@ -24,6 +24,7 @@ from backstay.cli.commands.ctl.decorator import (
     text,
 )
 from backstay.cli.error_handler import EtcdctlFailure
+from backstay.cli.etcdctl_lines import hint_for_missing_key
 from backstay.cli.options.shared import EtcdFormat
 from backstay.cli.output.etcdctl import golang
 from backstay.cli.output.etcdctl.kv import delete_answer, put_answer, range_answer
@@ -81,6 +82,8 @@ def get(*, ctl: Ctl, words: tuple[str, ...], print_value_only: bool, stream: boo
     with ctl.client() as client:
         response = client.kv.stream_range(request) if stream else client.exchange(methods.RANGE, request)
     ctl.show(range_answer(response, is_hex=ctl.is_hex, value_only=print_value_only))
+    if not response.kvs and (hint := hint_for_missing_key(words[0])):
+        ctl.reporting.note(hint)
 
 
 @ctl_command(

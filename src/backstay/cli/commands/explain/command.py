@@ -19,6 +19,14 @@ from backstay.cli.output.line_wrap import paragraph
 from backstay.cli.output.tables import columns
 from backstay.errors import findings
 
+_TERMS = {
+    "raft": "Raft is the algorithm by which the members of etcd agree. They elect a leader, which writes each change into its log "
+    "and sends it to the others. A change is committed when a majority has stored it.",
+    "quorum": "A quorum is a majority of etcd's voting members: two of three, or three of five. Without it, etcd elects no leader, "
+    "and accepts no writes.",
+}
+"""Words in etcd's messages that a learner asks about."""
+
 
 @dataclass(frozen=True, slots=True)
 class Explanation:
@@ -54,6 +62,10 @@ def command(call: Call, *, code: str | None) -> None:
         call.show(known, lambda: overview(known))
         return
     wanted = [explanation for explanation in known if explanation.code == code.strip().lower()]
+    if not wanted and (term := code.strip().lower()) in _TERMS:
+        explained = Explanation(code=term, kind="term", meaning=_TERMS[term], next="read docs/course.md, section 2")
+        call.show([explained], lambda: paragraph(f"{explained.meaning} To learn more, {explained.next}.", indent=""))
+        return
     if not wanted and (message := find_message(code)) is not None:
         of_message = Explanation(code=message.page, kind="message", meaning=message.means, next=message.fix)
         call.show([of_message], lambda: message_in_words(message))

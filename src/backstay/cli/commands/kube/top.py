@@ -5,15 +5,18 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 import click
+from click.core import ParameterSource
 
 from backstay.cli.commands.kube.options import KubeSettings, kube_options
 from backstay.cli.context import Call, own_command
 from backstay.cli.options.backup_arguments import source_argument
-from backstay.cli.output.line_wrap import paragraph
+from backstay.cli.options.shared import Format
+from backstay.cli.output.line_wrap import paragraph, width
 
 if TYPE_CHECKING:
     from backstay.kube.objects.usage import Usage
 
+_ROWS_ON_TERMINAL = 3
 _REMEDY = "To shrink it, delete LIVE objects that nobody needs. `backstay defragment --compact` frees HISTORY and unused pages."
 
 
@@ -25,7 +28,9 @@ _REMEDY = "To shrink it, delete LIVE objects that nobody needs. `backstay defrag
     """
 )
 @kube_options
-@click.option("--limit", type=click.IntRange(min=1), default=10, show_default=True, help="Rows of each table.")
+@click.option(
+    "--limit", type=click.IntRange(min=1), default=10, help="Rows of each table. Default: 10, and 3 on a terminal."
+)
 @source_argument()
 def top(call: Call, *, source: str, limit: int, kube: KubeSettings) -> None:
     """Show what fills SOURCE: kinds, namespaces, the largest objects, the most written ones, leases and events.
@@ -39,6 +44,9 @@ def top(call: Call, *, source: str, limit: int, kube: KubeSettings) -> None:
     from backstay.kube.objects.usage import usage_of
     from backstay.resolve.quota import quota_of
 
+    is_default = click.get_current_context().get_parameter_source("limit") is ParameterSource.DEFAULT
+    if is_default and call.output is Format.TABLE and not call.reporting.shows_rows:
+        limit = _ROWS_ON_TERMINAL
     with kube.open(source, call.reporting) as objects, call.reporting.waiting("reading"):
         usage, quota = usage_of(objects, limit), quota_of(objects, source, call.environment)
         file_bytes = objects.source.file_size
@@ -54,8 +62,13 @@ def _file_text(file_bytes: int, quota: int | None) -> str:
 
 
 def _top_text(usage: Usage) -> str:
-    from backstay.cli.output.tables import columns
+    from backstay.cli.output.tables import Cell, columns
     from backstay.text.values import size_text
+
+    def name_cell(name: str, other_columns: int) -> Cell:
+        """On a terminal, a name that would break its row loses its middle."""
+        room = max(20, (width() or 1000) - other_columns)
+        return Cell(name, name if len(name) <= room else f"{name[: room // 2]}…{name[room // 2 + 1 - room :]}")
 
     def shares(title: str, rows: Any) -> str:
         header = (title, "LIVE", "BYTES", "HISTORY", "BYTES", "SHARE")
@@ -63,7 +76,7 @@ def _top_text(usage: Usage) -> str:
             header,
             [
                 (
-                    name or "(none)",
+                    name_cell(name or "(none)", 42),
                     row.live,
                     size_text(row.live_bytes),
                     row.history,
@@ -82,8 +95,11 @@ def _top_text(usage: Usage) -> str:
         f"superseded or deleted revisions of {size_text(total.history_bytes)}",
         shares("KIND", usage.kinds),
         shares("NAMESPACE", usage.namespaces),
-        columns(("LARGEST", "BYTES"), [(name, size_text(size)) for name, size in usage.largest]),
-        columns(("MOST WRITTEN", "TIMES", "STORED"), list(usage.most_written)),
+        columns(("LARGEST", "BYTES"), [(name_cell(name, 9), size_text(size)) for name, size in usage.largest]),
+        columns(
+            ("MOST WRITTEN", "TIMES", "STORED"),
+            [(name_cell(name, 16), *counts) for name, *counts in usage.most_written],
+        ),
         f"leases: {usage.leases} with {usage.leased_keys} keys; "
         f"events: {events.live} live, {events.history} superseded or expired, "
         f"{(events.live + events.history) / max(1, total.live + total.history):.1%} of all writes that are stored",

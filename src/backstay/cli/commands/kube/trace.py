@@ -62,6 +62,7 @@ def trace(
     """
     from backstay.kube.history.source import new_steps, stored_steps
     from backstay.kube.history.trace import Story, is_ready
+    from backstay.kube.objects import Choice
     from backstay.kube.values import Identity
     from backstay.resolve.connection_options import duration_seconds
     from backstay.sources.live import LiveSource
@@ -77,6 +78,10 @@ def trace(
             seconds = duration_seconds(duration) if duration else None
             steps = new_steps(objects.source, objects, story, wanted, seconds=seconds)
             call.reporting.note(f"watching {wanted} since revision {objects.revision}")
+            if any(objects.objects(Choice(resource, scope or None, name))):
+                call.reporting.note(
+                    "it exists already, so only new changes appear; `backstay kube history` shows the earlier ones"
+                )
         else:
             steps = stored_steps(objects, story, wanted)
         with closing(steps):

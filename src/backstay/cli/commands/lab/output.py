@@ -60,7 +60,12 @@ def typed(environment: Mapping[str, str]) -> str:
 
 def lab_argument(*, required: bool) -> Callable[[CommandBody], CommandBody]:
     """Add the argument NAME, which may also be a number from the list of labs. The function gets the `name`."""
-    return click.argument("name", required=required, callback=lambda ctx, param, typed: typed and name_of(typed))
+    return click.argument(
+        "name",
+        required=required,
+        callback=lambda ctx, param, typed: typed and name_of(typed),
+        shell_complete=lambda ctx, param, typed: [name for name in NAMES if name.startswith(typed)],
+    )
 
 
 def command_name() -> str:
