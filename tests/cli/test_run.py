@@ -7,6 +7,7 @@ import shutil
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
+from unittest import mock
 
 import pytest
 
@@ -350,6 +351,14 @@ def test_keys_beside_the_state_sign_where_the_state_is_lost(host: Host) -> None:
     saved = by_name(host.once(*soon, "--signing-key", keys, status=3))
     assert all(saved[name]["note"].startswith("a full backup") for name in ("near", "far"))
     assert "backup-uncompared" in [finding["code"] for finding in saved["near"]["findings"]]
+
+
+def test_a_maintainer_replaces_its_group_at_the_pushgateway_so_that_a_trouble_ends(host: Host) -> None:
+    host.once()
+    shutil.rmtree(host.root / "state/clusters")  # as on its own host, it knows no last backup
+    with mock.patch("backstay.cli.commands.run.single_run.push") as push:
+        host.once("--identity", host.key, "--push-to", "http://127.0.0.1:1")
+    assert push.call_args.kwargs == {"replace": True}
 
 
 def test_every_metric_has_a_name_of_ours_and_a_unit() -> None:

@@ -48,7 +48,9 @@ def test_a_released_program_reads_and_continues_backups_with_comparisons(
             shutil.rmtree(cli.state / "history")
             next(cli.state.glob("*/point-*")).unlink()
         cluster.put(b"a", b"%d" % number)
-        made.append(cli.back_up(cluster)["id"])
+        status = cli.run("backup", cli.place, "--from", cluster.file(tmp_path / "source.db"), "-o", "json")
+        assert status == (0 if number < 2 else 3), "after the lost state, the second backup is uncompared"
+        made.append(json.loads(cli.out)["id"])
     cli.json("hold", "remove", cli.place, made[1], "--reason", "reinstalled")
     (files := tmp_path / "files").mkdir()
     rotate = ("snapshot", "rotate", files, "--endpoints", etcd.endpoint, "--keep", "7d")

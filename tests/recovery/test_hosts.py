@@ -70,7 +70,9 @@ def test_a_mass_deletion_is_a_choice_and_a_second_administrator_is_refused(hosts
     assert (first.returncode, "deleted, now back: 20" in out) == (0, True), err + out
 
 
-def test_the_key_goes_to_one_host_and_onto_no_disk(hosts: Hosts, laptop: Laptop, tmp_path: Path) -> None:
+def test_the_key_passes_no_sudo_in_the_clear_and_goes_onto_no_disk(
+    hosts: Hosts, laptop: Laptop, tmp_path: Path
+) -> None:
     safe = ProtectedHost(hosts["cp1"], tmp_path / "safe")
     safe.configure()
     assert safe.run("backup", "near") == 0
@@ -81,7 +83,7 @@ def test_the_key_goes_to_one_host_and_onto_no_disk(hosts: Hosts, laptop: Laptop,
     (hosts["cp1"].root / "unreachable").touch()
     assert "etcd still runs on cp1" in laptop.error("recover", "--rollback", "--gone", "cp1", "--yes")["what"]
     secret = next(word for word in safe.key.read_text().split() if word.startswith("AGE-SECRET-KEY"))
-    assert sum(secret in laptop.sent_to(name) for name in EVERYBODY) == 1
+    assert not any(secret in laptop.sent_to(name) for name in EVERYBODY)
     files = (
         path for plane in hosts for path in plane.root.rglob("*") if path.is_file() and path.stat().st_size < 1 << 20
     )

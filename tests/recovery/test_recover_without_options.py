@@ -319,3 +319,32 @@ def test_a_rollback_brings_back_the_hold_that_its_recovery_has_released(
         plane.wait_ready()
         assert host.run("backup", "near") == 3
         assert [hold["points"][0] for hold in host.json("hold", "list", "near")] == [good]
+
+
+@pytest.mark.integration
+def test_a_suspicion_stops_no_recovery_and_the_report_says_what_a_recovery_has_discarded(
+    newest_peer: Peer, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    with ControlPlane(tmp_path / "host", newest_peer) as plane:
+        host = ProtectedHost(plane, tmp_path / "keys", capsys)
+        host.configure()
+        plane.wait_ready()
+        stays = write(plane, "stays", 1)
+        write(plane, "shop", 20)
+        good = host.json("backup", "near")["id"]
+        with plane.client() as client:
+            client.kv.delete_range(b"/registry/secrets/shop/", range_end=b"/registry/secrets/shop0")
+        assert host.run("backup", "near") == 3
+        plane.kubelet.pause()
+        plane.kubelet.kill_all()
+        (plane.data / "member/snap/db").write_bytes(b"\xff" * 32768)
+        plane.kubelet.go_on()
+        host.json("recover", "--yes")
+        assert served(plane) == stays
+        assert [hold["points"][0] for hold in host.json("hold", "list", "near")] == [good]
+
+        host.json("recover", "--yes", "--from", "near", "--at", good, "--cluster-name", plane.name)
+        assert host.json("hold", "list", "near") == []
+        host.run("report", "-o", "json")
+        recoveries = [event for event in json.loads(host.out)[0]["events"] if event["kind"] == "recovery"]
+        assert [event["restored_time"] is not None for event in recoveries] == [False, True]

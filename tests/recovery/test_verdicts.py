@@ -326,14 +326,14 @@ def test_a_member_that_is_ahead_is_neither_started_nor_joined(hosts: Hosts, ssh:
 
 
 def test_a_break_is_a_choice_until_somebody_accepts_it(hosts: Hosts, ssh: OverSsh) -> None:
+    """Many deleted keys are only a suspicion: doctor finds no cause, but whoever asks for a recovery gets the choice."""
     cp1 = OnHost(hosts["cp1"])
     configured = set_up_backups(cp1)
     write(cp1.plane, "later")
     with cp1.plane.client() as client:
         client.kv.delete_range(b"first-", range_end=b"first.")
     assert not cp1.run("run", "--now", *configured).code
-    assert cp1.look() == Look("cluster-emptied", "decision", "source-unclear")
-    assert ssh.look() == Look("cluster-emptied", "recover", "source-unclear")
+    assert cp1.look() == ssh.look() == Look("none", "", "source-unclear")
 
     (hold,) = cp1.run("hold", "list", "near", *configured).data
     assert cp1.run("hold", "remove", "near", hold["id"], "--reason", "intended", *configured).status == 0

@@ -24,7 +24,8 @@ def recovery_entries(
     made, undone = list[RecoveryRecord](), list[RecoveryRecord]()
     if remembered:
         before = remembered[-1].state
-        made, undone = state.recoveries_since(before), before.recoveries_since(state)
+        made = state.recoveries_since(before)
+        undone = [] if made else before.recoveries_since(state)  # a recovery from an older backup is not a rollback
     elif state.recoveries and backup.sequence == 1:
         # A new host begins a lineage after a recovery. In a new repository, that recovery may be years old.
         with contextlib.suppress(errors.BackstayError):
