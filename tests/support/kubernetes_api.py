@@ -14,6 +14,7 @@ import http.client
 import json
 import ssl
 import threading
+import time
 from collections.abc import Iterator, Mapping
 from contextlib import closing, contextmanager
 from pathlib import Path
@@ -25,6 +26,8 @@ from tests.support.kubelet import ADMINISTRATOR_TOKEN
 ANSWER_SECONDS = 20.0
 WATCH_SECONDS = 5
 """A watch ends by itself after this time, and whoever wants more begins another from where it ended."""
+_IDLE_SECONDS = 30.0
+"""The API server closes a connection that has been idle for 90 seconds."""
 GONE = 410
 BOOKMARK = "BOOKMARK"
 
@@ -44,6 +47,7 @@ class KubernetesApi:
         self._port = port
         self._authority = authority
         self._kept: http.client.HTTPSConnection | None = None
+        self._used = time.monotonic()
         self._trust = ssl.create_default_context(cafile=str(authority))
 
     def create(self, path: str, body: Mapping[str, Any]) -> dict[str, Any]:
@@ -99,6 +103,9 @@ class KubernetesApi:
 
     def _call(self, method: str, path: str, body: Mapping[str, Any] | None = None) -> dict[str, Any]:
         if self._kept is not None:
+            if time.monotonic() - self._used > _IDLE_SECONDS:
+                self._kept.close()  # the next request opens it again
+            self._used = time.monotonic()
             return self._call_over(self._kept, method, path, body)
         with closing(self._connection()) as connection:
             return self._call_over(connection, method, path, body)
