@@ -99,6 +99,14 @@ def test_a_named_backup_is_taken_as_it_is_with_a_line_about_the_log(host: Host) 
     assert "leave out --roll-forward" in host.err
 
 
+def test_a_folder_stands_for_its_newest_good_file(host: Host) -> None:
+    host.has_directory("crashed", is_damaged=True)
+    first, last = host.has_file("first.db", 1, "etcd-20241120.db"), host.has_file("last.db", 2, "etcd-20241121.db")
+    os.truncate(host.has_file("last.db", 0, "etcd-20241122.db"), 9000)
+    assert host.plan("--from", last.parent)["source"] == str(last)
+    assert host.plan("--from", last.parent, "--at", "2024-11-20")["source"] == str(first)
+
+
 def cut_off(log: Path) -> None:
     content = log.read_bytes()
     log.write_bytes(content[: content.index(b"default/00031")])

@@ -117,6 +117,16 @@ def test_the_data_orders_files_whose_times_a_copy_has_reset(cli: RepositoryCli, 
     assert day_read(cli, cron.folder) == 3
 
 
+def test_an_order_that_neither_names_nor_data_prove_gets_a_warning(cli: RepositoryCli, cron: Cron) -> None:
+    cron.save(1, "b.db")
+    cron.cluster.put(b"name", b"renamed")
+    cron.cluster.put(b"day", b"between")
+    cron.cluster.compact(cron.cluster.revision)
+    cron.save(2, "a.db")
+    assert day_read(cli, cron.folder) == 2
+    assert "cannot prove" in cli.err
+
+
 @pytest.mark.parametrize("is_dated", [True, False])
 def test_after_a_restore_only_dates_tell_the_newest_file(cli: RepositoryCli, cron: Cron, is_dated: bool) -> None:
     name = "etcd-202411{:02d}.db" if is_dated else "etcd.{}.db"

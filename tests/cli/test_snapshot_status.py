@@ -72,9 +72,9 @@ def test_a_file_without_a_trailer_is_doubted_but_counted(tmp_path: Path, capsys:
     assert json.loads(err)["code"] == "snapshot-trailer-missing"
 
 
-def test_quiet_leaves_the_doubts_out(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_quiet_does_not_hide_a_doubt(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert run(["snapshot", "status", "-q", saved(tmp_path, golden.damaged("07-no-trailer"))], {}) == 0
-    assert capsys.readouterr().err == ""
+    assert "snapshot-trailer-missing" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize("content", [b"", b"x", b"not a database at all" * 1000])

@@ -117,6 +117,8 @@ def doubts(found: Survey, cluster: Cluster) -> Iterator[str]:
     elif cluster.forks:
         older, newer = sorted((files[path] for path in cluster.forks[0]), key=lambda file: file.time)
         yield f"{newer.path.name} does not continue {older.path.name}: the cluster was probably restored between them"
+    if cluster.has_unproven_file and len(dated) < len(files):
+        yield "files without a date are ordered by revision, but their data cannot prove that no restore lies between them"
 
 
 def _revision(file: SnapshotFile) -> int:

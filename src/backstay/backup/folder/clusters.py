@@ -32,6 +32,8 @@ class Cluster(NamedTuple):
     files: tuple[Path, ...]
     forks: tuple[tuple[Path, Path], ...] = ()
     """Pairs of files of which neither continues the other, as before and after a restore."""
+    has_unproven_file: bool = False
+    """Whether a file belongs here only by its members, because compactions have left no record in common with the others."""
 
 
 class _State(NamedTuple):
@@ -47,6 +49,7 @@ class _Group:
     highest: _State
     files: list[Path]
     forks: list[tuple[Path, Path]] = field(default_factory=list)
+    has_unproven_file: bool = False
 
 
 class ClusterSorter:
@@ -65,6 +68,7 @@ class ClusterSorter:
             if any(_is_same_cluster(new, state, relation) for state, relation in related):
                 group.files.append(path)
                 group.forks += [(path, state.path) for state, relation in related if relation in _CONTRADICTIONS]
+                group.has_unproven_file |= all(relation is Relation.UNKNOWN for _, relation in related)
                 group.last = new
                 group.highest = max(group.highest, new, key=lambda state: state.fingerprint.revision)
                 return
@@ -78,7 +82,7 @@ class ClusterSorter:
         for group in sorted(self._groups, key=lambda group: -len(group.files)):
             named[group.name] += 1
             name = group.name if named[group.name] == 1 else f"{group.name}-{named[group.name]}"
-            found.append(Cluster(name, tuple(group.files), tuple(group.forks)))
+            found.append(Cluster(name, tuple(group.files), tuple(group.forks), group.has_unproven_file))
         return tuple(found)
 
 

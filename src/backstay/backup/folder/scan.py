@@ -91,7 +91,7 @@ def find_candidates(sources: Sequence[Path | BucketFolder]) -> list[Candidate]:
             continue
         if not source.exists():
             raise errors.SOURCE_NOT_FOUND.error(
-                f"`{source}` does not exist", where=str(source), next_step="check the path of the snapshots to import"
+                f"`{source}` does not exist", where=str(source), next_step="check the path"
             )
         if source.is_dir():
             try:

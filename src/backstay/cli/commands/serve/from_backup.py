@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from backstay import errors
-from backstay.cli.output.reporter import Reporting
+from backstay.cli.output.reporter import LogFormat, ProgressMode, Reporting
 from backstay.repository.archive.moments import open_chosen
 from backstay.repository.points.candidates import read_candidates
 from backstay.repository.points.selection import LATEST, choose
@@ -76,7 +76,8 @@ class ServedBackup:
         if found is None:
             source, unpacking = self.source, self.access.unpacking(scratch=self.scratch, adopt_log=self.adopt_log)
             if needs_choice(source):
-                source = chosen_snapshot(source, unpacking, Reporting(), at=self.at, cluster=self.cluster)
+                beside_log = Reporting(log_format=LogFormat.JSON, progress=ProgressMode.NEVER)
+                source = chosen_snapshot(source, unpacking, beside_log, at=self.at, cluster=self.cluster)
             elif self.at or self.cluster:
                 raise errors.USAGE.error(
                     f"--at and --cluster work only with a repository, and `{self.source}` is not a repository",
