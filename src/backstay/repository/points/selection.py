@@ -130,10 +130,10 @@ def _named(
         meant = f"{span.begin:%Y-%m-%d}" if span.length >= timedelta(days=1) else f"{span.begin:%Y-%m-%d %H:%M} UTC"
         named = f"{wanted} ({meant})" if span.length else meant
         return _at_time(_of_one_cluster(points), named, span, timeline, now)
-    if meant := difflib.get_close_matches(wanted.lower(), _WORDS, n=1, cutoff=0.8):
+    if similar := difflib.get_close_matches(wanted.lower(), _WORDS, n=1, cutoff=0.8):
         raise errors.USAGE.error(
             f"no {'' if locked is None else 'readable '}backup has the name `{wanted}`",
-            next_step=f"did you mean `{meant[0]}`?"
+            next_step=f"did you mean `{similar[0]}`?"
             + ("" if locked is None else " If it is a tag, add --identity FILE"),
         )
     if locked is not None:

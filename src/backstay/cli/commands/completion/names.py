@@ -105,9 +105,12 @@ def _tiers(_line: Line) -> list[str]:
 
 
 def _codes(_line: Line) -> list[str]:
-    from backstay.cli.commands.explain.command import explanations
+    from backstay import errors
+    from backstay.cli.commands.explain.finding_modules import load_findings
+    from backstay.errors import findings
 
-    return [explanation.code for explanation in explanations()]
+    load_findings()
+    return [*errors.catalogue(), *findings.catalogue()]
 
 
 def _repositories(line: Line) -> list[str]:
