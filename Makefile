@@ -48,7 +48,7 @@ test-recovery: environment ## every written scenario of hosts, pods and repairs,
 soak: environment ## generated cases and older releases of etcd, in a random order, for MINUTES=30; SEED=N repeats a run
 	@MINUTES="$(MINUTES)" SEED="$(SEED)" $(SUITE)
 
-test-endurance: environment ## 400 days of backups, and an hour of the archive: some hours
+test-endurance: environment ## 400 days of backups, and an hour each of the archive and the store: some hours
 	@$(SUITE)
 
 pythons: environment ## the fast tests on every other Python that is promised and here

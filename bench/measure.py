@@ -83,7 +83,7 @@ def of_several(measurements: Sequence[Measurement]) -> Measurement:
 
 def memory(process_id: int) -> tuple[int, int]:
     """Private and mapped bytes of a process and those that it started, and so on."""
-    private, mapped = _own_memory(process_id)
+    private, mapped = own_memory(process_id)
     for child in _children(process_id):
         more_private, more_mapped = memory(child)
         private, mapped = private + more_private, mapped + more_mapped
@@ -115,7 +115,8 @@ def _children(process_id: int) -> list[int]:
     return found
 
 
-def _own_memory(process_id: int) -> tuple[int, int]:
+def own_memory(process_id: int) -> tuple[int, int]:
+    """Private and mapped bytes of one process."""
     try:
         text = Path(f"/proc/{process_id}/status").read_text(encoding="ascii")
     except (FileNotFoundError, ProcessLookupError):
