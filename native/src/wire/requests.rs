@@ -70,9 +70,10 @@ pub fn read_range(body: &Bytes, longest: i64) -> Result<Option<Range>, Malformed
     }
     let is_known = (0..SORT_ORDERS).contains(&order) && (0..SORT_TARGETS).contains(&target);
     let is_in_key_order = target == BY_KEY && order != DESCENDING;
+    let is_page = is_in_key_order && (1..=longest).contains(&range.limit);
+    // At an older revision, the count alone may have to visit every key.
     let is_short = range.range_end.is_empty()
-        || (is_in_key_order && (1..=longest).contains(&range.limit))
-        || range.bits & COUNT_ONLY != 0;
+        || (range.revision <= 0 && (is_page || range.bits & COUNT_ONLY != 0));
     if has_bounds || !is_known || !is_short {
         return Ok(None);
     }
@@ -117,13 +118,13 @@ mod tests {
     #[test]
     fn a_range_is_decoded() {
         let found =
-            range(b"\x0a\x01a\x12\x01b\x18\x03\x20\x04\x28\x02\x30\x03\x38\x01\x40\x01\x48\x01")
-                .unwrap();
+            range(b"\x0a\x01a\x12\x01b\x18\x03\x28\x02\x30\x03\x38\x01\x40\x01\x48\x01").unwrap();
         assert_eq!(
             (&found.key[..], &found.range_end[..]),
             (&b"a"[..], &b"b"[..])
         );
-        assert_eq!((found.limit, found.revision), (3, 4));
+        assert_eq!(found.limit, 3);
+        assert_eq!(range(b"\x0a\x01a\x20\x04").unwrap().revision, 4);
         assert_eq!(found.bits, 7 | 2 << 3 | 3 << 5);
     }
 
@@ -132,6 +133,7 @@ mod tests {
         assert!(range(b"\x0a\x01a\x50\x01").is_none(), "a bound");
         assert!(range(b"\x0a\x01a\x28\x07").is_none(), "an unknown order");
         assert!(range(b"\x0a\x01a\x12\x01b").is_none(), "no limit");
+        assert!(range(b"\x12\x01b\x18\x01\x20\x04").is_none(), "older");
         assert!(range(b"\x12\x01b\x18\x01\x28\x02").is_none(), "sorted");
         assert!(
             range(b"\x0a\x01a\x12\x01b\x18\xe8\x07").is_some(),

@@ -166,6 +166,14 @@ class KeyIndex:
             return sum(1 for _ in self.live_keys(start, end, at))
         return known - self._lives.count_dead(start, end) - gained
 
+    def keys_to_count(self, start: bytes, end: bytes | None, at: Revision) -> int:
+        """How many keys `count` must visit: none, unless the creations and deletions since `at` are forgotten."""
+        return 0 if self._lives.remembers((at + 1) << MAIN_SHIFT) else self._keys.count(start, end)
+
+    def sort(self) -> None:
+        """Sort the loaded keys now. Otherwise the first range does that, while every other client waits."""
+        self._keys.settle()
+
     def count_known(self, start: bytes, end: bytes | None) -> int:
         """How many keys `keys` returns. No revision has more."""
         return self._keys.count(start, end)
@@ -335,9 +343,13 @@ class KeyLives:
         """How many deleted keys are in [start, end)."""
         return self._in_order.count(start, end) if self.dead else 0
 
+    def remembers(self, packed: int) -> bool:
+        """Whether all changes since this revision are known."""
+        return packed > self._complete_after
+
     def gained_since(self, packed: int, start: bytes, end: bytes | None) -> int | None:
         """Creations minus deletions in [start, end) since a revision; None if changes since then were forgotten."""
-        if packed <= self._complete_after:
+        if not self.remembers(packed):
             return None
         gained = 0
         for position in range(bisect_left(self._revisions, packed), len(self._revisions)):

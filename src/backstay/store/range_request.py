@@ -118,11 +118,20 @@ def stops_at_limit(request: requests.Range) -> bool:
 
 def most_keys(state: StoreState, request: requests.Range) -> int:
     """How many keys `request` reads at most. A single key does not count."""
+    if visited := keys_to_count(state, request):
+        return visited
     if request.count_only or not request.range_end:
         return 0
     within = key_range(request.key, request.range_end)
     keys = state.index.count_known(*within) if request.revision > 0 else state.index.count(*within)
     return min(keys, request.limit) if stops_at_limit(request) else keys
+
+
+def keys_to_count(state: StoreState, request: requests.Range) -> int:
+    """How many keys must be visited for the answer's count; usually none."""
+    if request.revision <= 0 or not request.range_end:
+        return 0
+    return state.index.keys_to_count(*key_range(request.key, request.range_end), Revision(request.revision))
 
 
 def read_piece(

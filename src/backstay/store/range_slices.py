@@ -37,19 +37,22 @@ class EncodedRows(NamedTuple):
 
     slices: list[bytes]
     more: bool
+    total: int | None
+    """The number of keys in the range, if they had to be counted."""
 
 
 def read_in_slices(rows: UnreadRows) -> Generator[None, None, EncodedRows]:
     """The rows of a RangeResponse. Raises `FormatError` and `Refused`."""
-    view, request = rows
+    view, request, is_counted = rows
+    total, key_slices = (None, _key_slices(view, request)) if is_counted else (yield from _count(view, request))
     if request.count_only:
-        return EncodedRows([], more=False)
-    keys: Iterator[bytes] = chain.from_iterable(_key_slices(view, request))
+        return EncodedRows([], more=False, total=total)
+    keys: Iterator[bytes] = chain.from_iterable(key_slices)
     if not is_in_key_order(request):
-        keys = yield from _sorted_keys(view, request)
+        keys = yield from _sorted_keys(view, request, key_slices)
     wanted = islice(keys, request.limit if request.limit > 0 else None)
     slices = yield from encode_in_slices(wanted, lambda some: _encode(view, request, some))
-    return EncodedRows(slices, more=next(keys, None) is not None)
+    return EncodedRows(slices, more=next(keys, None) is not None, total=total)
 
 
 def read_deleted_in_slices(rows: UnreadRows) -> Generator[None, None, list[bytes]]:
@@ -59,7 +62,7 @@ def read_deleted_in_slices(rows: UnreadRows) -> Generator[None, None, list[bytes
         items = rows.view.state.opened_all(rows.view.read_all(keys))
         return b"".join(bytes_field(3, encode_key_value(item)) for item in items)
 
-    return encode_in_slices(chain.from_iterable(_key_slices(*rows)), encode)
+    return encode_in_slices(chain.from_iterable(_key_slices(rows.view, rows.request)), encode)
 
 
 def encode_in_slices(
@@ -78,17 +81,41 @@ def encode_in_slices(
 def _key_slices(view: ReadView, request: requests.Range) -> Iterator[list[bytes]]:
     """The keys that matter for the answer, in key order. Each slice is looked up anew, because writes change the index."""
     start, end = key_range(request.key, request.range_end)
-    left = request.limit + 1 if stops_at_limit(request) else sys.maxsize
+    left = _most_needed(request)
     while keys := list(islice(view.keys(KeyRange(start, end)), min(SLICE_KEYS, left))):
         yield keys
         start, left = keys[-1] + b"\0", left - len(keys)
 
 
-def _sorted_keys(view: ReadView, request: requests.Range) -> Generator[None, None, Iterator[bytes]]:
+def _count(view: ReadView, request: requests.Range) -> Generator[None, None, tuple[int, Iterator[list[bytes]]]]:
+    """The number of keys in a range at an older revision, and its `_key_slices`.
+
+    A step is measured in keys of the index, because any number of them may not have existed at that revision.
+    """
+    start, end = key_range(request.key, request.range_end)
+    total, needed, slices = 0, _most_needed(request), list[list[bytes]]()
+    while known := list(islice(view.state.index.keys(start, end), SLICE_KEYS)):
+        after = known[-1] + b"\0"
+        keys = list(view.keys(KeyRange(start, after)))
+        if keys and total < needed:
+            slices.append(keys[: needed - total])
+        start, total = after, total + len(keys)
+        yield
+    return total, iter(slices)
+
+
+def _most_needed(request: requests.Range) -> int:
+    """How many keys, from the first one on, can matter for the answer."""
+    return request.limit + 1 if stops_at_limit(request) else sys.maxsize
+
+
+def _sorted_keys(
+    view: ReadView, request: requests.Range, key_slices: Iterator[list[bytes]]
+) -> Generator[None, None, Iterator[bytes]]:
     """The keys that pass the filters, in the order of the answer. Keys of equal rank stay in key order."""
     descends = request.sort_order == SortOrder.DESCEND
     runs: list[list[_Ranked]] = []
-    for keys in _key_slices(view, request):
+    for keys in key_slices:
         ranked = _rank(view, request, keys)
         if 0 < request.limit <= SLICE_KEYS:  # keep only the best so far, and one more
             runs = [sorted(chain(*runs, ranked), key=_RANK, reverse=descends)[: request.limit + 1]]

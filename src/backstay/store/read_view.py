@@ -58,6 +58,8 @@ class UnreadRows(NamedTuple):
 
     view: ReadView
     request: requests.Range
+    is_counted: bool = True
+    """Whether the answer has its total. If not, the keys are counted in slices too."""
 
 
 class ReadBudget:

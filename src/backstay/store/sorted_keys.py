@@ -31,7 +31,7 @@ class SortedKeys:
         """Add a new key."""
         self._unsorted.append(key)
         if len(self._unsorted) >= _MOST_UNSORTED:
-            self._settle()
+            self.settle()
 
     def add_all(self, keys: Iterable[bytes]) -> None:
         """Add many new keys."""
@@ -40,7 +40,7 @@ class SortedKeys:
     def remove(self, key: bytes) -> None:
         """Remove a key of the set."""
         if self._unsorted:
-            self._settle()
+            self.settle()
         index = bisect_right(self._firsts, key) - 1
         chunk = self._chunks[index]
         del chunk[bisect_left(chunk, key)]
@@ -74,7 +74,7 @@ class SortedKeys:
     def _bounds(self, start: bytes, end: bytes | None) -> tuple[tuple[int, int], tuple[int, int]]:
         """Where the range begins and ends, each as the number of a chunk and a position in this chunk."""
         if self._unsorted:
-            self._settle()
+            self.settle()
         if not self._chunks:
             return (0, 0), (0, 0)
         if end is None:
@@ -86,7 +86,7 @@ class SortedKeys:
         index = max(bisect_right(self._firsts, key) - 1, 0)
         return index, bisect_left(self._chunks[index], key)
 
-    def _settle(self) -> None:
+    def settle(self) -> None:
         """Move the keys that were added since the last call into the sorted lists."""
         added, self._unsorted = self._unsorted, []
         if len(added) > _MOST_UNSORTED or not self._chunks:

@@ -90,7 +90,9 @@ class WriteBatch:
         view = self if self._newest else self._state
         if (unread := self._postpone(request)) is None:
             return range_request.read_range(view, request)
-        return range_request.read_range(view, replace(request, count_only=True))._replace(unread=unread)
+        # Without its end, the range is only checked.
+        counted = replace(request, count_only=True, range_end=request.range_end if unread.is_counted else b"")
+        return range_request.read_range(view, counted)._replace(unread=unread)
 
     def _postpone(self, request: requests.Range) -> UnreadRows | None:
         if self._budget is None:
@@ -99,7 +101,8 @@ class WriteBatch:
         at = Revision(request.revision) if is_past else self._state.revision
         if self._budget.spend(range_request.most_keys(self._state, request), at):
             return None
-        return UnreadRows(view=ReadView(self._state, at, {} if is_past else self._newest), request=request)
+        view = ReadView(self._state, at, {} if is_past else self._newest)
+        return UnreadRows(view, request, is_counted=not range_request.keys_to_count(self._state, request))
 
     def put(self, request: requests.Put) -> PutAnswer:
         """Write one key. Raises `Refused`."""

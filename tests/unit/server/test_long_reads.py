@@ -11,11 +11,12 @@ from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.formats import requests
 from backstay.server.calls.contract import CallId, StreamId
 from backstay.server.calls.methods import Op
+from backstay.server.calls.range_put_codec import decode_range
 from backstay.server.handler import long_reads
 from backstay.server.handler.request_decoder import request_of
 from backstay.server.handler.response_encoder import encode_txn_response, range_response
 from backstay.server.handler.watch import SLOW_BYTES
-from backstay.store import range_slices
+from backstay.store import key_index, range_slices
 from backstay.store.responses import RangeAnswer, TxnAnswer
 from backstay.store.watch import hub
 from backstay.text.values import LeaseId
@@ -75,7 +76,12 @@ def answer_between_writes(served: HandlerWithStore, op: Op, body: bytes, random:
     return served.transport.answered.pop(CALL)
 
 
-def test_a_range_in_slices_equals_the_range_at_once(served: HandlerWithStore) -> None:
+@pytest.mark.parametrize("remembered", [4, key_index.MOST_CHANGES])
+def test_a_range_in_slices_equals_the_range_at_once(
+    served: HandlerWithStore, remembered: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """If few changes are remembered, a range at an older revision must also be counted in slices."""
+    monkeypatch.setattr(key_index, "MOST_CHANGES", remembered)
     random = Random(1)
     for _ in range(600):
         asked = any_range(random, served.engine.state.revision)
@@ -84,6 +90,22 @@ def test_a_range_in_slices_equals_the_range_at_once(served: HandlerWithStore) ->
         expected = range_response(served.handler.context.header(), at_once).SerializeToString()
 
         assert answer_between_writes(served, Op.RANGE, asked.SerializeToString(), random) == expected, asked
+
+
+def test_a_page_at_a_forgotten_revision_lets_others_in_while_it_counts(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(key_index, "MOST_CHANGES", 4)
+    served = HandlerWithStore()
+    served.engine.execute(requests.LeaseGrant(50, LEASE))
+    for number in range(1_600):
+        served.engine.put(b"%04d" % number, b"")
+    page = rpc.RangeRequest(key=b"0", range_end=b"9", limit=2, revision=11).SerializeToString()
+    assert decode_range(page, CONN, None) is None, "only a call with an id can be answered later"
+
+    answer = answer_between_writes(served, Op.RANGE, page, Random(3))
+
+    assert isinstance(answer, bytes)
+    response = rpc.RangeResponse.FromString(answer)
+    assert ([item.key for item in response.kvs], response.more, response.count) == ([b"0000", b"0001"], True, 10)
 
 
 def test_a_transaction_in_slices_equals_the_transaction_at_once(served: HandlerWithStore) -> None:

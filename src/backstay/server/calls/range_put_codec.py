@@ -1,8 +1,8 @@
 """Converts Range and Put between protobuf and the tuples of `contract`.
 
 Most calls of a store are Range and Put, so a transport decodes these calls before the handler gets them. All other calls stay
-protobuf. A Range also stays protobuf if it may read many keys, or if the tuple has no place for one of its fields (bounds of
-revisions, an unknown sort order).
+protobuf. A Range also stays protobuf if it may read many keys, as any range at an older revision may for its count, or if the
+tuple has no place for one of its fields (bounds of revisions, an unknown sort order).
 """
 
 from __future__ import annotations
@@ -56,7 +56,7 @@ def decode_range(body: bytes, conn: Conn, token: Token) -> RangeCall | None:
         or request.max_create_revision
         or not 0 <= order < SORT_ORDERS
         or not 0 <= target < SORT_TARGETS
-        or (request.range_end and not is_page and not request.count_only)
+        or (request.range_end and (request.revision > 0 or not (is_page or request.count_only)))
     ):
         return None
     bits = order << SORT_ORDER_SHIFT | target << SORT_TARGET_SHIFT

@@ -134,13 +134,16 @@ class KvService:
         return [(revision, [item], False, 1) for item in items] if len(items) == len(keys) else None
 
     def range_raw(self, conn: Conn, token: Token, body: bytes, call: CallId) -> Reply:
-        """Range, for a call that arrives as protobuf: over many keys, sorted, with revision bounds, or with unknown options."""
+        """Range, for a call that arrives as protobuf: over many keys, at an older revision, sorted, or with rare options."""
         asked = request_of(requests.Range, rpc.RangeRequest.FromString(body))
         identity = self._context.identify(conn, token, asked)
         budget = ReadBudget(long_reads.MANY_KEYS)
-        is_list = asked.range_end and not 0 < asked.limit <= budget.keys and range_request.is_in_key_order(asked)
+        is_list = asked.range_end and range_request.is_in_key_order(asked)
         if is_list and range_request.most_keys(self._engine.state, asked) <= budget.keys:
-            return self._engine.page(replace(asked, limit=budget.keys), identity)  # the whole range fits on this page
+            limit = (
+                asked.limit if 0 < asked.limit <= budget.keys else budget.keys
+            )  # else the whole range fits on a page
+            return self._engine.page(replace(asked, limit=limit), identity)
         outcome = self._engine.execute(asked, identity, budget=budget)
         if budget.oldest_unread is not None:
             return self._answer_later(call, outcome, budget.oldest_unread)

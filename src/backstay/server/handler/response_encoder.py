@@ -54,7 +54,8 @@ def response_in_slices(
         previous = yield from read_deleted_in_slices(answer.unread)
         return [*parts, optional_int(2, answer.deleted), *previous]
     rows = yield from read_in_slices(answer.unread)
-    return [*parts, *rows.slices, optional_int(3, rows.more), optional_int(4, answer.total)]
+    total = answer.total if rows.total is None else rows.total
+    return [*parts, *rows.slices, optional_int(3, rows.more), optional_int(4, total)]
 
 
 def _operation_in_slices(answer: OperationAnswer | None) -> Generator[None, None, list[bytes]]:

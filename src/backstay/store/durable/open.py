@@ -139,6 +139,7 @@ def open_store(directory: Path, *, disk: StoreDisk | None = None, options: Store
             disk.sync_directory(folder)
         database, state, log = _read(directory, opened)
         check_keys(directory, state, options.sealing, options.given_up)
+        state.index.sort()
         start = _journal_start(directory, state, log)
         database, gaps = _without_version_gaps(database, path, state, locks, disk)
         opened.callback(unmap, database.buffer)
