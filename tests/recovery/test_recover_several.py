@@ -77,13 +77,13 @@ def everything_lost(hosts: Hosts, snapshot: Path) -> None:
     words = ("--from", snapshot, "--gone", "cp3", "--seen", waiting["survivor"])
     founded = recover(hosts["cp1"], *words)
     sys.stdout.write(f"everything lost -> API ready: {founded['seconds_to_ready']} s\n")
-    assert founded["next_hosts"] == ["cp2", "cp3"]
+    assert founded["next_hosts"] == ["cp2"]  # cp3 is not expected, but may still join
     assert founded["keys"] == KEYS
     assert "--founder is missing: specify the id of a member" in refused(hosts["cp2"], *joining(founded)[:2])
     assert "the cluster at this URL is not the recovered cluster" in refused(
         hosts["cp2"], *joining(founded)[:3], "1234"
     )
-    for name, still_missing in (("cp2", ["cp3"]), ("cp3", [])):
+    for name in ("cp2", "cp3"):
         hosts.power_on(name)
         killed(hosts[name], *joining(founded), after='"step":"add"' if name == "cp2" else '"step":"exchange"')
         if name == "cp2":  # the cluster has taken it in: there is no way back for this host alone
@@ -92,8 +92,8 @@ def everything_lost(hosts: Hosts, snapshot: Path) -> None:
         sys.stdout.write(
             f"{name}: voter after {joined['seconds_to_voter']} s, ready after {joined['seconds_to_ready']} s\n"
         )
-        assert joined["next_hosts"] == still_missing
-        if still_missing:  # two voters: stopped for a second join, this one would take the majority with it
+        assert joined["next_hosts"] == []
+        if name == "cp2":  # two voters: stopped for a second join, this one would take the majority with it
             again = ("--join", hosts["cp1"].endpoint, "--cluster-name", name)
             assert "must be removed from the cluster before this host can join" in refused(hosts[name], *again)
     hosts.wait_ready()

@@ -41,7 +41,7 @@ def test_the_first_host_had_bootstrapped_an_empty_store(hosts: Hosts, backup: Pa
     lost = ("--from", backup, "--gone", "cp2", "--gone", "cp3")
     assert "etcd created it after the disk had been emptied" in refused(first, *lost)
     founded = recover(first, *lost, "--cluster-name", "cp1")
-    assert founded["next_hosts"] == ["cp2", "cp3"]
+    assert founded["next_hosts"] == []  # they are not expected, but may still join
     hosts.join_all(founded, "cp2", "cp3")
 
 
