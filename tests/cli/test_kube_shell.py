@@ -18,7 +18,7 @@ import pytest
 
 from backstay.cli.app import run
 from backstay.formats.protowire import bytes_field
-from backstay.kube.read_only_api.discovery import priority
+from backstay.kube.read_only_api.discovery import AGGREGATED, priority
 from tests.support import kubernetes_cases
 from tests.support.kube_shell import METADATA, TABLE, Served, served
 from tests.support.sample_repository import Cluster
@@ -176,6 +176,17 @@ def test_custom_objects_change_their_version_only_without_a_webhook(api: Served)
     orders = api.request("/apis/shop.test/v1beta1/orders")
     assert [item["apiVersion"] for item in orders.json["items"]] == ["shop.test/v1beta1", "shop.test/v1"]
     assert ["shop/second" in warning for warning in orders.warnings] == [True]
+
+
+def test_aggregated_discovery_has_the_types_of_the_single_documents(api: Served) -> None:
+    for root in ("/api", "/apis"):
+        groups = api.request(root, {"Accept": f"{AGGREGATED},application/json"}).json["items"]
+        assert groups
+        for group in groups:
+            for version in group["versions"]:
+                path = "/".join(filter(None, (root, group["metadata"]["name"], version["version"])))
+                single = [each["name"] for each in api.request(path).json["resources"]]
+                assert [each["resource"] for each in version["resources"]] == single
 
 
 def test_objects_without_a_definition_are_served(api: Served) -> None:

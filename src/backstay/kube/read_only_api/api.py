@@ -13,7 +13,7 @@ from backstay.kube.printers.field_selectors import read_field_selector
 from backstay.kube.printers.label_selectors import read_label_selector
 from backstay.kube.printers.selectors import Selectors
 from backstay.kube.read_only_api import access
-from backstay.kube.read_only_api.discovery import Discovery, ServedType
+from backstay.kube.read_only_api.discovery import AGGREGATED, Discovery, ServedType
 from backstay.kube.read_only_api.pages import Pages
 from backstay.kube.read_only_api.representations import Form, Representation, form_of
 from backstay.kube.read_only_api.request_info import RequestInfo, read_path
@@ -21,6 +21,8 @@ from backstay.kube.read_only_api.status import Failure, unknown_path
 from backstay.kube.values import JsonObject
 from backstay.runtime.clock import Clock
 from backstay.server.http.messages import Request
+
+JSON = "application/json"
 
 _Query = Mapping[str, str]
 _YES = ("true", "True", "1")
@@ -36,6 +38,7 @@ class Answer(NamedTuple):
     body: JsonObject | bytes
     warnings: Sequence[str] = ()
     code: HTTPStatus = HTTPStatus.OK
+    media_type: str = JSON
 
 
 class Watch(NamedTuple):
@@ -71,13 +74,15 @@ class Api:
         return Discovery(self._objects)
 
     def _answer(self, request: Request, body: bytes) -> Answer | Watch:
-        info = read_path(request.path)
+        info, accept = read_path(request.path), request.headers.get("accept", "")
         is_reading = request.method in ("GET", "HEAD")
         if info is None or not info.resource:
             if not is_reading:
                 raise Failure(HTTPStatus.FORBIDDEN, access.READ_ONLY)
-            return Answer(self._about(request.path) if info is None else self._discovery.document(request.path, info))
-        form = form_of(request.headers.get("accept", ""))
+            if request.path in ("/api", "/apis") and AGGREGATED in accept.split(","):
+                return Answer(self._discovery.aggregated(request.path), media_type=AGGREGATED)
+            return self._about(request.path) if info is None else Answer(self._discovery.document(request.path, info))
+        form = form_of(accept)
         why = self._refusal("get" if is_reading else "create", info)
         if why and (why != access.SECRETS_HIDDEN or form is Form.WHOLE):
             raise Failure(HTTPStatus.FORBIDDEN, why)
@@ -92,16 +97,16 @@ class Api:
     def _refusal(self, verb: str, info: RequestInfo) -> str:
         return access.refusal(verb, info.group, info.resource, info.subresource, show_secrets=self._show_secrets)
 
-    def _about(self, path: str) -> JsonObject | bytes:
+    def _about(self, path: str) -> Answer:
         """What the server says about itself."""
-        path, release = path.rstrip("/"), self._objects.release
+        path, (major, minor) = path.rstrip("/"), self._objects.release
         if path == "/version":
-            return {"major": str(release.major), "minor": str(release.minor), "gitVersion": f"v{release}.0+backstay"}
+            return Answer({"major": str(major), "minor": str(minor), "gitVersion": f"v{major}.{minor}.0+backstay"})
         if path == "/openapi/v3":
-            return {"paths": {}}
+            return Answer({"paths": {}})
         if path not in _PLAIN:
             raise unknown_path()
-        return _PLAIN[path]
+        return Answer(_PLAIN[path], media_type="text/plain")
 
     def _read(self, info: RequestInfo, served: ServedType, form: Form, query: _Query) -> Answer | Watch:
         include = query.get("includeObject", "Metadata")

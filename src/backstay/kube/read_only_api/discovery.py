@@ -21,6 +21,9 @@ from backstay.kube.schema import message_name, shipped_table
 from backstay.kube.schema.versions import is_served
 from backstay.kube.values import JsonObject
 
+AGGREGATED = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList"
+"""The media type of a document with all groups. It spares a client a request and a TLS handshake for each group."""
+
 _STABLE = ("v2", "v1")
 _UNSTABLE = ("v1beta3", "v1beta2", "v1beta1", "v1alpha3", "v1alpha2", "v1alpha1")
 _VERSION = re.compile(r"v(\d+)(?:(beta|alpha)(\d+))?")
@@ -71,6 +74,24 @@ class Discovery:
         if path.strip("/") == "api":
             return _typed("APIVersions", versions=["v1"], serverAddressByClientCIDRs=[])
         return _typed("APIGroupList", groups=[self._group(name) for name in self._groups if name])
+
+    def aggregated(self, path: str) -> JsonObject:
+        """The core group for `/api`, or all other groups for `/apis`, with their resources."""
+        groups = [
+            {
+                "metadata": {"name": name},
+                "versions": [
+                    {
+                        "version": version,
+                        "resources": [_described(each) for _, each in sorted(versions[version].items())],
+                    }
+                    for version in sorted(versions, key=priority)
+                ],
+            }
+            for name, versions in self._groups.items()
+            if (path == "/api") == (not name)
+        ]
+        return {"kind": "APIGroupDiscoveryList", "apiVersion": "apidiscovery.k8s.io/v2", "items": groups}
 
     def _types(self, info: RequestInfo) -> dict[str, ServedType]:
         if info.version not in self._groups.get(info.group, ()):
@@ -131,15 +152,26 @@ def _named(resource: Resource) -> Resource:
 
 
 def _resource(resource: Resource) -> JsonObject:
+    """An entry of an APIResourceList."""
+    names = {"name": resource.resource, "singularName": resource.singular, "kind": resource.kind}
+    return {**names, "namespaced": resource.namespaced, **_use_of(resource)}
+
+
+def _described(served: ServedType) -> JsonObject:
+    """An entry of the aggregated document."""
+    resource = served.resource
     return {
-        "name": resource.resource,
-        "singularName": resource.singular,
-        "namespaced": resource.namespaced,
-        "kind": resource.kind,
-        "verbs": ("create",) if resource in REVIEWS else READING,
-        "shortNames": resource.short_names,
-        "categories": resource.categories,
+        "resource": resource.resource,
+        "singularResource": resource.singular,
+        "responseKind": {"group": resource.group, "version": served.version, "kind": resource.kind},
+        "scope": "Namespaced" if resource.namespaced else "Cluster",
+        **_use_of(resource),
     }
+
+
+def _use_of(resource: Resource) -> JsonObject:
+    verbs = ("create",) if resource in REVIEWS else READING
+    return {"verbs": verbs, "shortNames": resource.short_names, "categories": resource.categories}
 
 
 def _typed(kind: str, **fields: object) -> JsonObject:

@@ -25,7 +25,7 @@ from backstay.cluster.certificates import generate
 from backstay.cluster.certificates.layout import SERVER
 from backstay.durable.os_errors import translated
 from backstay.kube.read_only_api.access import READ_ONLY, USER
-from backstay.kube.read_only_api.api import Answer, Api, Watch
+from backstay.kube.read_only_api.api import JSON, Answer, Api, Watch
 from backstay.kube.read_only_api.status import Failure
 from backstay.kube.values import JsonObject
 from backstay.server.calls.contract import Conn
@@ -106,25 +106,23 @@ def _fail(exchange: Exchange, failure: Failure) -> None:
 
 
 def _respond(exchange: Exchange, answer: Answer) -> None:
-    if isinstance(answer.body, bytes):
-        exchange.respond(Response(answer.code, (("Content-Type", "text/plain"),), answer.body))
-    else:
-        exchange.respond(Response(answer.code, _headers(answer.warnings), _line(answer.body)))
+    body = answer.body if isinstance(answer.body, bytes) else _line(answer.body)
+    exchange.respond(Response(answer.code, _headers(answer.media_type, answer.warnings), body))
 
 
 async def _watch(exchange: Exchange, watch: Watch) -> None:
-    exchange.begin(HTTPStatus.OK, _headers(watch.warnings))
+    exchange.begin(HTTPStatus.OK, _headers(JSON, watch.warnings))
     for event in watch.events:
         await exchange.write(_line(event))
     with contextlib.suppress(TimeoutError):
         await asyncio.wait_for(exchange.gone.wait(), watch.seconds or None)
 
 
-def _headers(warnings: Sequence[str]) -> Headers:
-    """The headers of JSON that no client may keep on its disk. A warning is a quoted string (RFC 7234, section 5.5)."""
+def _headers(media_type: str, warnings: Sequence[str]) -> Headers:
+    """The headers of an answer that no client may keep on its disk. A warning is a quoted string (RFC 7234, section 5.5)."""
     quoted = (json.dumps(warning.encode("unicode_escape").decode()) for warning in warnings)
     said = (("Warning", f"299 - {warning}") for warning in quoted)
-    return (("Content-Type", "application/json"), ("Cache-Control", "no-store"), *said)
+    return (("Content-Type", media_type), ("Cache-Control", "no-store"), *said)
 
 
 def _line(value: JsonObject) -> bytes:
