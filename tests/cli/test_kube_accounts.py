@@ -32,50 +32,15 @@ from tests.support.small_cluster import (
 )
 from tests.support.small_cluster import etcd as etcd
 from tests.support.small_cluster import server as server
+from tests.support.small_objects import HOLDER, OTHER_ROOT, RBAC, claim, content, entry, volume, workload
 from tests.unit.kube.kubernetes_values import write_store
 
 Capture = pytest.CaptureFixture[str]
-RBAC = "rbac.authorization.k8s.io/v1"
 DONE = made("Job", "done", "batch/v1", status={"conditions": [{"type": "Complete", "status": "True"}]})
-OTHER_ROOT = made("Namespace", "kube-system", metadata={"uid": "of-another-cluster"})
-HOLDER = {"namespace": "shop", "name": "data"}
-
-
-def volume(name: str = "disk", handle: str = "old", policy: str = "Retain", **spec: Any) -> Json:
-    spec = {
-        "csi": {"volumeHandle": handle},
-        "persistentVolumeReclaimPolicy": policy,
-        "storageClassName": "slow",
-        **spec,
-    }
-    return made("PersistentVolume", name, spec=spec, metadata={"uid": f"{name}-{handle}"})
-
-
-def claim(**spec: Any) -> Json:
-    return made("PersistentVolumeClaim", "data", spec={"volumeName": "disk", "storageClassName": "slow", **spec})
-
-
-def workload(kind: str, pod: Json, **spec: Any) -> Json:
-    template = {"spec": {"containers": [{"name": "main"}], **pod}}
-    return made(kind, "db", "apps/v1", spec={"template": template, **spec}, metadata={"labels": {"release": "orders"}})
-
-
-def content(policy: str = "Retain", **source: str) -> Json:
-    holder = {"namespace": "shop", "name": "nightly", "uid": "old-VolumeSnapshot-nightly"}
-    spec = {"deletionPolicy": policy, "source": source or {"volumeHandle": "old"}, "volumeSnapshotRef": holder}
-    return made(
-        "VolumeSnapshotContent", "content", f"{SNAPSHOT_GROUP}/v1", spec=spec, status={"snapshotHandle": "monday"}
-    )
-
-
 NIGHTLY = made(
     "VolumeSnapshot", "nightly", f"{SNAPSHOT_GROUP}/v1", spec={"source": {"persistentVolumeClaimName": "data"}},
     status={"boundVolumeSnapshotContentName": "content"},
 )  # fmt: skip
-
-
-def entry(capsys: Capture, name: str) -> Json:
-    return next(each for each in json.loads(capsys.readouterr().out)["objects"] if each["name"] == name)
 
 
 def follow(said: str, tmp_path: Path) -> int:

@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import json
 from pathlib import Path
-from typing import Any
 
 import pytest
 
@@ -25,6 +23,7 @@ from tests.support.small_cluster import (
     backup,
     made,
     owned_by,
+    patch_file,
     put_all,
     restore,
 )
@@ -89,13 +88,6 @@ def test_an_export_has_the_patches_and_lacks_the_exclusions(tmp_path: Path, caps
     assert "ConfigMap" not in out and "volumeName" not in out and "PriorityClass high (for" in said
     assert run([*words, "--show-secrets", "--dry-run"], {}) == 0
     assert "spec.replicas: 2 -> 0" in capsys.readouterr().out
-
-
-def patch_file(tmp_path: Path, *patches: tuple[str, Any]) -> str:
-    """The option --patch for pairs of a kind and its patch."""
-    file = tmp_path / "patches.json"
-    file.write_text(json.dumps([{"target": {"kind": kind}, "patch": patch} for kind, patch in patches]))
-    return f"--patch={file}"
 
 
 @pytest.mark.parametrize(("policy", "patched", "fate"), [("Delete", "Retain", "EMPTY"), ("Retain", "Delete", "gets")])

@@ -118,6 +118,13 @@ def restore(server: SmallApiServer, source: Path, *words: str) -> int:
     )
 
 
+def patch_file(tmp_path: Path, *patches: tuple[str, Any]) -> str:
+    """The option --patch for pairs of a kind and its patch."""
+    file = tmp_path / "patches.json"
+    file.write_text(json.dumps([{"target": {"kind": kind}, "patch": patch} for kind, patch in patches]))
+    return f"--patch={file}"
+
+
 def actions(capsys: pytest.CaptureFixture[str]) -> dict[str, str]:
     """What happens to each object, from the JSON."""
     found = json.loads(capsys.readouterr().out)["objects"]

@@ -10,18 +10,25 @@ from backstay.kube.values import JsonObject
 _NOT_SOURCES = ("capacity", "claimRef", "nodeAffinity")
 _ON_A_NODE = ("hostPath", "local")
 _MOUNT_SETTINGS = ("fsType", "readOnly", "secretRef", "type")
+_PROVISIONER = "storage.kubernetes.io/csiProvisionerIdentity"
+
+
+def source_of(volume: JsonObject | None) -> JsonObject:
+    """The fields of a volume's specification that identify its disk."""
+    spec = mapping(volume, "spec")
+    if "csi" in spec:
+        return {"csi": {name: text(spec, "csi", name) for name in ("driver", "volumeHandle")}}
+    for kind, source in spec.items():
+        if isinstance(source, dict) and kind not in _NOT_SOURCES:
+            place = {name: value for name, value in source.items() if name not in _MOUNT_SETTINGS}
+            return {kind: place, "nodeAffinity": spec.get("nodeAffinity") if kind in _ON_A_NODE else None}
+    return {}
 
 
 def disk_of(volume: JsonObject | None) -> str:
     """A text that is equal for two volumes of the same disk; empty if the volume has no source."""
-    spec = mapping(volume, "spec")
-    if "csi" in spec:
-        return json.dumps(["csi", text(spec, "csi", "driver"), text(spec, "csi", "volumeHandle")])
-    for kind, source in spec.items():
-        if isinstance(source, dict) and kind not in _NOT_SOURCES:
-            place = {name: value for name, value in source.items() if name not in _MOUNT_SETTINGS}
-            return json.dumps([kind, place, spec.get("nodeAffinity") if kind in _ON_A_NODE else None], sort_keys=True)
-    return ""
+    source = source_of(volume)
+    return json.dumps(source, sort_keys=True) if source else ""
 
 
 def is_same_disk(volume: JsonObject | None, other: JsonObject | None) -> bool:
@@ -33,6 +40,12 @@ def is_same_disk(volume: JsonObject | None, other: JsonObject | None) -> bool:
 def is_on_a_node(volume: JsonObject | None) -> bool:
     """Whether the disk is a path on one machine."""
     return any(kind in mapping(volume, "spec") for kind in _ON_A_NODE)
+
+
+def differ_in_attributes(volume: JsonObject | None, other: JsonObject | None) -> bool:
+    """Whether two CSI volumes differ in an attribute that both have, such as the server. A handle is unique only in one cluster."""
+    own, others = (mapping(each, "spec", "csi", "volumeAttributes") for each in (volume, other))
+    return any(own[name] != others[name] for name in (own.keys() & others.keys()) - {_PROVISIONER})
 
 
 def loses_data(volume: JsonObject | None) -> bool:

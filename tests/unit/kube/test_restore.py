@@ -210,7 +210,7 @@ def test_a_claim_gets_its_volume_back_if_the_data_exists() -> None:
     stored = {"forgotten": volume("Retain"), "deleted": volume("Delete")}
     fates = {name: Volumes(living.get, stored.get).fate(name, "shop", "data") for name in (*living, *stored, "unknown")}
     assert fates == {
-        "kept": Fate.KEPT, "going": Fate.DELETED, "taken": Fate.TAKEN, "free": Fate.KEPT, "ending": Fate.FOUND_AGAIN,
+        "kept": Fate.KEPT, "going": Fate.DELETING, "taken": Fate.TAKEN, "free": Fate.KEPT, "ending": Fate.FOUND_AGAIN,
         "forgotten": Fate.FOUND_AGAIN, "deleted": Fate.DELETED, "unknown": Fate.UNKNOWN,
     }  # fmt: skip
     assert Volumes(living.get, stored.get, is_other_cluster=True).fate("kept", "shop", "data") is Fate.ELSEWHERE

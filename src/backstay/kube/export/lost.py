@@ -1,7 +1,7 @@
 """What was lost between two states of a cluster: the result of `changes`, without objects that came back or will come back.
 
     deleted    the object is gone or is being deleted, and nobody creates it again
-    recreated  it exists under a new uid and differs from before in fields that matter (`drift`)
+    recreated  it exists under a new uid and differs from before in fields that matter (`drift`), or a claim in its disk
     changed    it differs in fields that matter
     created    it did not exist before
 
@@ -20,15 +20,15 @@ from dataclasses import dataclass, field, replace
 from enum import Enum
 from typing import NamedTuple
 
-from backstay.kube.compare import Change, FieldChange, ObjectChange
+from backstay.kube.compare import Change, FieldChange, ObjectChange, compare_objects
 from backstay.kube.compare.changes import changes
 from backstay.kube.compare.noise import Noise
-from backstay.kube.disks import is_same_disk, loses_data
+from backstay.kube.disks import is_same_disk, loses_data, source_of
 from backstay.kube.export import ExportContext, Left, left_out
 from backstay.kube.export.creators import Creator, creator_of, why_not_needed
 from backstay.kube.export.drift import drift, is_authored
 from backstay.kube.export.facts import look_up, selects_pods
-from backstay.kube.export.references import Reference, deleted_with
+from backstay.kube.export.references import Reference, deleted_with, storage_of
 from backstay.kube.finalizers import is_terminating
 from backstay.kube.objects.cluster import Objects
 from backstay.kube.objects.existence import Names
@@ -131,7 +131,8 @@ def _judged(
     for change in found:
         if change.before is not None and change.after is not None and is_terminating(change.after.json):
             change = replace(change, change=Change.DELETED, fields=())
-        _note_volume(answer, change, before, after)
+        other_disk = _other_disk(change, before, after)
+        _note_volume(answer, change, before, after, has_other_disk=bool(other_disk))
         if change.change is Change.DELETED:
             is_own = change.before is None or not (is_named or _is_missed(change.before, at_first, before, after))
         elif change.change is Change.CREATED:
@@ -147,7 +148,7 @@ def _judged(
                 answer.rollout_revisions[change.identity.namespace] += 1
             continue
         if change.change in (Change.RECREATED, Change.CHANGED):
-            fields = _drift(change, at_first)
+            fields = _drift(change, at_first) + other_disk
             if not fields:
                 answer.restored += change.change is Change.RECREATED
                 answer.by_itself += change.change is Change.CHANGED
@@ -210,7 +211,21 @@ def _drift(change: ObjectChange, context: ExportContext) -> tuple[FieldChange, .
     return drift(before.identity, before.json, after.json, context)
 
 
-def _note_volume(answer: Lost, change: ObjectChange, before: Objects, after: Objects) -> None:
+def _other_disk(change: ObjectChange, before: Objects, after: Objects) -> tuple[FieldChange, ...]:
+    """For a claim that names the same volume in both states: how the disk of that volume differs."""
+    identity = change.identity
+    if identity.group_resource != "persistentvolumeclaims" or change.before is None or change.after is None:
+        return ()
+    volume, later = (next(storage_of(identity, claim.json or {}), None) for claim in (change.before, change.after))
+    if volume is None or volume != later:
+        return ()
+    old, new = (found and found.json for found in (look_up(before, volume), look_up(after, volume)))
+    if not old or not new or is_same_disk(old, new):
+        return ()
+    return compare_objects({"volume": source_of(old)}, {"volume": source_of(new)})
+
+
+def _note_volume(answer: Lost, change: ObjectChange, before: Objects, after: Objects, *, has_other_disk: bool) -> None:
     identity = change.identity
     if identity.group or change.change not in (Change.DELETED, Change.RECREATED) or change.before is None:
         return
@@ -223,6 +238,7 @@ def _note_volume(answer: Lost, change: ObjectChange, before: Objects, after: Obj
         change.change is Change.RECREATED
         and change.after is not None
         and text(change.after.json, "spec", "volumeName") == name
+        and not has_other_disk
     )
     if not name or is_bound_again or any(other.name == name for other in answer.volumes):
         return

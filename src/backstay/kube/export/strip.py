@@ -36,7 +36,7 @@ _FINALIZERS = frozenset(
         "kubernetes.io/vac-protection", "batch.kubernetes.io/job-tracking", "service.kubernetes.io/load-balancer-cleanup",
         "scheduling.k8s.io/podgroup-protection", "networking.k8s.io/service-cidr-finalizer",
         "resource.kubernetes.io/delete-protection", "customresourcecleanup.apiextensions.k8s.io", "kubernetes",
-        "external-provisioner.volume.kubernetes.io/finalizer",
+        "external-provisioner.volume.kubernetes.io/finalizer", "kubernetes.io/pv-controller",
         "snapshot.storage.kubernetes.io/volumesnapshot-as-source-protection",
         "snapshot.storage.kubernetes.io/volumesnapshot-bound-protection",
         "snapshot.storage.kubernetes.io/volumesnapshotcontent-bound-protection",

@@ -16,6 +16,11 @@ from backstay.kube.restore.volumes import Data, Fate, Volumes
 from backstay.kube.safe_access import mapping, text
 from backstay.kube.values import JsonObject
 
+_RESCUE = (
+    "to save the data, set persistentVolumeReclaimPolicy to Retain in the volume {} at once. If the storage "
+    "has not deleted the disk by then, run the same command again"
+)
+
 
 class Claims:
     """The claims of `plan`, among the volumes that the cluster has and gets."""
@@ -35,14 +40,26 @@ class Claims:
             if step.identity.group_resource != "persistentvolumeclaims":
                 continue
             if step.action is Action.CREATE and (old or self._is_copy):
-                step.fate, step.volume = self._of_new(step, old)
+                self._note(step, old, *self._of_new(step, old))
             elif step.action is Action.KEEP and old and not step.is_patched:
-                step.fate, step.volume = self._of_existing(step, old)
+                self._note(step, old, *self._of_existing(step, old))
             elif step.action is Action.CONFLICT and old:
                 step.prospect = self._after_deletion(step, old)
         gets_old_disk = any(step.volume and step.fate is not Fate.REDIRECTED for step in self._plan.steps)
         self._plan.takes_over_disks = self._volumes.is_other_cluster and (gets_old_disk or bool(self._coming))
         self._plan.warnings += self._volumes_on_nodes()
+
+    def _note(self, claim: Step, old: str, fate: Fate | None, volume: str) -> None:
+        """A `fate` of None means that the claim has its old disk already."""
+        claim.fate, claim.volume = fate, volume
+        if not old:
+            return
+        if fate is None or fate.data is Data.OLD:
+            claim.fate = self._volumes.doubt_about(old) or fate
+            if self._volumes.is_other_cluster and loses_data(self._volumes.stored(old)):
+                claim.unretained = f"persistentvolumes/{old}"
+        elif self._volumes.fate(old, claim.identity.namespace, claim.identity.name) is Fate.DELETING:
+            claim.remedy = _RESCUE.format(text(self._volumes.with_disk_of(old), "metadata", "name"))
 
     def _of_new(self, claim: Step, old: str) -> tuple[Fate, str]:
         place = claim.identity.namespace, claim.identity.name
@@ -59,12 +76,18 @@ class Claims:
         present = text(claim.living, "spec", "volumeName")
         if not present:
             return (fate, old) if fate.data is Data.OLD else self._without_volume(claim, old, fate)
-        is_old = present == text(self._volumes.with_disk_of(old), "metadata", "name") or present in self._coming
-        return None if is_old or not self._volumes.is_other_cluster else Fate.OTHER_VOLUME, ""
+        if present in self._coming:
+            return None if is_same_disk(self._coming[present], self._volumes.stored(old)) else Fate.OTHER_VOLUME, ""
+        if present == text(self._volumes.with_disk_of(old), "metadata", "name"):
+            return None, ""
+        is_missing = self._volumes.living(present) is None and self._volumes.listed is not None
+        return Fate.NO_VOLUME if is_missing else Fate.OTHER_VOLUME, ""
 
     def _after_deletion(self, claim: Step, old: str) -> Fate:
         fate = self._volumes.fate(old, claim.identity.namespace, claim.identity.name)
-        return fate if fate.data is Data.OLD else self._without_volume(claim, old, fate)[0]
+        if fate.data is Data.OLD:
+            return self._volumes.doubt_about(old) or fate
+        return self._without_volume(claim, old, fate)[0]
 
     def _has_disk_of(self, name: str, old: str) -> bool:
         return name not in self._coming or is_same_disk(self._coming[name], self._volumes.stored(old))

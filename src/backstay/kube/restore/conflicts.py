@@ -71,6 +71,8 @@ def differences(
     """The fields that a restore would have to change in `living`."""
     compare = drift if context.keeps_addresses else written_fields  # another cluster has other addresses and volumes
     fields = compare(identity, stored, living, context)
+    if volume := text(living, "spec", "volumeName"):  # an export for another cluster does not have it
+        fields = tuple(field._replace(after=volume) if field.path == "spec.volumeName" else field for field in fields)
     return without_completions(identity, fields) if is_patched else fields
 
 

@@ -3,8 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from functools import cached_property
 
+from backstay import errors
 from backstay.errors.suggest import advice
+from backstay.kube.api_server import Served
+from backstay.kube.api_server.client import TypeUnavailable
 from backstay.kube.export.creators import Creator
 from backstay.kube.export.references import (
     CONTAINERS,
@@ -20,6 +24,7 @@ from backstay.kube.export.references import (
 )
 from backstay.kube.finalizers import is_gone
 from backstay.kube.objects.cluster import Choice, Objects
+from backstay.kube.printers.label_selectors import LabelSelector, read_label_selector, selector_text
 from backstay.kube.restore.live_objects import Living
 from backstay.kube.restore.remedies import Remedies
 from backstay.kube.restore.selection import Wanted
@@ -35,15 +40,59 @@ _NOT_DEFAULT = "it is only needed, so it does not become the default of the whol
 _NOT_AGGREGATED = "it is only needed, so its rules are not added to other roles"
 
 
-def confined(kind: str, obj: JsonObject) -> tuple[JsonObject, str]:
-    """A needed object without the marks by which it acts on objects that do not name it, and the reason for that change."""
-    if kind == "PriorityClass" and is_true(obj, "globalDefault"):
-        return {name: value for name, value in obj.items() if name != "globalDefault"}, _NOT_DEFAULT
-    if kind == "ClusterRole":
-        return _without_marks(obj, "labels", lambda name, _: _AGGREGATION in name, _NOT_AGGREGATED)
-    return _without_marks(
-        obj, "annotations", lambda name, value: name.endswith(_DEFAULT_CLASS) and value == "true", _NOT_DEFAULT
-    )
+class Confinement:
+    """Keeps an object that is only needed from acting on objects that do not name it."""
+
+    def __init__(self, objects: Objects, living: Living, served: Served) -> None:
+        self._objects, self._living, self._served = objects, living, served
+
+    def confined(self, kind: str, obj: JsonObject) -> tuple[JsonObject, str]:
+        """The object without the marks by which it does so, and the reason for that change."""
+        if kind == "PriorityClass" and is_true(obj, "globalDefault"):
+            return {name: value for name, value in obj.items() if name != "globalDefault"}, _NOT_DEFAULT
+        if kind == "ClusterRole":
+            return self._unaggregated(obj)
+        return _without_marks(
+            obj, "annotations", lambda name, value: name.endswith(_DEFAULT_CLASS) and value == "true", _NOT_DEFAULT
+        )
+
+    def is_aggregated(self, obj: JsonObject) -> bool:
+        """Whether another role takes the rules of this object. A selector may also match by labels that a role does not have."""
+        return text(obj, "kind") == "ClusterRole" and any(self._matching(obj))
+
+    def _unaggregated(self, role: JsonObject) -> tuple[JsonObject, str]:
+        """If the cluster's selectors are unknown, any label may be a mark."""
+        read = {requirement.name for selector in self._matching(role) for requirement in selector.requirements}
+        confined, why = _without_marks(
+            role,
+            "labels",
+            lambda name, _: _AGGREGATION in name or name in read or self._present is None,
+            _NOT_AGGREGATED,
+        )
+        return confined, _NOT_AGGREGATED if self.is_aggregated(confined) else why
+
+    def _matching(self, role: JsonObject) -> Iterator[LabelSelector]:
+        name, labels = text(role, "metadata", "name"), mapping(role, "metadata", "labels")
+        return (selector for owner, selector in self._selectors if owner != name and selector.fits(labels))
+
+    @cached_property
+    def _selectors(self) -> list[tuple[str, LabelSelector]]:
+        """Those of all aggregated roles, with the role's name. A role of the source may come with this restore or the next."""
+        stored = (obj.json for obj in self._objects.objects(Choice(self._objects.find("clusterroles"))))
+        return [
+            (text(role, "metadata", "name"), read_label_selector(selector_text(selector)))
+            for role in (*stored, *(self._present or ()))
+            for selector in mappings(role, "aggregationRule", "clusterRoleSelectors")
+        ]
+
+    @cached_property
+    def _present(self) -> list[JsonObject] | None:
+        """The cluster's roles; None if they cannot be listed."""
+        endpoint = self._served.find("rbac.authorization.k8s.io/v1", "ClusterRole")
+        try:
+            return list(self._living.all(endpoint, "ClusterRole")) if endpoint is not None else []
+        except (errors.ApiForbidden, TypeUnavailable):
+            return None
 
 
 def _without_marks(obj: JsonObject, part: str, is_mark: Callable[[str, str], bool], why: str) -> tuple[JsonObject, str]:

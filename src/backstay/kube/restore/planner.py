@@ -45,7 +45,7 @@ from backstay.kube.restore.conflicts import (
     judge,
     without_completions,
 )
-from backstay.kube.restore.dependencies import confined
+from backstay.kube.restore.dependencies import Confinement
 from backstay.kube.restore.former_uids import note_former_uids
 from backstay.kube.restore.links import claim_of, link_patch
 from backstay.kube.restore.live_objects import Living
@@ -99,6 +99,7 @@ class Planner:
             is_other_cluster=is_other_cluster,
         )  # fmt: skip
         self.volumes = self._storage.volumes
+        self._confinement = Confinement(objects, living, served)
         self.context = ExportContext(
             exists=Names(objects, living.namespace).has,
             has_selector=selects_pods(objects),
@@ -152,13 +153,7 @@ class Planner:
         plan.warnings += [*self._patcher.warnings(), *self._services_without_pods(plan)]
         for step in plan.steps:
             self._settle_links(step)
-            if (
-                step.left is Left.DATA
-                and step.action is Action.LEAVE
-                and step.was_missing
-                and not self._gets_other_volume(step.stored)
-            ):
-                step.problem = "its policy is Delete and its claim is gone, so the storage has deleted the data"
+            self._storage.report_deleted_data(step, self._steps)
         note_former_uids(plan.of(Action.CREATE))
         return plan
 
@@ -256,7 +251,7 @@ class Planner:
                 self._consider(obj)
 
     def _add_needed(self) -> list[Step]:
-        """Add the objects that others need and the cluster lacks. Returns their steps."""
+        """Add the objects that others need and the cluster lacks, or has without their old disks. Returns their steps."""
         known = len(self._steps)
         while self._referred:
             reference, _ = self._referred.popitem()
@@ -266,7 +261,7 @@ class Planner:
                 living = self._living.read(reference)
             except TypeUnavailable:
                 living = None  # its own step finds out later
-            if is_gone(living):
+            if is_gone(living) or self._storage.may_lack_old_disk(reference, living):
                 self._require(reference)
             else:
                 self._refer_to_services(reference.group, living or {})
@@ -308,7 +303,10 @@ class Planner:
             if version != str(obj.mod_revision):
                 step.left = why
                 step.problem = step.why if obj.key in self._overwrite else step.problem
-        elif why is None or (creator is Creator.NOBODY and (why is not Left.DATA or is_brought)):
+        elif step.is_confined and self._confinement.is_aggregated(step.stored):
+            step.leave_out("it is only needed, and its rules would be added to another role whatever its labels", None)
+            step.adaptation, step.is_confined = "", False
+        elif why is None or (creator is Creator.NOBODY and (why is not Left.DATA or is_brought or step.adaptation)):
             self._compare(step, may_overwrite=obj.key in self._overwrite)
         else:
             step.left, step.why = why, str(why)
@@ -326,8 +324,10 @@ class Planner:
         if is_brought:
             self._storage.retain(step)
         elif step.is_dependency and not step.identity.namespace and is_gone(self._living.referred(step.reference)):
-            step.stored, step.adaptation = confined(step.identity.kind, step.stored)
+            step.stored, step.adaptation = self._confinement.confined(step.identity.kind, step.stored)
             step.is_confined = bool(step.adaptation)
+        if not self._storage.is_foreign(step):
+            self._storage.keep_retained(step)
 
     def _defer(self, step: Step, why: str) -> None:
         """Plan an object that cannot be compared, because the server cannot read its type now."""
@@ -397,6 +397,7 @@ class Planner:
             self._referred.update(dict.fromkeys(self._storage.needs_of_claim(step)))
         self._refer_to_needs(step)
         if step.action is Action.CONFLICT and may_overwrite:
+            self._storage.require_retention(step)
             step.action = Action.OVERWRITE
         elif step.action is Action.CREATE and identity.group_resource == "services" and not step.held:
             self._settle_addresses(step)
@@ -585,12 +586,6 @@ class Planner:
             step.action, step.why = Action.FINISH, "it has to be connected with its owner or claim again"
             step.lacks_only_links = step.is_expected = True
             step.workload = None
-
-    def _gets_other_volume(self, volume: JsonObject) -> bool:
-        """Whether the claim of a deleted volume exists or is restored, or whether the volume had no claim any more."""
-        namespace, name = (text(volume, "spec", "claimRef", part) for part in ("namespace", "name"))
-        claim = Reference("", "PersistentVolumeClaim", namespace, name)
-        return claim in self._steps or self.stored(claim) is None or self._living.referred(claim) is not None
 
     def _make_body(self, step: Step) -> bool:
         """Set the object to send. Gives the step up, and returns False, if the server cannot take it."""

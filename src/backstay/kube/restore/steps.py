@@ -142,6 +142,8 @@ class Step:
     """For a claim in conflict: its `fate` if a person deletes it, and repeats the restore."""
     volume: str = ""
     """The volume to which a claim must be bound in the end, for its `fate` to be true."""
+    unretained: str = ""
+    """The other cluster's volume or content, as TYPE/NAME, whose policy in the source deletes the data that this object gets."""
 
     def leave_out(self, why: str, living: JsonObject | None) -> None:
         """Do not write the object, whether the cluster has it or not. `living` is empty if it cannot be read."""
@@ -156,8 +158,12 @@ class Step:
     @property
     def is_as_in_source(self) -> bool:
         """Whether the restore has written the object, and neither its fields nor its data differ from the patched source."""
-        has_data = self.fate is None or self.fate.data is Data.OLD
-        return self.is_done and has_data and not (self.fields or self.problem or self.adaptation)
+        return self.is_done and self.has_old_data and not (self.fields or self.problem or self.adaptation)
+
+    @property
+    def has_old_data(self) -> bool:
+        """Whether the object has its old data in the end, or stands for none."""
+        return self.fate is None or self.fate.data is Data.OLD
 
     @property
     def is_patched(self) -> bool:
@@ -270,6 +276,12 @@ class Plan:
             or step.action in (Action.CONFLICT, Action.DEFER)
             for step in self.steps
         )
+
+    @property
+    def unretained(self) -> list[str]:
+        """The volumes and contents by which the other cluster would delete data that this one takes over."""
+        taking = (step for step in self.steps if step.action is not Action.LEAVE)
+        return sorted({step.unretained for step in taking} - {""})
 
     @property
     def pruned(self) -> list[Addition]:

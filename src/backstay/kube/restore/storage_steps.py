@@ -5,22 +5,23 @@ Such an object is created only in a form that gives it its old data, or that doe
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Set
+from collections.abc import Callable, Container, Iterator, Set
 from contextlib import suppress
 
 from backstay import errors
 from backstay.errors.suggest import advice
 from backstay.kube.api_server import Served
 from backstay.kube.api_server.client import TypeUnavailable
-from backstay.kube.disks import is_same_disk
+from backstay.kube.disks import claim_named_by, is_same_disk
+from backstay.kube.export import Left
 from backstay.kube.export.references import Reference, content_reference, data_source_of
-from backstay.kube.finalizers import is_gone
+from backstay.kube.finalizers import is_gone, is_terminating
 from backstay.kube.restore.live_objects import Living
-from backstay.kube.restore.remedies import Remedies
+from backstay.kube.restore.remedies import Remedies, name_of
 from backstay.kube.restore.selection import Wanted
 from backstay.kube.restore.snapshots import NEVER_TAKEN, NOT_RETAINED, bind
 from backstay.kube.restore.steps import Action, Step
-from backstay.kube.restore.volumes import Fate, Volumes, with_policy_retain
+from backstay.kube.restore.volumes import Fate, Volumes, deletes_data, with_policy_retain
 from backstay.kube.safe_access import mapping, text
 from backstay.kube.values import Identity, JsonObject, KubernetesObject
 from backstay.kube.volume_snapshots import (
@@ -80,8 +81,51 @@ class StorageSteps:
     def retain(self, step: Step) -> None:
         """Give a foreign object the policy Retain."""
         if (retained := with_policy_retain(step.stored)) != step.stored:
+            step.unretained = name_of(step.identity) if deletes_data(step.stored) else ""
             step.stored = retained
             step.adaptation = "it gets the policy Retain, because the other cluster has an object for the same data"
+
+    def keep_retained(self, step: Step) -> None:
+        """Leave the policy Retain to a volume or a content that has it now.
+
+        That is how people save data from a deletion, and nothing can prove that no deletion is about to begin.
+        """
+        if self._would_end_retention(step):
+            step.stored = with_policy_retain(step.stored)
+            step.adaptation = "it keeps the policy Retain, because the policy of the backup could delete its data"
+
+    def require_retention(self, step: Step) -> None:
+        """Raise `PATCH_INVALID` if a patch undoes `keep_retained`."""
+        if step.is_patched and self._would_end_retention(step):
+            raise errors.PatchInvalid(
+                f"a patch takes the policy Retain from {name_of(step.identity)}",
+                why="Kubernetes could then delete its data",
+                next_step="remove the patch, or narrow its target. If the data may go, change the policy yourself",
+            )
+
+    def _would_end_retention(self, step: Step) -> bool:
+        resource = step.identity.group_resource
+        if resource not in (_VOLUMES, CONTENTS) or not deletes_data(step.stored):
+            return False
+        living = self._living.referred(step.reference)
+        if not living or deletes_data(living):
+            return False
+        return not is_terminating(living) or (resource == _VOLUMES and is_same_disk(step.stored, living))
+
+    def may_lack_old_disk(self, reference: Reference, living: JsonObject | None) -> bool:
+        """Whether a needed claim or volume that exists must get a step, because it may not have its disk of the source."""
+        is_storage = not reference.group and reference.kind in ("PersistentVolume", "PersistentVolumeClaim")
+        if not (is_storage and living) or (found := self._stored(reference)) is None or found.json is None:
+            return False
+        if reference.kind == "PersistentVolume":
+            return not is_same_disk(found.json, living)
+        old = text(found.json, "spec", "volumeName")
+        if not old:
+            return False
+        if text(living, "spec", "volumeName") != old or text(living, "status", "phase") == "Lost":
+            return True
+        volume = self._living.referred(_volume(old))
+        return self._is_other_cluster or volume is None or self.may_lack_old_disk(_volume(old), volume)
 
     def leave_foreign(self, step: Step) -> None:
         """Plan a foreign object that is not brought."""
@@ -128,6 +172,15 @@ class StorageSteps:
         elif resource == SNAPSHOTS:
             return self._bind(step)
         return step.problem
+
+    def report_deleted_data(self, step: Step, planned: Container[Reference]) -> None:
+        """Give a problem to a volume that went with its claim, unless that claim exists, is `planned`, or is not in the source."""
+        if not (step.left is Left.DATA and step.action is Action.LEAVE and step.was_missing):
+            return
+        claim = Reference("", "PersistentVolumeClaim", *(claim_named_by(step.stored) or ("", "")))
+        if claim not in planned and self._stored(claim) is not None and self._living.referred(claim) is None:
+            deletes = "deletes" if step.living else "has deleted"
+            step.problem = f"its policy is Delete and its claim is gone, so the storage {deletes} the data"
 
     def _check_content(self, step: Step) -> str:
         """Why a missing content is not restored. While its snapshot exists, nobody has told the storage to delete the data."""

@@ -10,10 +10,11 @@ from collections.abc import Callable, Container, Sequence
 from enum import Enum
 from functools import cached_property
 
-from backstay.kube.disks import claim_named_by, disk_of, is_same_disk, loses_data
+from backstay.kube.disks import claim_named_by, differ_in_attributes, disk_of, is_on_a_node, is_same_disk, loses_data
 from backstay.kube.finalizers import is_terminating
 from backstay.kube.safe_access import mapping, text
 from backstay.kube.values import JsonObject
+from backstay.kube.volume_snapshots import is_retained
 
 _SHARED = ("ReadWriteMany", "ReadOnlyMany")
 
@@ -45,11 +46,15 @@ class Fate(Enum):
     ENDING = Data.EMPTY, "its volume was being deleted, and is restored only if you name it"
     PATCHED = Data.EMPTY, "the patch separates it from its volume"
     COPY = Data.EMPTY, "a copy gets a new volume"
+    DELETING = Data.UNKNOWN, "it does not get its old disk, which the reclaim policy deletes; the volume still exists"
+    ON_A_NODE = Data.UNKNOWN, "its disk is a path on a node, and has the old data only if this cluster has that node"
+    OTHER_ATTRIBUTES = Data.UNKNOWN, "its volume has the old handle, but other volumeAttributes than in the backup"
     DOUBTFUL = Data.UNKNOWN, "it gets its old volume, but the reclaim policy may have deleted the data"
     REDIRECTED = Data.UNKNOWN, "a patch gives it another volume or disk"
     ANY_VOLUME = Data.UNKNOWN, "it does not get its old disk, and Kubernetes may bind it to a volume that exists"
     FILLED = Data.UNKNOWN, "it does not get its old disk, and the new one is filled from its dataSource"
     OTHER_VOLUME = Data.UNKNOWN, "it exists, and has another disk than in the backup"
+    NO_VOLUME = Data.UNKNOWN, "it exists, and the volume that it names is missing"
 
     def __init__(self, data: Data, words: str) -> None:
         self.data = data
@@ -79,7 +84,7 @@ class Volumes:
         named: Container[str] = (),
         excluded: Callable[[str], bool] = lambda name: False,
     ) -> None:
-        self._living, self.stored, self._list_living = living, stored, list_living
+        self.living, self.stored, self._list_living = living, stored, list_living
         self.is_other_cluster, self._with_volumes = is_other_cluster, with_volumes
         self._named, self._is_excluded = named, excluded
         self._fates: dict[tuple[str, str, str], Fate] = {}
@@ -105,7 +110,7 @@ class Volumes:
 
     def with_disk_of(self, volume: str) -> JsonObject | None:
         """The cluster's volume that has the disk of the source's `volume`. Somebody may have added it under another name."""
-        living, stored = self._living(volume), self.stored(volume)
+        living, stored = self.living(volume), self.stored(volume)
         if stored is None:
             return None if self.is_other_cluster else living
         if living is not None and is_same_disk(stored, living):
@@ -113,6 +118,15 @@ class Volumes:
         added = self._added.get(disk_of(stored))
         is_shared = any(mode in _SHARED for mode in mapping(stored, "spec").get("accessModes") or ())
         return None if is_shared and claim_named_by(added) != claim_named_by(stored) else added
+
+    def doubt_about(self, volume: str) -> Fate | None:
+        """Why a volume that reads like the source's `volume` may still have other data, because it is in another cluster."""
+        stored = self.stored(volume) if self.is_other_cluster else None
+        if stored is None:
+            return None
+        if is_on_a_node(stored):
+            return Fate.ON_A_NODE
+        return Fate.OTHER_ATTRIBUTES if differ_in_attributes(stored, self.with_disk_of(volume)) else None
 
     @cached_property
     def _added(self) -> dict[str, JsonObject]:
@@ -126,19 +140,18 @@ class Volumes:
             return self._of_missing(volume)
         if claim_named_by(living) not in (None, (namespace, claim)):
             return Fate.TAKEN
+        if loses_data(living) and (is_terminating(living) or text(living, "spec", "claimRef", "uid")):
+            return Fate.DELETING
         if is_terminating(living):
-            if loses_data(living):
-                return Fate.DELETED
             return self._of_foreign(volume) if self.is_other_cluster else Fate.FOUND_AGAIN
-        is_released = bool(text(living, "spec", "claimRef", "uid"))
         is_recycled = text(living, "spec", "persistentVolumeReclaimPolicy") == "Recycle"
-        return Fate.DELETED if is_recycled or (is_released and loses_data(living)) else Fate.KEPT
+        return Fate.DELETED if is_recycled else Fate.KEPT
 
     def _of_missing(self, volume: str) -> Fate:
         stored = self.stored(volume)
         if stored is None:
             return Fate.ELSEWHERE if self.is_other_cluster else Fate.UNKNOWN
-        if self._living(volume) is not None:
+        if self.living(volume) is not None:
             return Fate.REPLACED
         if self._is_excluded(volume):
             return Fate.EXCLUDED
@@ -152,8 +165,13 @@ class Volumes:
         return Fate.BROUGHT if self._with_volumes or volume in self._named else Fate.ELSEWHERE
 
 
+def deletes_data(obj: JsonObject) -> bool:
+    """Whether the policy of a volume or a snapshot content makes the storage delete the data with the claim or the snapshot."""
+    return loses_data(obj) if text(obj, "kind") == "PersistentVolume" else not is_retained(obj)
+
+
 def with_policy_retain(obj: JsonObject) -> JsonObject:
-    """A volume or a snapshot content that may have a second object. Deleting one of the two must not delete the data of both."""
+    """A volume or a snapshot content whose data outlives its claim or its snapshot."""
     field = "persistentVolumeReclaimPolicy" if text(obj, "kind") == "PersistentVolume" else "deletionPolicy"
     return {**obj, "spec": {**mapping(obj, "spec"), field: "Retain"}}
 

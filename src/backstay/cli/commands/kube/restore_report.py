@@ -19,7 +19,7 @@ from backstay.kube.restore.additions import STORAGE
 from backstay.kube.restore.namespace_copy import NamespaceCopy
 from backstay.kube.restore.steps import Action, Addition, Cause, Outcome, Plan, Step
 from backstay.kube.restore.update_review import lost_by_deletion
-from backstay.kube.restore.volumes import Data, Fate
+from backstay.kube.restore.volumes import Fate
 from backstay.kube.safe_access import text
 from backstay.text.plural import counted, plural
 
@@ -35,6 +35,10 @@ _GROUPS = {
 """Other types have the names that kubectl gives them."""
 _MOST_NAMED, _MOST_LISTED = 10, 50
 _OLD_CLUSTER = "The old cluster must no longer use these disks: two clusters that write to one disk destroy its data."
+_UNRETAINED = (
+    "In the old cluster, set the policy Retain in {} before you delete anything there: with the policy that the backup has, "
+    "the old cluster would delete the data that this one uses."
+)
 
 
 def plan_text(plan: Plan) -> str:
@@ -60,7 +64,7 @@ def plan_text(plan: Plan) -> str:
         ]
     if dependents := [addition for addition in plan.pruned if addition.is_dependent]:
         lines += ["DELETED WITH THEM  by Kubernetes", *(f"  {_title(addition)}" for addition in dependents)]
-    if kept := sum(1 for _ in plan.of(Action.KEEP)):
+    if kept := sum(not step.adaptation and step.has_old_data for step in plan.of(Action.KEEP)):
         lines.append(f"KEEP    {kept} {plural(kept, 'is', 'are')} as in the backup")
     if awaited := [step for step in plan.steps if step.is_awaited and step.is_expected and step.was_missing]:
         kinds = Counter((step.identity.kind.lower(), step.identity.resource) for step in awaited)
@@ -91,7 +95,8 @@ def plan_text(plan: Plan) -> str:
         lines += ["", "VOLUMES", *volumes]
     if plan.takes_over_disks:
         lines.append(f"  {_OLD_CLUSTER}")
-    if adapted := [step for step in create if step.adaptation]:
+    lines += [f"  {line}" for line in _unretained(plan)]
+    if adapted := [step for step in plan.steps if step.adaptation and step.action is not Action.LEAVE]:
         lines += ["", "ADAPTED", *_by_reason(adapted, lambda step: step.adaptation)]
     again = [_title(step) for step in create if step.identity.group_resource == "jobs.batch"]
     tokens = [_title(step) for step in create if text(step.stored, "type") == "kubernetes.io/service-account-token"]
@@ -123,7 +128,8 @@ def question(plan: Plan) -> str:
     """What a person must confirm."""
     deletion = f", and delete {len(plan.pruned)}" if plan.pruned else ""
     asked = f"Restore {counted(len(plan.attempted), 'object')}{deletion}?"
-    return f"The old cluster must no longer use the disks. {asked}" if plan.takes_over_disks else asked
+    takeover = ["The old cluster must no longer use the disks."] if plan.takes_over_disks else []
+    return " ".join([*takeover, *_unretained(plan), asked])
 
 
 def needs_second_command(plan: Plan) -> bool:
@@ -145,8 +151,9 @@ def result_text(plan: Plan, whole: int) -> str:
         lines[0] += f"; controllers created {outcomes[Outcome.BY_CONTROLLER]} more"
     if outcomes[Outcome.NOT_NEEDED]:
         lines[0] += f"; {outcomes[Outcome.NOT_NEEDED]} left out"
-    lines += _volumes(step for step in plan.steps if step.fate and step.fate.data is not Data.OLD and not step.problem)
-    lines += _by_reason([step for step in done if step.adaptation], lambda step: step.adaptation)
+    lines += _volumes(step for step in plan.steps if not step.has_old_data and not step.problem)
+    adapted = [step for step in plan.steps if step.adaptation and (step.is_done or step.action is Action.KEEP)]
+    lines += _by_reason(adapted, lambda step: step.adaptation)
     for step in plan.steps:
         if step.problem:
             lines += _by_reason([step], lambda failed: failed.problem.partition("\n")[0])
@@ -159,7 +166,7 @@ def result_text(plan: Plan, whole: int) -> str:
             for reference in step.former_uids
             if uids.get(reference)
         ]
-    return "\n".join([*lines, *added, *_omissions(plan)])
+    return "\n".join([*lines, *added, *_unretained(plan), *_omissions(plan)])
 
 
 def warnings_of(plan: Plan, copy: NamespaceCopy | None) -> Iterator[str]:
@@ -237,6 +244,7 @@ def plan_plain(plan: Plan, *, is_verified: bool) -> list[Plain]:
             "needed": step.is_dependency,
             "adaptation": step.adaptation,
             "remedy": step.remedy,
+            "unretained": step.unretained,
             "formerUids": [str(uid) for uid in step.former_uids],
         }
         for step in plan.steps
@@ -359,16 +367,24 @@ def _by_reason(steps: Sequence[Step], reason: Callable[[Step], str]) -> Iterator
             yield printable(f"    {'for the first one: ' * any(step.remedy != remedy for step in alike)}{remedy}")
 
 
+def _unretained(plan: Plan) -> list[str]:
+    return [_UNRETAINED.format(_named(plan.unretained))] if plan.unretained else []
+
+
 def _volumes(steps: Iterable[Step]) -> Iterator[str]:
     names: dict[Fate, list[str]] = {fate: [] for fate in Fate}
+    remedies = []
     for step in steps:
         if step.fate is not None and step.action is not Action.LEAVE:
             kind = "snapshot " if step.fate is Fate.SNAPSHOT else ""
             names[step.fate].append(printable(f"{kind}{step.identity.namespace}/{step.identity.name}"))
+            remedies += [printable(f"  {step.remedy}")] if step.remedy else []
     for fate, alike in names.items():
         if alike:
             yield f"  {', '.join(alike[:_MOST_LISTED])}: {fate}"
             yield from _unlisted(alike)
+    yield from remedies[:_MOST_LISTED]
+    yield from _unlisted(remedies)
 
 
 def _reservations(plan: Plan) -> Iterator[str]:
