@@ -262,6 +262,18 @@ def test_a_new_name_does_not_hide_a_loss(world: World) -> None:
     assert len(world.run("hold", "list", "near")[1]) == 1
 
 
+def test_two_names_for_one_etcd_do_not_retire_each_other_for_ever(world: World) -> None:
+    names = ("[clusters.etcd]", "[clusters.prod]")
+    for _ in range(2):
+        for old, new in (names, names[::-1]):
+            world.nights(1)
+            world.edit(old, new)
+    (world.root / "backstay.toml").unlink()
+    (old,) = world.run("report", world.root / "near", "--cluster", "etcd")[1]
+    ends = [entry["time"] for entry in old["entries"] if entry["result"] == "retired"]
+    assert len(ends) == 1
+
+
 def test_a_person_retires_a_cluster_until_it_gets_a_new_backup(world: World) -> None:
     world.nights(2)
     configuration = (world.root / "backstay.toml").rename(world.root / "away")

@@ -6,6 +6,7 @@ import json
 import shutil
 from collections.abc import Iterator
 from contextlib import contextmanager
+from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
@@ -16,10 +17,15 @@ from backstay.backup import create
 from backstay.backup.comparison import Comparer
 from backstay.blobs.local import LocalStore
 from backstay.formats.comparison import Comparison, Outcome
+from backstay.formats.recovery_record import RecoveryRecord
+from backstay.history.chain import has_witness
+from backstay.history.fingerprint import fingerprint_of
 from backstay.history.last_backups import LastBackups
 from backstay.history.proof import Releases, StoredBackup, uncompared
 from backstay.repository.archive.history import Archived
 from backstay.repository.points import new_runs
+from backstay.rotate import breaks
+from backstay.rotate.destination import Destination, examine
 from backstay.runtime.clock import SystemClock
 from backstay.testing import Etcd
 from tests.support.repository_cli import RepositoryCli
@@ -167,11 +173,14 @@ def test_the_last_backup_before_a_lost_state_stays_until_a_person_releases_it(cl
     assert (unproven(cli), cli.run("status", cli.place)) == ([], 0)
 
 
-def test_the_backups_of_a_writer_without_state_do_not_pile_up(cli: RepositoryCli) -> None:
-    for count in range(5, 9):
-        back_up(cli, filled(count))
+def test_the_backups_of_a_writer_without_state_do_not_pile_up_but_are_a_trouble(cli: RepositoryCli) -> None:
+    for count, status in enumerate((0, 0, 0, 3), 5):
+        back_up(cli, filled(count), status)
         lose_state(cli)
-    assert unproven(cli) == []
+    assert (unproven(cli), cli.run("status", cli.place)) == ([], 3)
+    back_up(cli, filled(9), status=3)
+    back_up(cli, filled(10), status=3)
+    assert "state directory" not in cli.err
 
 
 @pytest.mark.parametrize("is_continued", [True, False])
@@ -394,6 +403,62 @@ def test_plain_files_of_a_reverted_host_stay_until_the_hold_is_deleted(cli: Repo
     assert files.names() >= {good, f"{good}.hold", newest}
     (files.directory / f"{good}.hold").unlink()
     assert {files.rotate()} == files.names()
+
+
+@pytest.mark.parametrize("members", [1, 3])
+def test_a_second_machine_does_not_hide_that_etcd_was_reverted_behind_its_plain_files(
+    cli: RepositoryCli, etcd: Etcd, monkeypatch: pytest.MonkeyPatch, members: int
+) -> None:
+    monkeypatch.setattr(breaks, "has_witness", lambda *given: has_witness(*given[:2], given[2] * members, *given[3:]))
+    files, own, laptop = Files(cli, etcd), cli.state, cli.directory / "laptop"
+    files.keep_last = 9
+    with Etcd(in_process=True) as earlier:
+        with earlier.client() as client:
+            client.kv.put(b"/shop", b"value")
+        for cli.state in (own, laptop, own):
+            files.rotate()
+        with reverted(own), etcd.client() as client:
+            client.kv.put(b"/later", b"value")
+            for cli.state in (own, laptop):
+                good = files.rotate()
+        cli.state, files.etcd = own, earlier
+        files.rotate(status=3)
+    assert f"{good}.hold" in files.names()
+
+
+@pytest.mark.parametrize("is_on_spare", [False, True])
+def test_recoveries_end_the_hold_of_a_plain_file_unless_they_run_on_a_spare(
+    cli: RepositoryCli, etcd: Etcd, monkeypatch: pytest.MonkeyPatch, is_on_spare: bool
+) -> None:
+    files = Files(cli, etcd)
+    files.keep_last = 9
+    good = files.rotate()
+    (record,) = (one.record for one in examine(Destination(LocalStore(files.directory))).backups)
+    with etcd.client() as client:
+        client.kv.delete_range(b"/shop")
+        files.rotate(status=3)
+        client.kv.put(b"/shop", b"value")
+    digest, recoveries = breaks.digest_of(record), []
+    recovery = RecoveryRecord(member="", source_revision=9, raised_to=9, files=(digest,), continued=(digest,))
+    monkeypatch.setattr(
+        "backstay.rotate.run.fingerprint_of", lambda store: replace(fingerprint_of(store), recoveries=tuple(recoveries))
+    )
+    cli.state = cli.directory / "spare" if is_on_spare else cli.state
+    for member in ("8e", "9e"):
+        recoveries.append(replace(recovery, member=member))
+        files.rotate(status=3 if is_on_spare else 0)
+        assert (f"{good}.hold" in files.names()) == is_on_spare
+
+
+def test_the_plain_file_before_a_fall_is_held_by_a_host_that_keeps_no_memory(cli: RepositoryCli, etcd: Etcd) -> None:
+    files = Files(cli, etcd)
+    for _ in range(2):
+        good = files.rotate()
+        shutil.rmtree(cli.state / "history")
+    with etcd.client() as client:
+        client.kv.delete_range(b"/shop")
+    files.rotate(status=3)
+    assert {good, f"{good}.hold"} <= files.names()
 
 
 def test_an_accepted_cleanup_does_not_hide_from_another_host_that_etcd_is_behind_the_plain_files(

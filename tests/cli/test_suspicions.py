@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import json
+import shutil
 import socket
 from collections.abc import Iterator
 from dataclasses import replace
@@ -10,6 +12,7 @@ from pathlib import Path
 import pytest
 
 from backstay.formats import schema
+from backstay.formats.membership import Member, encode_member
 from backstay.formats.recovery_record import RecoveryRecord, encode_recoveries
 from backstay.testing import Etcd
 from tests.support.repository_cli import RepositoryCli
@@ -23,11 +26,23 @@ class Recovered(Cluster):
 
     def __init__(self, source: Cluster, compared: list[str], **decided: tuple[str, ...]) -> None:
         vars(self).update(vars(source.copy()))
-        record = RecoveryRecord.of(compared, member="8e9e", source_revision=source.revision, raised_to=10**6, keys=0)
-        self._record = replace(record, **decided)
+        record = RecoveryRecord.of(compared, member="", source_revision=source.revision, raised_to=10**6, keys=0)
+        before = source.recoveries if isinstance(source, Recovered) else []
+        self.recoveries = [*before, replace(record, member=f"8e9{len(before)}", **decided)]
 
     def entries(self) -> Iterator[tuple[bytes, bytes, bytes]]:
-        return iter(sorted([*super().entries(), (schema.META, schema.RECOVERIES, encode_recoveries([self._record]))]))
+        return iter(sorted([*super().entries(), (schema.META, schema.RECOVERIES, encode_recoveries(self.recoveries))]))
+
+
+class WithMembers(Cluster):
+    """The data of `source` in a cluster of `count` voters."""
+
+    def __init__(self, source: Cluster, count: int) -> None:
+        vars(self).update(vars(source.copy()))
+        self._members = [Member(id=number + 1, peer_urls=(f"http://cp{number}:2380",)) for number in range(count)]
+
+    def entries(self) -> Iterator[tuple[bytes, bytes, bytes]]:
+        return iter(sorted([*super().entries(), *((schema.MEMBERS, *encode_member(one)) for one in self._members)]))
 
 
 @pytest.fixture
@@ -110,19 +125,23 @@ def test_a_repository_that_was_away_counts_the_steps_of_the_other(
     assert back_up(cli, delete(cluster, "configmaps", last_step), far) == status
 
 
-def test_a_host_that_is_reverted_leaves_the_verdict_to_one_with_a_later_backup(cli: RepositoryCli) -> None:
-    cluster, own = shop(), cli.state
+@pytest.mark.parametrize(("members", "grown", "status"), [(3, 0, 0), (1, 0, 3), (3, 200, 3)])
+def test_a_reverted_host_leaves_the_verdict_to_one_with_a_later_backup_only_beside_a_sound_majority(
+    cli: RepositoryCli, members: int, grown: int, status: int
+) -> None:
+    cluster, own = WithMembers(shop(), members), cli.state
     back_up(cli, cluster)
     (memory,) = own.glob("history/*/*/0*")
     remembered = memory.read_bytes()
     back_up(cli, cluster)
     admit(cli, "other")
-    assert [back_up(cli, cluster), back_up(cli, cluster)] == [0, 0]
+    ahead = create(WithMembers(cluster, members), "secrets/new", grown) if grown else cluster
+    assert [back_up(cli, ahead), back_up(cli, ahead)] == [0, 0]
     for later in own.glob("history/*/*/0*"):
         later.unlink()
     memory.write_bytes(remembered)
     cli.state = own
-    assert (back_up(cli, cluster), held(cli), cli.run("status", cli.place)) == (0, [], 0)
+    assert (back_up(cli, cluster), bool(held(cli)), cli.run("status", cli.place)) == (status, bool(status), status)
 
 
 def test_a_recovery_that_discards_nothing_leaves_the_hold(cli: RepositoryCli) -> None:
@@ -159,6 +178,56 @@ def test_a_recovery_of_the_held_backup_ends_the_hold_unless_production_may_still
     assert back_up(cli, recovered) == 0
     assert held(cli) == []
     assert not any(point["stays_because"] for point in cli.json("list", cli.place))
+
+
+@pytest.mark.parametrize("begins_anew", [False, True])
+def test_a_second_recovery_on_a_spare_ends_no_hold_of_production(cli: RepositoryCli, begins_anew: bool) -> None:
+    back_up(cli, shop())
+    back_up(cli, delete(shop(), "configmaps"))
+    good, last = backups(cli)
+    admit(cli, "spare")
+    first = Recovered(shop(), [good, last], continued=(good,), given_up=(last,))
+    back_up(cli, first)
+    second = Recovered(first, backups(cli), continued=(good,), given_up=(last,))
+    second.recoveries = second.recoveries[begins_anew:]
+    back_up(cli, second)
+    assert held(cli) == [good]
+    assert last in [point["id"] for point in cli.json("list", cli.place) if point["stays_because"]]
+
+
+def test_the_report_of_production_leaves_out_a_spare_but_not_a_successor(cli: RepositoryCli) -> None:
+    def seen_from(state: Path) -> set[str]:
+        cli.state = state
+        cli.run("report", cli.place, "-o", "json")
+        return {entry["host"] for entry in json.loads(cli.out)[0]["entries"]}
+
+    production, auditor, name = cli.state, cli.directory / "auditor", socket.gethostname()
+    back_up(cli, shop())
+    admit(cli, "new")
+    back_up(cli, Recovered(shop(), backups(cli)))
+    assert (seen_from(auditor), seen_from(production)) == ({name, "new"}, {name})
+    assert cli.run("revoke", cli.place, name, "--root-key", cli.kit) == 0, cli.err
+    assert seen_from(production) == {name, "new"}
+
+
+def test_the_steps_of_a_spare_do_not_explain_a_loss_in_production(cli: RepositoryCli) -> None:
+    production = cli.state
+    back_up(cli, shop())
+    admit(cli, "spare")
+    spare = Recovered(shop(), backups(cli))
+    for _ in range(2):
+        back_up(cli, delete(spare, "configmaps", 30))
+    cli.state = production
+    assert back_up(cli, delete(shop(), "configmaps", 70)) == 3
+
+
+def test_a_host_that_keeps_no_memory_holds_the_backup_before_a_fall(cli: RepositoryCli) -> None:
+    for cluster, status in ((shop(), 0), (shop(), 0), (delete(shop(), "configmaps"), 3)):
+        assert back_up(cli, cluster) == status
+        shutil.rmtree(cli.state / "history")
+        for memory in cli.state.glob("*/point-*"):
+            memory.unlink()
+    assert held(cli) == backups(cli)[1:2]
 
 
 def test_a_recovery_releases_no_backup_that_it_has_not_compared(cli: RepositoryCli) -> None:

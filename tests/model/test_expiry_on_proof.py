@@ -17,6 +17,7 @@ from typing import NamedTuple
 import pytest
 
 from backstay.formats.comparison import Comparison, Outcome, decode_comparison, encode_comparison, series_of
+from backstay.formats.membership import Member
 from backstay.formats.recovery_record import RecoveryRecord
 from backstay.history.breaks import find_break, is_released_by_recovery, revert_break
 from backstay.history.chain import before_gaps, has_witness
@@ -110,6 +111,7 @@ class World:
         """Those of all backups, also in the other repository."""
         signers = {"three hosts": "abc", "cronjob": "aaaa"}.get(set_up, "a")
         self.hosts = [Host(signer) for signer in signers]
+        self.members = [Member(id=number, peer_urls=()) for number in range(len(signers))]
         self.manifests: list[StoredBackup] = []
         self.existing: dict[str, Fingerprint] = {}
         self.lost: set[str] = set()
@@ -188,9 +190,7 @@ class World:
         host.last, host.pending = new, None
         if found.outcome not in (Outcome.BREAK, Outcome.REVERTED):
             return
-        if found.outcome is Outcome.REVERTED and has_witness(
-            self.manifests, self.manifests[_sequence(found.other) - 1]
-        ):
+        if found.outcome is Outcome.REVERTED and has_witness(self.manifests, found.other, self.members):
             return
         held = {point for hold in self.holds for point in hold.points}
         if found.other in (held if found.outcome is Outcome.REVERTED else before_breaks(self.manifests, held)):

@@ -45,7 +45,8 @@ from backstay.crypto.signatures import SigningKey
 from backstay.errors.findings import Finding, Severity
 from backstay.history.breaks import with_evidence
 from backstay.history.key_loss import KeyCount
-from backstay.history.retained import gap_findings, lineages_of_spares, released_backups
+from backstay.history.retained import gap_findings, released_backups
+from backstay.history.spares import lineages_of_spares
 from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.policy.retention.policy import Policy
 from backstay.policy.three_two_one import CopyStorage
@@ -181,7 +182,7 @@ class OpenRepositoryCopy:
 
     def key_counts(self, since: datetime) -> list[KeyCount]:
         """The counts of keys in the backups after `since`."""
-        return list(recorded_counts(self._repository, self._copy.cluster, since))
+        return list(recorded_counts(self._repository, self._state, self._copy.cluster, since))
 
     def store(self, source: ReadCluster, taken: datetime) -> Stored:
         tools = self._copy.tools

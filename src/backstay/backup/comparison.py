@@ -21,6 +21,8 @@ from backstay.backup.continuity import (
     after_revert,
     find_continuity,
     hold_before_break,
+    hold_before_unremembered_fall,
+    is_left_to_witness,
     read_memory,
     recorded_counts,
     release_recovered,
@@ -31,6 +33,7 @@ from backstay.errors.findings import Finding, Severity, declare
 from backstay.formats.break_kind import BreakKind
 from backstay.formats.comparison import NOT_COMPARED, Comparison, Outcome
 from backstay.history.breaks import Break, find_break
+from backstay.history.findings import BACKUP_UNCOMPARED
 from backstay.history.key_loss import KeyCount
 from backstay.history.last_backups import LastBackup, Memory
 from backstay.repository.lineage.catalogue import read_manifest
@@ -115,7 +118,7 @@ class Comparer:
         reading: tuple[datetime, datetime],
     ) -> Continuity:
         def counts_since(time: datetime) -> Iterator[KeyCount]:
-            yield from recorded_counts(self._repository, self._cluster, time)
+            yield from recorded_counts(self._repository, self._state, self._cluster, time)
             yield from self._last_backups.counts_elsewhere(new.state, time)
             yield from self._counts_elsewhere(time)
 
@@ -165,8 +168,10 @@ class Comparer:
         if new.state.recoveries and (is_first or _waits_for_revoked_host(repository, new)):
             release_recovered(repository, new, state.signing_key(), max_key_loss=limit, entropy=entropy)
         try:
-            if continuity.broken is not None and hold_before_break(
-                repository, continuity, manifest, state.signing_key(), now=now, entropy=entropy
+            if (
+                continuity.broken is not None
+                and not is_left_to_witness(repository, continuity, new, limit)
+                and hold_before_break(repository, continuity, manifest, state.signing_key(), now=now, entropy=entropy)
             ):
                 self.broken = continuity.broken
         except errors.BackstayError as problem:
@@ -176,6 +181,8 @@ class Comparer:
             )
             self.findings.append(HISTORY_BREAK.at(continuity.previous, evidence))
             return False
+        if not continuity.previous:
+            self._compare_counts(new)
         state.keep_holds(repository)
         try:
             if not known:
@@ -185,6 +192,16 @@ class Comparer:
             self.findings.append(BACKUP_NOT_REMEMBERED.at(new.id, str(problem)))
             return False
         return True
+
+    def _compare_counts(self, new: LastBackup) -> None:
+        try:
+            self.broken = hold_before_unremembered_fall(
+                self._repository, new, self._state.signing_key(), max_key_loss=self._max_key_loss, entropy=self._entropy
+            )
+        except errors.BackstayError as problem:
+            self.findings.append(
+                BACKUP_UNCOMPARED.at(new.id, f"it was not compared with the backup before it: {problem}")
+            )
 
     def _remember(self, compared: Compared, new: LastBackup, lineage: str) -> None:
         continued = compared.continuity.continued

@@ -17,8 +17,10 @@ from backstay.formats.break_kind import BreakKind, is_suspicion_hold
 from backstay.formats.comparison import NOT_COMPARED, Outcome
 from backstay.history.breaks import (
     Break,
+    deciding_recovery,
     ends_suspicion,
     find_break,
+    find_fall,
     is_accepted,
     is_released_by_recovery,
     revert_break,
@@ -142,10 +144,14 @@ def after_revert(continuity: Continuity, state: Fingerprint, forgotten: str, max
     return replace(continuity, previous=forgotten, previous_time=None, broken=broken, is_overtaken=False)
 
 
-def recorded_counts(repository: Repository, cluster: str, since: datetime) -> Iterator[KeyCount]:
-    """The counts of the backups after `since`, by all hosts. None if the record cannot be read."""
+def recorded_counts(repository: Repository, state: WriterState, cluster: str, since: datetime) -> Iterator[KeyCount]:
+    """The counts of the backups after `since`, by all hosts. None if the record cannot be read.
+
+    Only the present lineage of this host counts: the steps of a spare machine must not explain a loss in production.
+    """
+    own = {_lineage_of(last.id) for last in state.last_backups(cluster).read()[-1:]}
     with contextlib.suppress(errors.BackstayError):
-        entries = read_recent(repository, cluster, since)
+        entries = (entry for entry in read_recent(repository, cluster, since) if _lineage_of(entry.subject) in own)
         yield from (KeyCount(entry.time, entry.keys) for entry in entries if entry.keys is not None)
 
 
@@ -204,14 +210,31 @@ def unheld_break(repository: Repository, state: WriterState, cluster: str) -> st
         catalogue = read_catalogue(repository)
         if previous in _reported(repository, catalogue, is_reverted=memory.forgotten is not None):
             return ""
-        if (memory.forgotten is not None or found.outcome is Outcome.REVERTED) and _has_witness(catalogue, previous):
+        is_reverted = memory.forgotten is not None or found.outcome is Outcome.REVERTED
+        if is_reverted and any(
+            has_witness(stored_backups(catalogue), previous, last.members) for last in memory.remembered[-1:]
+        ):
             return ""
     return f"after the backup {previous}, {why}; the next backup holds it"
 
 
-def _has_witness(catalogue: Catalogue, forgotten: str) -> bool:
-    backups = stored_backups(catalogue)
-    return any(has_witness(backups, backup) for backup in backups if backup.id == forgotten)
+def is_left_to_witness(repository: Repository, continuity: Continuity, new: LastBackup, max_key_loss: float) -> bool:
+    """Whether another host will judge the break of this reverted one. Raises the errors of the storage.
+
+    The revisions of the other backups are sealed, so only their number of keys can show that etcd has gone back too.
+    """
+    if continuity.broken is None or continuity.broken.kind is not BreakKind.REVERTED:
+        return False
+
+    def is_ahead(witness: StoredBackup) -> bool:
+        return find_fall(new.state, _recorded_keys(repository, new.cluster, witness), max_key_loss) is not None
+
+    return has_witness(stored_backups(read_catalogue(repository)), continuity.previous, new.members, is_ahead)
+
+
+def _recorded_keys(repository: Repository, cluster: str, backup: StoredBackup) -> int | None:
+    entries = read_recent(repository, cluster, backup.time)
+    return next((entry.keys for entry in entries if entry.subject == backup.id and entry.keys is not None), None)
 
 
 def _reported(repository: Repository, catalogue: Catalogue, *, is_reverted: bool) -> set[str]:
@@ -227,12 +250,10 @@ def hold_before_break(
 ) -> bool:
     """Hold the backups that have the data from before the break. Raises the errors of the storage.
 
-    Returns False if a person has accepted this break already, on any host, or if another host will judge it.
+    Returns False if a person has accepted this break already, on any host.
     """
     assert continuity.broken is not None
     catalogue = read_catalogue(repository)
-    if continuity.broken.kind is BreakKind.REVERTED and _has_witness(catalogue, continuity.previous):
-        return False
     existing = (*catalogue.points, *catalogue.expired)
     points = _before_break(repository, catalogue, continuity, new)
     is_accepted_already = False
@@ -253,6 +274,25 @@ def hold_before_break(
     if points:
         put_break_hold(repository, points, continuity.broken.kind, key, now=now, entropy=entropy)
     return bool(points) or not is_accepted_already
+
+
+def hold_before_unremembered_fall(
+    repository: Repository, new: LastBackup, key: SigningKey, *, max_key_loss: float, entropy: Entropy
+) -> Break | None:
+    """Hold the previous backup of a host that keeps no memory, if the record shows that many keys are gone since.
+
+    Such backups expire without a proof, so nothing else would keep the last one before a loss. Raises the errors of the storage.
+    """
+    catalogue = read_catalogue(repository)
+    own = (point for point in catalogue.points if (point.cluster, point.writer) == (new.cluster, key.public))
+    for last in [point for point in own if point.id != new.id][-1:]:
+        if last.comparison is None or last.comparison.outcome is not Outcome.NOT_COMPARED:
+            continue
+        broken = find_fall(new.state, _recorded_keys(repository, new.cluster, stored_backup(last)), max_key_loss)
+        if broken is not None and not is_accepted(new.state, last.id, max_key_loss):
+            put_break_hold(repository, [last], broken.kind, key, now=new.time, entropy=entropy)
+            return broken
+    return None
 
 
 def _before_break(
@@ -326,17 +366,23 @@ def _is_settled(
             return False
     catalogue = read_catalogue(repository)
     held = (backup for backup in stored_backups(catalogue) if backup.id in hold.points)
-    return all(_speaks_for(repository, catalogue, state, host.signing_key(), backup.signer) for backup in held)
+    return all(_speaks_for(repository, catalogue, state, host.signing_key(), backup) for backup in held)
 
 
-def _speaks_for(repository: Repository, catalogue: Catalogue, state: Fingerprint, key: SigningKey, signer: str) -> bool:
-    """Whether the recovery of the host with `key` counts for the backups of `signer`.
+def _speaks_for(
+    repository: Repository, catalogue: Catalogue, state: Fingerprint, key: SigningKey, other: StoredBackup
+) -> bool:
+    """Whether the recovery of the host with `key` counts for the `other` backup.
 
-    It does if this host has made backups before that recovery. Otherwise it may be a spare machine, beside a production that still
-    runs. Only a person knows, and says so by revoking the keys of the lost hosts.
+    It does if this host has shared a lineage with the host of that backup before the recovery. Otherwise it may be a spare machine,
+    beside a production that still runs. Only a person knows, and says so by revoking the keys of the lost hosts.
     """
-    own = (backup.id for backup in stored_backups(catalogue) if backup.signer == key.public)
-    return signer == key.public or is_revoked(repository, signer) or any(map(state.recoveries[-1].covers, own))
+    if other.signer == key.public or is_revoked(repository, other.signer):
+        return True
+    backups = stored_backups(catalogue)
+    theirs = {backup.lineage for backup in backups if backup.signer == other.signer}
+    own = (backup.id for backup in backups if backup.signer == key.public and backup.lineage in theirs)
+    return any(map(deciding_recovery(state, other.id).covers, own))
 
 
 def release_recovered(
@@ -345,7 +391,7 @@ def release_recovered(
     """Release the uncompared backups that a recovery has compared or named. After an error, they stay."""
 
     def is_released(point: Manifest) -> bool:
-        is_new_host = not _speaks_for(repository, catalogue, new.state, key, point.writer)
+        is_new_host = not _speaks_for(repository, catalogue, new.state, key, stored_backup(point))
         return is_released_by_recovery(new.state, point.id, max_key_loss, is_new_host=is_new_host)
 
     with contextlib.suppress(errors.BackstayError):

@@ -12,7 +12,7 @@ from backstay.errors.findings import Finding
 from backstay.formats.break_kind import BreakKind
 from backstay.formats.recovery_record import RecoveryRecord
 from backstay.history.fingerprint import Fingerprint, KeyKind
-from backstay.history.key_loss import KeyCount, describe_fall, has_keys_back, has_lost_keys
+from backstay.history.key_loss import KeyCount, describe_fall, has_fallen, has_keys_back, has_lost_keys
 from backstay.history.relation import may_continue, missing_keys
 from backstay.policy.key_loss import MAX_KEY_LOSS
 
@@ -60,6 +60,14 @@ def find_break(
     return Break(BreakKind.WENT_BACK if state.revision < backup.revision else BreakKind.OTHER_HISTORY, evidence)
 
 
+def find_fall(state: Fingerprint, keys: int | None, max_key_loss: float) -> Break | None:
+    """The break after a backup of which only the number of counted `keys` is known."""
+    if keys is None or state.counted_keys is None or not has_fallen(keys, state.counted_keys, max_key_loss):
+        return None
+    kind = BreakKind.ALL_KEYS_LOST if state.is_empty else BreakKind.KEYS_LOST
+    return Break(kind, f"users' keys fell from {keys} to {state.counted_keys}")
+
+
 def with_evidence(open_breaks: Sequence[Finding], new: Break | None) -> tuple[Finding, ...]:
     """The findings about holds, oldest first, with the numbers of the `new` break. A hold is public, so it lacks these."""
     if new is None or not open_breaks:
@@ -84,6 +92,15 @@ def is_accepted(state: Fingerprint, backup_id: str, max_key_loss: float, since: 
     # A later recovery may not have seen a backup about which an earlier one has decided.
     is_covered = any(recovery.covers(backup_id) for recovery in recoveries)
     return is_covered and has_data_of(state, recoveries[-1], max_key_loss)
+
+
+def deciding_recovery(state: Fingerprint, backup_id: str) -> RecoveryRecord:
+    """The first recovery of `state` that has seen a backup, or else its last one.
+
+    Only a host that made backups of that cluster before it may act on the decision. A spare machine has backups from before its
+    second recovery, but these do not make it production.
+    """
+    return next((recovery for recovery in state.recoveries if recovery.covers(backup_id)), state.recoveries[-1])
 
 
 def is_released_by_recovery(state: Fingerprint, backup_id: str, max_key_loss: float, *, is_new_host: bool) -> bool:

@@ -8,8 +8,10 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Sequence
 from datetime import datetime
+from itertools import takewhile
 
 from backstay.formats.comparison import Outcome
+from backstay.formats.membership import Member
 from backstay.history.proof import StoredBackup
 
 _COMPARED = (Outcome.CONTINUES, Outcome.BREAK)
@@ -50,15 +52,36 @@ def before_gaps(
     return [backup for backup in backups if backup.id in uncompared and _is_made_by_host(backup) and has_gap(backup)]
 
 
-def has_witness(backups: Sequence[StoredBackup], forgotten: StoredBackup) -> bool:
-    """Whether another host has saved a later state of the same history than the backup that a reverted host has `forgotten`.
+def forgotten_in_a_row(backups: Sequence[StoredBackup]) -> int:
+    """How many of the newest backups have one signer, and were each made with a new state directory."""
+    newest = sorted(filter(_is_made_by_host, backups), key=lambda backup: backup.time)[::-1]
 
-    That host will compare etcd with its own, later backup. So a host that was reverted beside a sound majority raises no alarm. If
-    all hosts were reverted, the one with the last backup has no witness, and raises it.
+    def is_forgotten(backup: StoredBackup) -> bool:
+        is_first = _outcome(backup) is Outcome.NOT_COMPARED and _series(backup) is not None
+        return is_first and backup.signer == newest[0].signer
+
+    return len(list(takewhile(is_forgotten, newest)))
+
+
+def has_witness(
+    backups: Sequence[StoredBackup],
+    forgotten_id: str,
+    members: Sequence[Member],
+    is_ahead: Callable[[StoredBackup], bool] = lambda _: False,
+) -> bool:
+    """Whether another host has saved a later state of the same history than the backup that a reverted host has forgotten.
+
+    That host will compare etcd with its own, later backup. So a host that was reverted beside a sound majority raises no alarm.
+    But a witness may be any machine, and may never come back. So none counts if etcd has no other voter among its `members`, or
+    if `is_ahead` shows that etcd lacks what the last witness has saved.
     """
+    forgotten = next((backup for backup in backups if backup.id == forgotten_id), None)
+    if forgotten is None or sum(not member.is_learner for member in members) < 2:
+        return False
     later = [backup for backup in backups if backup.lineage == forgotten.lineage and backup.time > forgotten.time]
     unreliable = {None, _series(forgotten), *(_series(one) for one in later if _outcome(one) is Outcome.REVERTED)}
-    return any(_outcome(backup) is Outcome.CONTINUES and _series(backup) not in unreliable for backup in later)
+    witnesses = [one for one in later if _outcome(one) is Outcome.CONTINUES and _series(one) not in unreliable]
+    return bool(witnesses) and not is_ahead(witnesses[-1])
 
 
 def _is_made_by_host(backup: StoredBackup) -> bool:

@@ -1,11 +1,17 @@
-"""The finding about a backup that nothing was compared with, for repositories and for plain files."""
+"""The findings about backups that nothing was compared with, for repositories and for plain files."""
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from datetime import datetime
 
 from backstay.errors.findings import Finding, Severity, declare
 from backstay.errors.suggest import advice
+from backstay.history.chain import forgotten_in_a_row
+from backstay.history.proof import StoredBackup
+
+_MOST_FIRST_BACKUPS = 3
+"""The pods of a CronJob share a key, and each of the usual three nodes begins without a memory."""
 
 BACKUP_UNCOMPARED = declare(
     "backup-uncompared",
@@ -27,3 +33,12 @@ def uncompared_finding(place: str, backup: str, time: datetime, *, release: str)
             release,
         ),
     )
+
+
+def forgetful_findings(place: str, backups: Sequence[StoredBackup]) -> tuple[Finding, ...]:
+    """A finding if the host of the newest `backups` of a cluster loses its state directory again and again."""
+    if (count := forgotten_in_a_row(backups)) <= _MOST_FIRST_BACKUPS:
+        return ()
+    evidence = f"the host remembered no earlier backup in its last {count} runs, so a loss of data may go unnoticed"
+    remedy = "keep the state directory between runs: put it on a lasting volume, and name it in BACKSTAY_STATE_DIR"
+    return (BACKUP_UNCOMPARED.at(place, evidence, remedy=remedy),)

@@ -36,10 +36,10 @@ def has_lost_keys(
     `between` has the counts of later backups, by any host and in any repository; it is read only after such a fall. If no single
     step has lost that share, the cluster has shrunk gradually while this host or this repository was away.
     """
-    if (counts := _comparable_counts(state, earlier)) is None or not _has_fallen(*counts, max_key_loss):
+    if (counts := _comparable_counts(state, earlier)) is None or not has_fallen(*counts, max_key_loss):
         return False
     steps = (count.keys for count in sorted(between if earlier.counted_keys is not None else ()))
-    return any(_has_fallen(before, after, max_key_loss) for before, after in pairwise((counts[0], *steps, counts[1])))
+    return any(has_fallen(before, after, max_key_loss) for before, after in pairwise((counts[0], *steps, counts[1])))
 
 
 def has_keys_back(state: Fingerprint, earlier: Fingerprint, max_key_loss: float) -> bool:
@@ -74,7 +74,8 @@ def with_count(counts: Sequence[KeyCount], time: datetime, state: Fingerprint) -
     return (*counts, KeyCount(time, keys))[-_MOST_COUNTS:]
 
 
-def _has_fallen(before: int, after: int, max_key_loss: float) -> bool:
+def has_fallen(before: int, after: int, max_key_loss: float) -> bool:
+    """Whether a number of keys has lost more than the share `max_key_loss`."""
     return before - after > max_key_loss * before
 
 

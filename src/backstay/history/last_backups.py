@@ -26,11 +26,14 @@ from backstay.history.fingerprint import Fingerprint
 from backstay.history.fingerprint_file import decoding_json, encode_fingerprint, read_fingerprint, read_header
 from backstay.history.key_loss import KeyCount, with_count
 from backstay.history.proof import StoredBackup
-from backstay.history.relation import may_continue
+from backstay.history.relation import compare, may_continue
+from backstay.host.discovery.urls import host_of, port_of
+from backstay.https.loopback import is_loopback
 from backstay.text.values import MemberId
 
 _MOST_KEPT = 8
 _PENDING = "pending"
+_LOOPBACK = "localhost"
 _UNREADABLE = (OSError, ValueError)
 _log = logging.getLogger(__name__)
 
@@ -71,12 +74,27 @@ class LastBackup:
         """This backup as --from takes it. In a repository, a backup has no other name than its id."""
         return f"{self.location}@{self.id}" if self.name == self.id else f"{self.location.rstrip('/')}/{self.name}"
 
-    def is_from_same_address(self, other: LastBackup) -> bool:
-        """Whether both backups were taken from one address. Earlier releases noted only the addresses of the members."""
-        if self.endpoint and other.endpoint:
-            return self.endpoint == other.endpoint
-        own, theirs = ({url for member in one.members for url in member.client_urls} for one in (self, other))
-        return not own.isdisjoint(theirs)
+    def is_of_same_etcd(self, earlier: LastBackup) -> bool:
+        """Whether this backup was taken from the same etcd as an `earlier` one, which may have lost its data since.
+
+        Equal ids alone prove nothing, because every etcd without settings has the same. Nor do the advertised addresses: all
+        containers may advertise localhost:2379, and be reached at other ports. Earlier releases noted no `endpoint`.
+        """
+        if self.endpoint and earlier.endpoint and _socket_of(self.endpoint) == _socket_of(earlier.endpoint):
+            return True
+        if {member.id for member in self.members}.isdisjoint(member.id for member in earlier.members):
+            return False
+        if self._advertises(earlier.endpoint or self.endpoint) and earlier._advertises(self.endpoint):
+            return True
+        if not may_continue(self.state, earlier.state):
+            return False
+        before = earlier.fingerprint()
+        return not before.is_empty and compare(self.fingerprint(), before).contains
+
+    def _advertises(self, endpoint: str) -> bool:
+        """Whether `endpoint` is the address of a member, or the same port on the loopback interface."""
+        advertised = [_socket_of(url) for member in self.members for url in member.client_urls]
+        return any(_socket_of(endpoint) in ((host, port), (_LOOPBACK, port)) for host, port in advertised)
 
     def fingerprint(self) -> Fingerprint:
         """The whole fingerprint: `state` with its records and keys. They stay unknown if the file is damaged."""
@@ -191,9 +209,7 @@ class LastBackups:
                 path for path in sorted(cluster.parent.iterdir()) if path != cluster and path.name not in configured
             )
             former = (last for path in others for last in _read_directory(path / self._directory.name)[-1:])
-            return [
-                last for last in former if any(last.time < new.time and last.is_from_same_address(new) for new in own)
-            ]
+            return [last for last in former if any(last.time < new.time and new.is_of_same_etcd(last) for new in own)]
         return []
 
     def begin(self, backup: LastBackup) -> None:
@@ -253,6 +269,12 @@ def all_last_backups(state_directory: Path) -> list[list[LastBackup]]:
         found = filter(None, map(_read_directory, sorted(state_directory.glob("history/*/*"))))
         return sorted(found, key=lambda backups: backups[-1].time, reverse=True)
     return []
+
+
+def _socket_of(url: str) -> tuple[str, int]:
+    """The host and the port of `url`, with one name for all loopback addresses. Without a host, the whole text stands for it."""
+    host = host_of(url) or url
+    return _LOOPBACK if is_loopback(host) else host, port_of(url)
 
 
 def _numbered(directory: Path) -> list[Path]:

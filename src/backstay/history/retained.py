@@ -5,13 +5,12 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Sequence
 from contextlib import suppress
 from datetime import datetime
-from itertools import takewhile
 
 from backstay.errors.findings import Finding
 from backstay.errors.suggest import advice
 from backstay.formats.comparison import Outcome
 from backstay.history.chain import before_gaps
-from backstay.history.findings import uncompared_finding
+from backstay.history.findings import forgetful_findings, uncompared_finding
 from backstay.history.last_backups import LastBackup
 from backstay.history.proof import Releases, StoredBackup, before_breaks, uncompared
 from backstay.repository.archive.reader import has_taken_over
@@ -138,28 +137,15 @@ def points_before_gaps(
 def gap_findings(
     repository: Repository, catalogue: Catalogue, name: str, cluster: str, remembered: Sequence[LastBackup] = ()
 ) -> tuple[Finding, ...]:
-    """A finding for each of the `points_before_gaps`. `name` is the repository as the user types it."""
+    """A finding for each of the `points_before_gaps`, and one if a host keeps no memory.
+
+    `name` is the repository as the user types it.
+    """
     release = "run `backstay hold remove {} {} --reason TEXT`"
-    return tuple(
+    return forgetful_findings(name, stored_backups(catalogue, cluster)) + tuple(
         uncompared_finding(name, point.id, point.time, release=advice(release, name, point.id))
         for point in points_before_gaps(repository, catalogue, cluster, remembered)
     )
-
-
-def lineages_of_spares(repository: Repository, points: Sequence[Manifest], remembered: Collection[str]) -> set[str]:
-    """The lineages among `points` that belong to another installation than the backups which this host has `remembered`.
-
-    A recovery on a spare machine begins a lineage in which only newly admitted hosts write. If these have replaced this host,
-    its key is revoked.
-    """
-    signers: dict[str, set[str]] = {}
-    for point in points:
-        signers.setdefault(point.lineage, set()).add(point.writer)
-    own = set[str]().union(*(signers.get(name.partition("-")[0], ()) for name in remembered))
-    if all(is_revoked(repository, key) for key in own):
-        return set()
-    newer = set(takewhile(lambda key: key not in own, (writer.key for writer in reversed(repository.trust.writers))))
-    return {lineage for lineage, keys in signers.items() if keys <= newer}
 
 
 def is_revoked(repository: Repository, key: str) -> bool:

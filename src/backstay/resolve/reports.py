@@ -20,17 +20,19 @@ from backstay.agent.report import Report, make_report, with_recorded_troubles
 from backstay.agent.repository_destination import RepositoryCopy
 from backstay.agent.repository_state import copy_state_of, read_heads
 from backstay.agent.status import judge
+from backstay.backup.host_state import WriterState
 from backstay.blobs.wrappers.cache import ListingCacheStore
 from backstay.config.model import Cluster
 from backstay.config.objectives import promise_of
 from backstay.crypto.signatures import LARGEST_DOCUMENT
+from backstay.history.spares import without_spares
 from backstay.repository import object_names
 from backstay.repository.record.entries import Entry, Kind
 from backstay.repository.record.segments import Record, read_record, read_records
 from backstay.repository.repository import Repository
 from backstay.resolve.configured_status import ASKING_SECONDS, cluster_status, copy_status, for_each_cluster
 from backstay.resolve.destinations import ConfiguredCopy, Wiring, promised_to, recorded_promise
-from backstay.resolve.repositories import Access, opened_repository
+from backstay.resolve.repositories import Access, opened_repository, state_of
 from backstay.resolve.repository_status import read_status, unconfigured_copy
 from backstay.resolve.retention_policy import with_entry_of
 from backstay.runtime.clock import SystemClock
@@ -76,7 +78,12 @@ def repository_reports(
     if named is not None and (names := [user.name for user in users if cluster in ("", user.name)]):
         return [report for name in names for report in configured_reports([named.file], name, period, access, reporter)]
     with opened_repository(location, access, reporter, reads_only_new=True) as repository:
-        records = {name: record for name, record in read_records(repository).items() if cluster in ("", name)}
+        state = state_of(access, repository)
+        records = {
+            name: _own_record(repository, record, state, name)
+            for name, record in read_records(repository).items()
+            if cluster in ("", name)
+        }
         verdicts = {name: checked for name, record in records.items() if (checked := _last_verdict([record]))}
         if verdicts and verdicts.keys() == records.keys() and _is_expensive(repository):
             glances = {name: _glance(repository, name, record, now) for name, record in records.items()}
@@ -126,8 +133,12 @@ def _read(copy: ConfiguredCopy, now: datetime) -> _Reading:
         with copy.open() as opened:
             return _Reading(Record(), opened.state(now), is_expensive=False)
     with copy.opened() as repository:
-        record = read_record(repository, copy.cluster)
+        record = _own_record(repository, read_record(repository, copy.cluster), copy.state_of(repository), copy.cluster)
         return _Reading(record, _glance(repository, copy.cluster, record, now), _is_expensive(repository))
+
+
+def _own_record(repository: Repository, record: Record, state: WriterState, cluster: str) -> Record:
+    return without_spares(repository, record, [last.id for last in state.last_backups(cluster).read()[-1:]])
 
 
 def _glance(repository: Repository, cluster: str, record: Record, now: datetime) -> CopyState:

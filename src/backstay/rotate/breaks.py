@@ -24,14 +24,16 @@ from backstay.formats.comparison import NOT_COMPARED, Outcome
 from backstay.formats.membership import Member
 from backstay.history.breaks import (
     Break,
+    deciding_recovery,
     ends_suspicion,
     find_break,
+    find_fall,
     is_accepted,
     is_released_by_recovery,
     revert_break,
 )
 from backstay.history.chain import before_gaps, has_witness
-from backstay.history.findings import uncompared_finding
+from backstay.history.findings import forgetful_findings, uncompared_finding
 from backstay.history.fingerprint import Fingerprint, file_digest
 from backstay.history.key_loss import KeyCount
 from backstay.history.last_backups import LastBackup, LastBackups, Memory
@@ -52,6 +54,7 @@ from backstay.rotate.file_names import HOLD_SUFFIX, PREFIX, RELEASE_SUFFIX, pars
 from backstay.rotate.metadata_file import LONGEST_BYTES, BackupRecord, with_comparison
 from backstay.rotate.origin import ANY, Origin
 from backstay.rotate.upload import Parcel, bring
+from backstay.text.values import hex_id
 
 _log = logging.getLogger(__name__)
 _ABSENT = "absent"
@@ -214,10 +217,15 @@ def _hold_before_break(
         digest = next((digest_of(record) for record in earlier if record.file == previous), "")
         broken = revert_break(state, digest, previous, limit)
     elif last is None and earlier and state.revision < earlier[-1].revision:
-        # Without a fingerprint, only a lower revision shows a break.
+        # Without a fingerprint, only a lower revision proves a break.
         broken = find_break(state, Fingerprint(revision=earlier[-1].revision), digest_of(earlier[-1]), limit)
+    elif last is None and earlier and not is_accepted(state, digest_of(earlier[-1]), limit):
+        # A file that was made without a memory expires without a proof, so nothing else would keep it.
+        recorded = comparison_at(destination, earlier[-1].file)
+        if recorded.comparison is not None and recorded.comparison.outcome is Outcome.NOT_COMPARED:
+            broken = find_fall(state, recorded.keys, limit)
     _release_accepted(destination, earlier, saved, previous, memory.remembered)
-    if broken is None or (memory.forgotten is not None and _has_witness(destination, parcel.cluster, previous)):
+    if broken is None or (memory.forgotten is not None and _has_witness(destination, parcel.cluster, previous, saved)):
         return previous, broken, ()
     names = _names_of_undone(memory.remembered, state)
     reported = _reported(destination, _by_name(parcel.cluster), is_reverted=broken.kind is BreakKind.REVERTED)
@@ -240,9 +248,10 @@ def stored_counts(destination: Destination, cluster: Origin, since: datetime) ->
             yield KeyCount(backup.file.saved, backup.recorded.keys)
 
 
-def _has_witness(destination: Destination, cluster: Origin, forgotten: str) -> bool:
-    backups = stored_backups(examine(destination, cluster).backups)
-    return any(has_witness(backups, backup) for backup in backups if backup.id == forgotten)
+def _has_witness(destination: Destination, cluster: Origin, forgotten: str, saved: SavedState) -> bool:
+    files = examine(destination, cluster).backups
+    ahead = {one.file.name for one in files if one.record is None or one.record.revision > saved.fingerprint.revision}
+    return has_witness(stored_backups(files), forgotten, saved.members, lambda witness: witness.id in ahead)
 
 
 def files_before_gaps(holdings: Holdings, cluster: Origin, remembered: Sequence[LastBackup] = ()) -> list[str]:
@@ -270,9 +279,10 @@ def files_before_gaps(holdings: Holdings, cluster: Origin, remembered: Sequence[
 def gap_findings(
     holdings: Holdings, name: str, cluster: Origin, remembered: Sequence[LastBackup]
 ) -> tuple[Finding, ...]:
-    """A finding for each of the `files_before_gaps`. `name` is the destination for people."""
+    """A finding for each of the `files_before_gaps`, and one if the host keeps no memory. `name` is the destination for people."""
+    own = (one for one in holdings.backups if _by_name(cluster).whose(one.origin) is Whose.OWN)
     before = files_before_gaps(holdings, cluster, remembered)
-    return tuple(
+    return forgetful_findings(name, stored_backups(own)) + tuple(
         uncompared_finding(
             name, file.name, file.saved, release=f"create the empty file {file.name}{RELEASE_SUFFIX} beside it"
         )
@@ -320,13 +330,15 @@ def released_files(destination: Destination, cluster: Origin = ANY) -> frozenset
 
 def revert_findings(destination: Destination, name: str, host: LastBackups) -> list[Finding]:
     """A finding if `host` was reverted, and has made no backup since. Raises the errors of the storage."""
-    forgotten = host.recall(partial(_own_files_since, destination)).forgotten
+    memory = host.recall(partial(_own_files_since, destination))
+    forgotten = memory.forgotten
     if forgotten is None or forgotten.id in {
         *_held_backups(destination),
         *_reported(destination, ANY, is_reverted=True),
     }:
         return []
-    if _has_witness(destination, ANY, forgotten.id):
+    backups = stored_backups(examine(destination).backups)
+    if any(has_witness(backups, forgotten.id, last.members) for last in memory.remembered[-1:]):
         return []
     evidence = f"after the backup {forgotten.id}, {BreakKind.REVERTED.value}; the next backup holds it"
     return [HISTORY_BREAK.at(name, evidence, remedy=AFTER_UNHELD_BREAK)]
@@ -391,25 +403,31 @@ def _release_accepted(
 ) -> None:
     """End the holds about which a recovery has decided, and release the uncompared backups that it has compared or named.
 
-    A host that remembers no backup from before the recovery may be a spare machine, and ends no hold.
+    A host that remembers no backup of the same cluster from before the recovery may be a spare machine, and ends no hold.
     """
     state, limit = saved.fingerprint, saved.max_key_loss
     if not state.recoveries:
         return
     digests = {record.file: digest_of(record) for record in records}
-    is_new_host = not any(state.recoveries_since(backup.state) for backup in remembered)
+
+    def is_new_host(name: str) -> bool:
+        recovery, saved_from = deciding_recovery(state, digests[name]), origin_at(destination, name).members
+        before = (backup for backup in remembered if recovery in state.recoveries_since(backup.state))
+        return not any(one.name == name or saved_from & {hex_id(member.id) for member in one.members} for one in before)
 
     def is_settled(held: str) -> bool:
+        if is_new_host(held):
+            return False
         if not is_held_on_suspicion(destination, held):
             return is_accepted(state, digests[held], limit)
         own = (backup.fingerprint() for backup in remembered if backup.name == held)
         return ends_suspicion(state, digests[held], next(own, None), limit)
 
-    for name in () if is_new_host else filter(is_settled, digests.keys() & _held_backups(destination)):
+    for name in filter(is_settled, digests.keys() & _held_backups(destination)):
         destination.store.delete(name + HOLD_SUFFIX)
     if all(state.recoveries_since(last.state) for last in remembered[-1:]):
         holdings = examine(destination)
         for name in digests.keys() & uncompared_files(holdings.backups, holdings.released) - {previous}:
-            if is_released_by_recovery(state, digests[name], limit, is_new_host=is_new_host):
+            if is_released_by_recovery(state, digests[name], limit, is_new_host=is_new_host(name)):
                 with contextlib.suppress(errors.BlobExists):
                     destination.store.put(name + RELEASE_SUFFIX, b"a recovery has decided about this backup\n")

@@ -126,3 +126,11 @@ def test_the_older_backup_in_a_silent_storage_excuses_nothing_that_a_later_one_s
     far = replace(near, id="a-2", name="a-2", location="far", state=newer)
     earlier = found(backup, serving(70, 90), remembered=(near, far))
     assert (earlier and earlier.source) == source
+
+
+def test_a_backup_is_not_blamed_for_the_break_of_another_one_in_the_same_place(backup: Path) -> None:
+    old_state, new_state = Fingerprint(revision=301, raft_index=310), Fingerprint(revision=30, raft_index=400)
+    old = LastBackup(id="a-1", name="a-1", cluster="etcd", location="near", time=INSTALLED, members=(), state=old_state)
+    renamed = replace(old, id="b-1", name="b-1", cluster="prod", time=INSTALLED + timedelta(days=1), state=new_state)
+    earlier = found(backup, serving(5, 9), remembered=(renamed, old))
+    assert (earlier.source, "revision 30 then" in earlier.why) == ("b-1 in near", True)

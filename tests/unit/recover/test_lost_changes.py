@@ -7,6 +7,8 @@ from pathlib import Path
 
 import pytest
 
+from backstay.formats import schema
+from backstay.formats.recovery_record import RecoveryRecord, encode_recoveries
 from backstay.recover.bootstrap.lost_changes import Loss, find_loss
 from tests.support.repository_histories import step
 from tests.support.sample_repository import Cluster
@@ -69,3 +71,15 @@ def test_data_that_ends_before_the_snapshot_gives_no_numbers(seed: int, tmp_path
     snapshot = aged(old, source)
     snapshot.put(b"key", b"later")
     assert "before the snapshot" in loss_of(snapshot, old, tmp_path).why_unknown
+
+
+def test_the_revisions_that_an_earlier_recovery_has_skipped_are_no_loss(tmp_path: Path) -> None:
+    snapshot, raised_to = started(random.Random(0)), 10**9
+    record = RecoveryRecord(member="8e9e", source_revision=snapshot.revision, raised_to=raised_to)
+    old = snapshot.copy()
+    old.revision = raised_to
+    old.put(b"key", b"value")
+    entries = sorted([*old.entries(), (schema.META, schema.RECOVERIES, encode_recoveries([record]))])
+    old.entries = lambda: iter(entries)
+    loss = loss_of(snapshot, old, tmp_path)
+    assert (loss.why_unknown, loss.revisions) == ("", 1)

@@ -85,13 +85,13 @@ def earlier_history(
         latest = _not_continued(facts.last_backups)
         newest = max(latest, key=lambda backup: backup.time)
         breaks = {
-            last.location: find_break(running, saved, last.id, max_key_loss, counts_since(last.time))
+            last: find_break(running, saved, last.id, max_key_loss, counts_since(last.time))
             for last, saved in latest.items()
         }
         # A backup of backstay 0.3.0 has no id here, so a deliberate restore after it cannot be told from a loss.
         if not all(breaks.values()) or (own.is_restored and not newest.id) or newest.name in read_released():
             return None
-        broken = breaks[newest.location]
+        broken = breaks[newest]
         assert broken is not None
         source = f"{newest.name} in {newest.location}"
         return EarlierHistory(

@@ -8,7 +8,7 @@ same cluster id from the same flags. So the data itself must show that one store
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from backstay.errors import BackstayError
@@ -50,11 +50,13 @@ class Loss:
     created: Keys
     changed: Keys
     deleted: Keys
+    skipped_revisions: int = 0
+    """The revisions that earlier recoveries of the old store have skipped since the snapshot. Nobody has written these."""
 
     @property
     def revisions(self) -> int:
         """How many revisions were written after the snapshot."""
-        return max(0, self.old_revision - self.snapshot_revision)
+        return max(0, self.old_revision - self.snapshot_revision - self.skipped_revisions)
 
 
 def find_loss(
@@ -74,9 +76,11 @@ def find_loss(
             ) as then,
             open_directory(old_directory, wal_directory=old_log, database_alone=True) as now,
         ):
-            if why := _why_not_later(fingerprint_of(now), fingerprint_of(then)):
+            old, restored = fingerprint_of(now), fingerprint_of(then)
+            if why := _why_not_later(old, restored):
                 return unknown(why, old_directory)
-            return _compare(StoredSource(then), StoredSource(now), old_directory)
+            skipped = sum(one.raised_to - one.source_revision for one in old.recoveries_since(restored))
+            return replace(_compare(StoredSource(then), StoredSource(now), old_directory), skipped_revisions=skipped)
     except (BackstayError, OSError) as problem:
         return unknown(str(problem), old_directory)
 

@@ -18,7 +18,8 @@ from backstay.crypto.object_encryption import ObjectClass
 from backstay.durable import LocalDisk
 from backstay.formats.break_kind import is_suspicion_hold
 from backstay.history.last_backups import LastBackup
-from backstay.history.retained import lineages_of_spares, points_before_gaps, released_backups
+from backstay.history.retained import points_before_gaps, released_backups
+from backstay.history.spares import lineages_of_spares
 from backstay.recover.sources.candidate import Candidate, Kind, LocalSource, NewDirectory, unreachable
 from backstay.recover.sources.unread_backup import open_unread
 from backstay.repository.archive.moments import open_chosen
