@@ -42,7 +42,7 @@ class AsyncEtcd(AsyncKeys, AsyncClosing):
         changes = AsyncChanges[Any](self.raw, bounds(name, prefix), since=since, timeout=timeout, is_text=is_text)
         return changes
 
-    def lease(self, *, seconds: int = DEFAULT_TTL_SECONDS) -> AsyncSession:
+    def lease(self, seconds: int = DEFAULT_TTL_SECONDS) -> AsyncSession:
         """A lease for an `async with` block. Its keys are deleted after the block, or within `seconds` if the process dies."""
         return AsyncSession(self.raw, ttl_seconds=seconds)
 

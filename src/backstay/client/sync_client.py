@@ -43,7 +43,7 @@ class Etcd(Keys, Closing):
         changes.begin()  # synchronous only
         return changes
 
-    def lease(self, *, seconds: int = DEFAULT_TTL_SECONDS) -> Session:
+    def lease(self, seconds: int = DEFAULT_TTL_SECONDS) -> Session:
         """A lease for a `with` block. Its keys are deleted after the block, or within `seconds` if the process dies."""
         return Session(self.raw, ttl_seconds=seconds)
 
