@@ -252,14 +252,18 @@ def test_nothing_stays_after_kill_9(db: Path, tmp_path: Path) -> None:
         time.sleep(0.05)
 
 
-@pytest.mark.parametrize("program", ["bash", "sh", "false"])
-def test_a_startup_file_cannot_send_the_shell_to_the_real_cluster(db: Path, tmp_path: Path, program: str) -> None:
+@pytest.mark.parametrize(("program", "words"), [("bash", []), ("sh", []), ("false", []), ("sh", ["--", "bash"])])
+def test_a_startup_file_cannot_send_the_shell_to_the_real_cluster(
+    db: Path, tmp_path: Path, program: str, words: list[str]
+) -> None:
     startup = tmp_path / ".bashrc"
-    startup.write_text("export KUBECONFIG=/etc/kubernetes/admin.conf HELM_KUBECONTEXT=prod OWN=kept\n")
+    startup.write_text(
+        "export KUBECONFIG=/etc/kubernetes/admin.conf HELM_KUBECONTEXT=prod OWN=kept\nalias k='sudo kubectl'\n"
+    )
     ours, theirs = pty.openpty()
-    os.write(ours, b'echo "$OWN $HELM_KUBECONTEXT|$PS1" > ~/seen; cat "$KUBECONFIG" >> ~/seen; exit 4\n')
+    os.write(ours, b'echo "$OWN $HELM_KUBECONTEXT$(alias k)|$PS1" > ~/seen; cat "$KUBECONFIG" >> ~/seen; exit 4\n')
     environment = {**os.environ, "HOME": str(tmp_path), "SHELL": program, "ENV": str(startup)}
-    command = [sys.executable, "-m", "backstay", "kube", "shell", str(db)]
+    command = [sys.executable, "-m", "backstay", "kube", "shell", str(db), *words]
     with open(ours, "rb"), open(theirs, "wb") as terminal:
         ended = subprocess.run(
             command,

@@ -107,7 +107,9 @@ async def _serve(
                     kubeconfig.unlink(missing_ok=True)
                 return 0
             variables = {"KUBECONFIG": str(kubeconfig), "KUBECACHEDIR": str(private / "cache")}
-            if words:
+            if not user_program.is_shell(words):
                 return await user_program.run(user_program.with_variables(words, call.environment, variables), stopped)
             call.reporting.note(f"This shell has a read-only cluster: {state}. Ctrl-D leaves it.")
-            return await user_program.run(user_program.shell(call.environment, variables, context, private), stopped)
+            return await user_program.run(
+                user_program.shell(words, call.environment, variables, context, private), stopped
+            )

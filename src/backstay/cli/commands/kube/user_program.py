@@ -25,6 +25,12 @@ _FROM_THE_TERMINAL = (signal.SIGINT, signal.SIGQUIT)
 """The program gets these signals too, and decides whether it ends."""
 _KILLED = 128
 _KNOWN_SHELLS = ("bash", "zsh", "fish", "sh", "dash", "ash")
+_WITHOUT_ALIASES = """for name in kubectl k oc helm k9s; do
+    case $(alias $name 2>/dev/null) in *--kube*|*--context*|*KUBECONFIG*|*sudo*|*microk8s*)
+        unalias $name; echo "The alias $name is off in this shell, because it could reach a real cluster." >&2
+    esac
+done
+"""
 _UNSAFE_IN_A_PROMPT = re.compile(r"[^\w.:@+-]", re.ASCII)
 
 
@@ -41,9 +47,16 @@ def with_variables(words: Sequence[str], environment: Mapping[str, str], variabl
     return Program(words, {**kept, **variables})
 
 
-def shell(environment: Mapping[str, str], variables: Mapping[str, str], context: str, private: Path) -> Program:
-    """The user's shell, with `context` in its prompt. Writes its startup files into `private`."""
-    path = shutil.which(environment.get("SHELL", ""), path=environment.get("PATH"))
+def is_shell(words: Sequence[str]) -> bool:
+    """Whether a command is an interactive shell, which will read startup files. No command stands for the user's shell."""
+    return not words or (len(words) == 1 and Path(words[0]).name in _KNOWN_SHELLS)
+
+
+def shell(
+    words: Sequence[str], environment: Mapping[str, str], variables: Mapping[str, str], context: str, private: Path
+) -> Program:
+    """The shell in `words`, or the user's, with `context` in its prompt. Writes its startup files into `private`."""
+    path = shutil.which(words[0] if words else environment.get("SHELL", ""), path=environment.get("PATH"))
     if path is None or Path(path).name not in _KNOWN_SHELLS:
         path = shutil.which("bash", path=environment.get("PATH")) or "/bin/sh"
     name, prompt = Path(path).name, f"({_UNSAFE_IN_A_PROMPT.sub('_', context)}) "
@@ -52,7 +65,7 @@ def shell(environment: Mapping[str, str], variables: Mapping[str, str], context:
         own = f"functions -c fish_prompt own_prompt; function fish_prompt; echo -n '{prompt}'; own_prompt; end"
         after = f"{exports}set -e {' '.join(REDIRECTING)}\n{own}"
         return with_variables((path, "--init-command", after), environment, variables)
-    after = f"{exports}unset {' '.join(REDIRECTING)}\nPS1='{prompt}'\"$PS1\"\n"
+    after = f"{exports}{_WITHOUT_ALIASES}unset {' '.join(REDIRECTING)}\nPS1='{prompt}'\"$PS1\"\n"
     home = environment.get("HOME") or Path.home()
     if name == "bash":
         file = _startup_file(private / "bashrc", f"{home}/.bashrc", after)
