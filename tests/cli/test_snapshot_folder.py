@@ -6,6 +6,9 @@ import gzip
 import hashlib
 import json
 import os
+import subprocess
+import sys
+from datetime import UTC, datetime
 from pathlib import Path
 
 import pyrage
@@ -183,8 +186,53 @@ def test_a_large_folder_is_read_only_as_far_as_needed(
     for day in range(1, 9):
         cron.save(day)
     assert day_read(cli, cron.folder) == 8
-    assert "6 other files not verified" in cli.err
+    assert "4 other files not verified" in cli.err
     assert day_read(cli, cron.folder, "--at", "2024-11-03") == 3
+
+
+def test_a_large_folder_whose_newest_files_are_of_a_new_cluster_is_refused(
+    cli: RepositoryCli, cron: Cron, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(survey, "_SMALL_FOLDER_BYTES", 0)
+    emptied = Cron(cron.folder, b"new")
+    for day in range(1, 10):
+        (cron if day < 8 else emptied).save(day)
+    assert cli.run("get", cron.folder, "day") == 2
+    assert "2 clusters" in cli.err
+
+
+def test_files_that_have_the_date_of_one_folder_are_ordered_by_revision(cli: RepositoryCli, cron: Cron) -> None:
+    for day, ending in enumerate((".2", ".1", ""), 1):
+        cron.save(day, f"incident-2024-12-20/snapshot.db{ending}")
+    assert day_read(cli, cron.folder) == 3
+    assert "restored" not in cli.err
+
+
+def test_a_failed_run_is_known_by_the_name_of_its_file(cli: RepositoryCli, cron: Cron) -> None:
+    for day in (1, 2):
+        packed = cron.save(day, "etcd-202411{:02d}.gz")
+        packed.write_bytes(gzip.compress(packed.read_bytes() if day == 1 else b"Error: context deadline exceeded\n"))
+    cron.save(3, "etcd-202411{:02d}.db")
+    assert results(cli, "verify", cron.folder) == (4, ["good", "damaged", "good"])
+
+
+def test_a_link_to_a_folder_is_followed_but_not_in_a_circle(cli: RepositoryCli, cron: Cron) -> None:
+    cron.save(1), cron.save(2)
+    disk = cron.save(3, "../disk/etcd-202411{:02d}-020000.db").parent.resolve()
+    (cron.folder / "more").symlink_to(disk)
+    (disk / "back").symlink_to(cron.folder)
+    (cron.folder / "up").symlink_to("..")
+    assert results(cli, "verify", cron.folder) == (0, ["good"] * 3)
+
+
+@pytest.mark.parametrize(("zone", "hour", "warns"), [("PST8", "10", False), ("UTC", "02", True)])
+def test_a_local_time_in_a_name_is_read_as_such_or_pointed_out(cron: Cron, zone: str, hour: str, warns: bool) -> None:
+    for day in (1, 2):
+        saved = datetime(2024, 11, day, 10, 0, 5, tzinfo=UTC).timestamp()
+        os.utime(cron.save(day), (saved, saved))
+    command = [sys.executable, "-m", "backstay", "get", cron.folder, "day", "--at", f"2024-11-02T{hour}:00Z"]
+    ended = subprocess.run(command, env={**os.environ, "TZ": zone}, capture_output=True, text=True, check=True)
+    assert (ended.stdout.split()[-1], "another time zone" in ended.stderr) == ("2", warns)
 
 
 def test_the_dry_run_of_an_import_agrees_with_the_import(cli: RepositoryCli, inherited: Path) -> None:

@@ -48,6 +48,7 @@ def chosen_snapshot(folder: str, unpacking: Unpacking, reporter: Reporter, *, at
     from backstay.backup.folder.choice import choose, doubts, read_wanted
     from backstay.backup.folder.clusters import foreign_files
     from backstay.backup.folder.survey import Outcome, survey
+    from backstay.backup.folder.timestamps import CLOCK_SKEW
 
     now = SystemClock().now()
     wanted = read_wanted(at, now)
@@ -76,6 +77,8 @@ def chosen_snapshot(folder: str, unpacking: Unpacking, reporter: Reporter, *, at
         reporter.warn(f"passed over {other.path} ({other.outcome.value}): {other.why}", file=str(other.path))
     if len(passed_over) > _MOST_NAMED:
         reporter.warn(f"passed over {counted(len(passed_over) - _MOST_NAMED, 'more bad file')}")
+    if wanted.end is not None and wanted.end <= file.changed <= file.time + CLOCK_SKEW:
+        reporter.warn(f"{file.path} was last changed after `{at}`: the time in its name may be of another time zone")
     if file.outcome is Outcome.USABLE:
         reporter.warn(f"{file.path}: {file.why}")
     for sentence in (*(() if cluster else foreign_files(found.clusters)), *doubts(found, own)):

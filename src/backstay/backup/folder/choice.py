@@ -107,7 +107,7 @@ def choose(found: Survey, folder: str, wanted: Wanted = NEWEST, cluster_name: st
 def doubts(found: Survey, cluster: Cluster) -> Iterator[str]:
     """What a person must know about the order of the files of `cluster`, in sentences."""
     files = {file.path: file for file in found.files_of(cluster)}
-    dated = [file for file in files.values() if file.is_dated]
+    dated = _dated(list(files.values()))
     highest = max(reversed(dated), key=_revision, default=None)
     if highest is not None and _revision(highest) > _revision(dated[-1]):
         yield (
@@ -119,6 +119,11 @@ def doubts(found: Survey, cluster: Cluster) -> Iterator[str]:
         yield f"{newer.path.name} does not continue {older.path.name}: the cluster was probably restored between them"
     if cluster.has_unproven_file and len(dated) < len(files):
         yield "files without a date are ordered by revision, but their data cannot prove that no restore lies between them"
+
+
+def _dated(files: Sequence[SnapshotFile]) -> list[SnapshotFile]:
+    """The dated files, oldest first. Files that have their date from the same folder are ordered by revision."""
+    return sorted((file for file in files if file.is_dated), key=lambda file: (file.time, _revision(file)))
 
 
 def _revision(file: SnapshotFile) -> int:
@@ -152,13 +157,14 @@ def _are_strays(found: Survey, largest: Cluster, others: Sequence[Cluster]) -> b
 
 def _oldest_first(files: Sequence[SnapshotFile], cluster: Cluster, folder: str) -> list[SnapshotFile]:
     """`files` are sorted by time. An undated file goes behind the last file that has no higher revision."""
-    ordered = [file for file in files if file.is_dated]
+    ordered = _dated(files)
     undated = sorted((file for file in files if not file.is_dated), key=_revision)
-    if undated and len(files) > 1 and cluster.forks:
+    unclear = undated or [file for file in ordered[:-1] if file.time == ordered[-1].time]
+    if unclear and len(files) > 1 and cluster.forks:
         one, other = cluster.forks[0]
         raise errors.USAGE.error(
             f"backstay cannot tell which snapshot in `{folder}` is the newest",
-            why=f"the name {undated[-1].path.name} has no clear date, and revisions do not show the order: {one.name} and "
+            why=f"the name {unclear[-1].path.name} has no clear date, and revisions do not show the order: {one.name} and "
             f"{other.name} have different histories, as after a restore",
             next_step=f"specify one file instead of the folder; `{suggest(OWN, 'backstay list {}', folder)}` shows them",
         )

@@ -95,7 +95,7 @@ def find_candidates(sources: Sequence[Path | BucketFolder]) -> list[Candidate]:
             )
         if source.is_dir():
             try:
-                every = list(_in_folder(source))
+                every = list(_in_folder(source, [source.resolve()]))
             except OSError as problem:
                 raise source_error(problem, source) from problem
         else:
@@ -104,7 +104,16 @@ def find_candidates(sources: Sequence[Path | BucketFolder]) -> list[Candidate]:
             found.setdefault(
                 candidate.path.resolve(), candidate
             )  # `latest.db` is often a link to another file in the folder
-    return list(found.values())
+    backups = {series_of(each.path) for each in found.values() if each.kind is FileRole.BACKUP}
+    return [
+        replace(each, kind=FileRole.BAD) if each.kind is FileRole.BESIDE and series_of(each.path) in backups else each
+        for each in found.values()
+    ]
+
+
+def series_of(path: Path) -> str:
+    """What the files of one script have in common: the path without its numbers. So a failed run is known by its name."""
+    return re.sub(r"\d+", "", str(path))
 
 
 def has_snapshots(folder: Path) -> bool:
@@ -183,16 +192,22 @@ def _glance_at(file: BucketFile, scratch: Path) -> Glance:
     return Glance(seen.packed, None) if seen.packed and file.blob.size > _BEGINNING_BYTES else seen
 
 
-def _in_folder(folder: Path) -> Iterator[Candidate]:
+def _in_folder(folder: Path, trees: list[Path]) -> Iterator[Candidate]:
+    """`trees` are the real directories that are being read. A link into or above one of them would cause an endless loop."""
     entries = sorted(folder.iterdir(), key=lambda child: (child.is_symlink(), child.name))
     here = []
     for path in entries:
         if _is_hidden(path.name):
             continue
         if os.path.isdir(path):
-            # A link to a parent folder would cause an endless loop.
-            if not path.is_symlink() and not is_unfinished(path.name):
-                yield from _in_subfolder(path)
+            if is_unfinished(path.name):
+                continue
+            if path.is_symlink():
+                target = path.resolve()
+                if any(target.is_relative_to(tree) or tree.is_relative_to(target) for tree in trees):
+                    continue
+                trees.append(target)
+            yield from _in_subfolder(path, trees)
         else:
             here.append(_look(path, is_named=False))
     yield from here
@@ -202,9 +217,9 @@ def _in_folder(folder: Path) -> Iterator[Candidate]:
         yield Candidate(folder, FileRole.BACKUP, status.st_size, status.st_mtime, DATA_DIRECTORY)
 
 
-def _in_subfolder(folder: Path) -> list[Candidate]:
+def _in_subfolder(folder: Path, trees: list[Path]) -> list[Candidate]:
     try:
-        return [] if is_repository(folder) else list(_in_folder(folder))
+        return [] if is_repository(folder) else list(_in_folder(folder, trees))
     except OSError as problem:
         return [Candidate(folder, FileRole.UNREADABLE, why=problem.strerror or str(problem))]
 

@@ -2,17 +2,16 @@
 
 from __future__ import annotations
 
-import re
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from enum import Enum
 from pathlib import Path
 
 from backstay import errors
 from backstay.backup.folder.clusters import Cluster, ClusterSorter
-from backstay.backup.folder.scan import Candidate, FileRole, find_candidates
+from backstay.backup.folder.scan import Candidate, FileRole, find_candidates, series_of
 from backstay.backup.folder.timestamps import CLOCK_SKEW, TimeSource, UnclearDate, dated_path
 from backstay.errors.findings import Finding, Severity
 from backstay.snapshot.opened import Unpacking, open_store
@@ -34,6 +33,7 @@ NO_ACCESS = (
 
 _NEWEST_OF_SERIES = 2
 _SMALL_FOLDER_BYTES = 256 << 20
+_LONGEST_SAVE = timedelta(minutes=15)
 
 
 class Outcome(Enum):
@@ -57,6 +57,7 @@ class SnapshotFile:
     size: int
     time: datetime
     time_source: TimeSource
+    changed: datetime
     outcome: Outcome = Outcome.UNREAD
     why: str = ""
     revision: int | None = None
@@ -112,6 +113,7 @@ def survey(
 
     A year of snapshots takes too long to read for a command that needs only one. With `newest_before`, a large folder is read only
     as far as the choice needs: the newest good files of each series of names, those before that time, and all undated files.
+    The 4th, 8th, 16th and so on are read too: the newest files may be of a new cluster. If they are, all files are read.
     """
     found = find_candidates(sources)
     listed = [_listed(candidate, now) for candidate in found if candidate.kind is not FileRole.BESIDE]
@@ -122,10 +124,13 @@ def survey(
     progress.begin(f"verifying {counted(len(listed), 'file')}", total_bytes if reads_all else None)
     silent = replace(unpacking, progress=SilentProgress())
     usable: Counter[tuple[str, bool]] = Counter()
+    seen: Counter[tuple[str, bool]] = Counter()
     files = []
     for file in listed:
-        series = (re.sub(r"\d+", "", str(file.path)), newest_before is not None and file.time < newest_before)
-        is_needed = reads_all or not file.is_dated or usable[series] < _NEWEST_OF_SERIES
+        series = (series_of(file.path), newest_before is not None and file.time < newest_before)
+        seen[series] += 1
+        is_sample = seen[series].bit_count() == 1
+        is_needed = reads_all or not file.is_dated or usable[series] < _NEWEST_OF_SERIES or is_sample
         if file.outcome is not Outcome.UNREAD or not is_needed:
             files.append(file)
             continue
@@ -133,6 +138,8 @@ def survey(
         usable[series] += files[-1].is_usable
         progress.advance(file.size)
     progress.finish()
+    if len(sorter.clusters()) > 1 and any(file.outcome is Outcome.UNREAD for file in files):
+        return survey(sources, unpacking, now, level=level, etcd_version=etcd_version)
     beside = tuple(candidate.path for candidate in found if candidate.kind is FileRole.BESIDE)
     return Survey(tuple(reversed(files)), sorter.clusters(), beside)
 
@@ -146,12 +153,17 @@ _OUTCOME_OF_ROLE = {
 
 
 def _listed(candidate: Candidate, now: datetime) -> SnapshotFile:
-    """A name with an unclear date, or with one in the future, does not date its file."""
+    """A name with an unclear date, or with one in the future, does not date its file.
+
+    A time without a zone is UTC, unless the modification time confirms that it is the local time.
+    """
     changed = datetime.fromtimestamp(candidate.changed, UTC).replace(microsecond=0)
     outcome = _OUTCOME_OF_ROLE[candidate.kind]
-    file = SnapshotFile(candidate.path, candidate.size, changed, TimeSource.FILE, outcome, candidate.why)
+    file = SnapshotFile(candidate.path, candidate.size, changed, TimeSource.FILE, changed, outcome, candidate.why)
     try:
-        time, source = dated_path(candidate.path.absolute(), changed)
+        time, source = dated_path(candidate.path.absolute(), changed, changed.astimezone().tzinfo or UTC)
+        if not timedelta(0) <= changed - time <= _LONGEST_SAVE:
+            time, source = dated_path(candidate.path.absolute(), changed)
     except UnclearDate:
         return file
     return file if time > now + CLOCK_SKEW else replace(file, time=time, time_source=source)
