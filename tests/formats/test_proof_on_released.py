@@ -65,5 +65,7 @@ def test_a_released_program_reads_and_continues_backups_with_comparisons(
         old("backup", cli.place, "--from", cluster.file(tmp_path / "old.db"))
         assert plain in old(*rotate, "--dry-run", "-o", "json")
     cluster.put(b"a", b"today")
-    cli.back_up(cluster)
+    status = cli.run("backup", cli.place, "--from", cluster.file(tmp_path / "source.db"))
+    # That release replaces the host's memory of the last backup, but stores no comparison with it.
+    assert (status, made[-1] in cli.err) == ((3, True) if release == "5e986bcf" else (0, False)), cli.err
     assert cli.json("hold", "list", cli.place) == []
