@@ -74,7 +74,7 @@ def test_a_range_and_a_put_arrive_as_tuples_and_leave_as_protobuf(transports: Tr
                 key=b"a",
                 range_end=b"b",
                 limit=3,
-                revision=4,
+                revision=-4,
                 sort_order=rpc.RangeRequest.DESCEND,
                 sort_target=rpc.RangeRequest.MOD,
                 serializable=True,
@@ -88,7 +88,7 @@ def test_a_range_and_a_put_arrive_as_tuples_and_leave_as_protobuf(transports: Tr
             assert rpc.PutResponse.FromString(await call(channel, Op.PUT, put.SerializeToString())).header.revision == 6
             bits = SERIALIZABLE | KEYS_ONLY | COUNT_ONLY | 2 << SORT_ORDER_SHIFT | 3 << SORT_TARGET_SHIFT
             first, second = served.handler.calls
-            assert first[0] is Op.RANGE and first[2:] == (None, b"a", b"b", 3, 4, bits)
+            assert first[0] is Op.RANGE and first[2:] == (None, b"a", b"b", 3, -4, bits)
             assert second[0] is Op.PUT and second[2:] == (None, b"k", b"v", 9, PREV_KV | IGNORE_LEASE)
 
     on_a_loop(story)
@@ -96,7 +96,11 @@ def test_a_range_and_a_put_arrive_as_tuples_and_leave_as_protobuf(transports: Tr
 
 @pytest.mark.parametrize(
     "request_",
-    [rpc.RangeRequest(key=b"a", min_mod_revision=1), rpc.RangeRequest(key=b"a", sort_order=7)],  # type: ignore[arg-type]
+    [
+        rpc.RangeRequest(key=b"a", min_mod_revision=1),
+        rpc.RangeRequest(key=b"a", sort_order=7),  # type: ignore[arg-type]
+        rpc.RangeRequest(key=b"a", range_end=b"b", limit=3, revision=4),
+    ],
 )
 def test_a_range_that_says_more_than_its_tuple_arrives_as_it_came(
     transports: Transports, request_: rpc.RangeRequest
