@@ -27,7 +27,6 @@ from backstay.history.fingerprint_file import decoding_json, encode_fingerprint,
 from backstay.history.key_loss import KeyCount, with_count
 from backstay.history.proof import StoredBackup
 from backstay.history.relation import compare, may_continue
-from backstay.host.discovery.urls import host_of, port_of
 from backstay.https.loopback import is_loopback
 from backstay.text.values import MemberId
 
@@ -273,6 +272,8 @@ def all_last_backups(state_directory: Path) -> list[list[LastBackup]]:
 
 def _socket_of(url: str) -> tuple[str, int]:
     """The host and the port of `url`, with one name for all loopback addresses. Without a host, the whole text stands for it."""
+    from backstay.host.discovery.urls import host_of, port_of  # slow to import, and needed only after a rename
+
     host = host_of(url) or url
     return _LOOPBACK if is_loopback(host) else host, port_of(url)
 
