@@ -11,6 +11,8 @@ from typing import Any, cast
 
 from backstay import errors
 from backstay.agent.status import ATTEMPT_FAILED
+from backstay.backup.folder.survey import Outcome, SnapshotFile, Survey
+from backstay.backup.folder.timestamps import TimeSource
 from backstay.cluster.peer_handshake import FailedHandshake, Fault
 from backstay.doctor import checks
 from backstay.doctor.diagnosis import run_checks
@@ -137,6 +139,8 @@ def of_server(datastore: str) -> Facts:
 
 OWN = frozenset({"10.0.0.1"})
 HOUR, DAY = timedelta(hours=1), timedelta(days=1)
+_TRUNCATED = SnapshotFile(Path("/backup/monday.db"), 10, NOW, TimeSource.FILE, NOW, Outcome.DAMAGED)
+
 TRIGGERS: dict[str, Callable[[], Facts]] = {
     "no-installation": lambda: facts(
         discovery=Discovery((), None, (), ("/etc/kubernetes/manifests/etcd.yaml",)), installation=None, live=None
@@ -263,6 +267,7 @@ TRIGGERS: dict[str, Callable[[], Facts]] = {
     ),
     "backup-failing": lambda: facts(backup_troubles=(ATTEMPT_FAILED.at("far", "target-full"),)),
     "keys-gone": lambda: facts(earlier=EarlierHistory(900, "5d1c-2 in near", "many keys are gone", "near@5d1c-2")),
+    "backup-files": lambda: facts(named_files=((Path("/backup"), Survey((_TRUNCATED,), ())),)),
     "backup-old": lambda: backups((2 * DAY, 200 << 20, "")),
     "backup-invalid": lambda: backups((HOUR, 10, "it has no SHA-256 at its end")),
     "key-large": lambda: facts(large_keys=(LargeKey("/registry/configmaps/default/big", 900 << 10, Path("/backup/x.db")),)),
