@@ -127,6 +127,8 @@ def _verified(
             with _opened(file, unpacking) as (store, inspection):
                 sorter.add(file.path, store, inspection.classification.index if inspection.classification else None)
                 files.append(use(file, store, inspection))
+        except errors.SourceChanged:
+            raise  # the file is not bad, and a second run will take it
         except _BAD_FILE as problem:
             files.append(replace(file, fate=Fate.REFUSED, why=str(problem), reason=problem.why or problem.what))
     return ImportReport(tuple(files), planned.beside, sorter.clusters())
