@@ -209,7 +209,8 @@ def test_02_the_heading_tells_of_a_damaged_a_missing_and_a_late_backup(page: Pag
     site = site_with(
         tmp_path, {"good": good, "damaged": good, "missing": [], "late": backups(9, until=now - timedelta(days=2))}
     )
-    late = replace(judge("late", None, [], now), findings=(RPO_BREACHED.at("near", "the last backup is 50 h old"),))
+    old = replace(copy, state=CopyState("old", now - timedelta(hours=50), None, None, None))
+    late = replace(judge("late", None, [old], now), findings=(RPO_BREACHED.at("near", "the last backup is 50 h old"),))
     statuses = {"damaged": judge("damaged", None, [copy], now), "late": late}
     site._status = lambda dataset: statuses.get(dataset.name)
     with served(site) as console:
