@@ -73,7 +73,7 @@ def _check(call: Call, words: tuple[str, ...], file: Path | None) -> None:
     if words and shutil.which(words[0], path=call.environment.get("PATH")) is None:
         raise errors.USAGE.error(
             f"the program `{words[0]}` was not found",
-            next_step="install it, or give its path; `backstay kube get SOURCE pods -A` needs no other program",
+            next_step="install it, or give its path",
         )
 
 
