@@ -25,10 +25,10 @@ from backstay.etcd import Client, ConnectionOptions
 from backstay.repository.archive.batches import open_batch
 from backstay.repository.archive.index import batches_in
 from bench.measure import BenchFailed
-from tests.support import peers
-from tests.support.etcd_process import EtcdProcess
-from tests.support.followed_cluster import CLUSTER, local_place, state_of
-from tests.support.sample_repository import SampleRepository
+from tests.support.backups.followed_cluster import CLUSTER, local_place, state_of
+from tests.support.backups.sample_repository import SampleRepository
+from tests.support.etcd.etcd_process import EtcdProcess
+from tests.support.harness import peers
 
 GOALS = {"lag p99, seconds": 12.0, "follower, % of a processor": 5.0, "etcd, processor time for each put": 1.05}
 TURNS = 2

@@ -19,10 +19,10 @@ from backstay.etcd import Client, ConnectionOptions
 from backstay.etcd.messages.transactions import Operation
 from backstay.repository.archive.batches import open_batch
 from bench.measure import BenchFailed, memory, run
-from tests.support import peers
-from tests.support.etcd_process import EtcdProcess
-from tests.support.followed_cluster import CLUSTER, local_place, state_of
-from tests.support.sample_repository import SampleRepository
+from tests.support.backups.followed_cluster import CLUSTER, local_place, state_of
+from tests.support.backups.sample_repository import SampleRepository
+from tests.support.etcd.etcd_process import EtcdProcess
+from tests.support.harness import peers
 
 GOAL_MIB = 200
 _TRANSACTION_BYTES, _MOST_OPERATIONS = 500_000, 100

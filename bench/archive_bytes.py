@@ -18,8 +18,8 @@ from backstay.crypto.object_encryption import ObjectClass
 from backstay.repository import object_names
 from bench.busy import INTERVAL_SECONDS, PARTS, BusyCluster, Write
 from bench.places import Restic
-from tests.support.followed_cluster import BatchWriter
-from tests.support.sample_repository import Cluster, SampleRepository
+from tests.support.backups.followed_cluster import BatchWriter
+from tests.support.backups.sample_repository import Cluster, SampleRepository
 
 BATCH_SECONDS = 8
 INTERVALS = 2

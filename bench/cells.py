@@ -20,8 +20,8 @@ from statistics import median
 
 from bench.measure import Measurement, of_several, run
 from bench.stores import GIB, Store
-from tests.support.etcd_process import EtcdProcess
-from tests.support.peers import Peer
+from tests.support.etcd.etcd_process import EtcdProcess
+from tests.support.harness.peers import Peer
 
 OURS = (sys.executable, "-m", "backstay")
 QUOTA = "--quota-backend-bytes=17179869184"

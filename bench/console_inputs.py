@@ -13,7 +13,7 @@ from backstay.repository.notes.verification_results import Fact, PointFact, put_
 from bench import kubernetes_store
 from bench.places import Place as Repository
 from bench.stores import cache_directory
-from tests.support.sample_repository import Cluster, SampleRepository
+from tests.support.backups.sample_repository import Cluster, SampleRepository
 
 CLUSTERS = 100
 BACKUPS_OF_EACH = 48

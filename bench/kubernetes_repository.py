@@ -21,8 +21,8 @@ from bench.cells import OURS
 from bench.document import publish
 from bench.measure import Measurement, of_several, run
 from bench.stores import cache_directory
-from tests.support import peers
-from tests.support.small_api_server import small_api_server
+from tests.support.harness import peers
+from tests.support.kubernetes.small_api_server import small_api_server
 
 _NAMESPACE = "namespace-7"
 _INTRODUCTION = """In a cell such as "2.10, 1.90", the first figure is for an encrypted repository with two

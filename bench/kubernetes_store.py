@@ -22,7 +22,7 @@ from backstay.formats.kubernetes_storage import PROTOBUF_MAGIC
 from backstay.formats.mvcc import KeyValue, Record, RevisionKey
 from backstay.kube.envelope import open_envelope
 from backstay.sources import Selection, open_direct
-from tests.support.kubernetes_cases import ROOT
+from tests.support.samples.kubernetes_cases import ROOT
 
 GIB = 1 << 30
 LIVE_PER_GIB = 190_000

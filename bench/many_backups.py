@@ -21,7 +21,7 @@ from backstay.repository.lineage.commit import put_slots
 from backstay.repository.lineage.manifest import BACKUP, Manifest, RunReference, encode_manifest, seal_facts
 from backstay.repository.repository import sha256_text
 from bench.measure import run
-from tests.support.sample_repository import Cluster, SampleRepository
+from tests.support.backups.sample_repository import Cluster, SampleRepository
 
 DAY = 96
 """Backups between two bases."""

@@ -29,8 +29,8 @@ from backstay.repository.archive.history import Archived
 from backstay.repository.archive.notes import Notes
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.records import StoredRecord, record_of
-from tests.support.followed_cluster import local_place
-from tests.support.sample_repository import Cluster, SampleRepository
+from tests.support.backups.followed_cluster import local_place
+from tests.support.backups.sample_repository import Cluster, SampleRepository
 
 BATCHES_PER_HOUR, SECONDS_PER_BATCH = 450, 8
 RUNS = 3

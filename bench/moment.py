@@ -20,9 +20,9 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.etcd import Client, ConnectionOptions
-from tests.support import peers
-from tests.support.etcd_process import EtcdProcess, free_ports
-from tests.support.followed_cluster import CLUSTER, local_place, state_of
+from tests.support.backups.followed_cluster import CLUSTER, local_place, state_of
+from tests.support.etcd.etcd_process import EtcdProcess, free_ports
+from tests.support.harness import peers
 
 GOALS = {"restore": 8.0, "serve": 3.0}
 VALUE_BYTES = 10_000

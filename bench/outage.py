@@ -28,9 +28,9 @@ from bench.document import publish
 from bench.files import SIZES
 from bench.measure import run
 from bench.stores import Store
-from tests.support.kubelet import ControlPlane
-from tests.support.peers import Peer
-from tests.support.protected_host import ProtectedHost
+from tests.support.backups.protected_host import ProtectedHost
+from tests.support.harness.peers import Peer
+from tests.support.hosts.kubelet import ControlPlane
 
 READING_SECONDS = 10
 INTRODUCTION = f"""## The outage

@@ -6,8 +6,8 @@ from pathlib import Path
 
 from bench.cells import OURS, Program
 from bench.measure import Measurement, run
-from tests.support import peers
-from tests.support.peers import Tool
+from tests.support.harness import peers
+from tests.support.harness.peers import Tool
 
 
 class Place:

@@ -12,7 +12,7 @@ from pathlib import Path
 
 from bench.many_backups import make
 from bench.measure import run
-from tests.support.recorded_year import record_year
+from tests.support.backups.recorded_year import record_year
 
 GOAL = 5.0
 """Seconds of processor time."""

@@ -46,8 +46,8 @@ from backstay.text.values import Revision
 from bench import measure
 from bench.document import publish
 from bench.measure import BenchFailed, Measurement
-from tests.support import peers
-from tests.support.etcd_process import EtcdProcess
+from tests.support.etcd.etcd_process import EtcdProcess
+from tests.support.harness import peers
 
 MOST_TIMES_ETCD = 2
 MOST_PRIVATE_BYTES = 300 << 20

@@ -8,8 +8,8 @@ import subprocess
 from pathlib import Path
 
 import backstay
-from tests.support import peers
-from tests.support.peers import Peer
+from tests.support.harness import peers
+from tests.support.harness.peers import Peer
 
 
 def newest_peer() -> Peer | None:

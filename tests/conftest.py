@@ -19,13 +19,15 @@ from backstay.crypto import key_slots
 from backstay.resolve import etcd_program
 from backstay.runtime import native
 from backstay.telemetry import redaction
-from tests.support import peers, sampling, store_servers, suggestion_check
-from tests.support.cached_argon2 import CachedArgon2id
-from tests.support.etcd_process import EtcdProcess, StartEtcd
-from tests.support.etcd_server import BackstayServer
-from tests.support.peers import Peer
-from tests.support.sampling import Sample
-from tests.support.suite_selection import selected_suite
+from tests.support.commands import suggestion_check
+from tests.support.etcd.etcd_process import EtcdProcess, StartEtcd
+from tests.support.harness import peers, sampling
+from tests.support.harness.cached_argon2 import CachedArgon2id
+from tests.support.harness.peers import Peer
+from tests.support.harness.sampling import Sample
+from tests.support.harness.suite_selection import selected_suite
+from tests.support.server import store_servers
+from tests.support.server.etcd_server import BackstayServer
 from tools.suites import SOAK
 
 KEPT_SETTINGS = (
@@ -44,12 +46,12 @@ hypothesis.settings.register_profile("soak", deadline=None, print_blob=True, max
 
 # These modules hold the bodies of tests: a failed `assert` in them shows its values.
 pytest.register_assert_rewrite(
-    "tests.support.backup_histories",
-    "tests.support.killed_server",
-    "tests.support.killed_store",
-    "tests.support.maintained_histories",
-    "tests.support.repository_histories",
-    "tests.support.restore_checks",
+    "tests.support.backups.backup_histories",
+    "tests.support.server.killed_server",
+    "tests.support.server.killed_store",
+    "tests.support.backups.maintained_histories",
+    "tests.support.backups.repository_histories",
+    "tests.support.etcd.restore_checks",
 )
 
 
@@ -171,7 +173,7 @@ def newest_peer() -> Peer:
 
 @pytest.fixture(params=["native", "grpcio"])
 def each_transport(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The test's servers (`tests.support.store_servers`) have native sockets first, and grpcio's the second time."""
+    """The test's servers (`tests.support.server.store_servers`) have native sockets first, and grpcio's the second time."""
     if request.param == "native":
         store_servers.needs_native()
     monkeypatch.setattr(store_servers, "is_native", request.param == "native")

@@ -19,8 +19,8 @@ from typing import Any
 
 from bench.document import put_section
 from bench.surroundings import load, machine, newest_peer
-from tests.support import peers
-from tests.support.etcd_process import EtcdProcess
+from tests.support.etcd.etcd_process import EtcdProcess
+from tests.support.harness import peers
 
 JOBS = Path(__file__).with_name("jobs.py")
 PAGE = Path(__file__).resolve().parents[2] / "docs" / "guide" / "client.md"

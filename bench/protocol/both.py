@@ -15,8 +15,8 @@ from pathlib import Path
 import trustme
 
 from bench import measure
-from tests.support.etcd_process import free_ports
-from tests.support.peers import Peer
+from tests.support.etcd.etcd_process import free_ports
+from tests.support.harness.peers import Peer
 
 START_SECONDS = 60.0
 

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator
 
 from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.server.calls.methods import PATHS, Op
-from tests.support.http2_bytes import PREFACE, call, frame, headers, literal, named
+from tests.support.server.http2_bytes import PREFACE, call, frame, headers, literal, named
 
 DATA, HEADERS, PRIORITY, RST_STREAM, SETTINGS, PING, WINDOW_UPDATE, CONTINUATION = 0, 1, 2, 3, 4, 6, 8, 9
 BEGIN = PREFACE + frame(SETTINGS, 0, 0, b"")

@@ -16,7 +16,7 @@ from xml.etree import ElementTree
 
 from bench import surroundings
 from bench.protocol.both import Running, both
-from tests.support.peers import Peer
+from tests.support.harness.peers import Peer
 
 TIMEOUT_SECONDS = 2
 RUN_SECONDS = 300

@@ -12,8 +12,8 @@ from unittest.mock import patch
 
 from backstay.testing import Certificates, Etcd
 from bench import measure
-from tests.support.etcd_process import EtcdProcess, Tls
-from tests.support.peers import Peer
+from tests.support.etcd.etcd_process import EtcdProcess, Tls
+from tests.support.harness.peers import Peer
 
 REST_SECONDS = 20.0
 QUIET_SECONDS = 0.1

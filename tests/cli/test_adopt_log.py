@@ -13,7 +13,7 @@ from backstay.cli.app import run
 from backstay.formats import wal
 from backstay.formats.raft import EntryType, LogEntry
 from backstay.formats.requests import Put, Request, encode_request
-from tests.support.sample_repository import Cluster
+from tests.support.backups.sample_repository import Cluster
 
 PEERS = ",".join(f"m{number}=http://127.0.0.1:{number}" for number in (1, 2, 3))
 ACKNOWLEDGED = {b"/registry/late/1": b'"one"', b"/registry/late/2": b'"two"'}

@@ -14,11 +14,11 @@ from backstay.cli.command_table import TABLE
 from backstay.cli.error_handler import describe
 from backstay.errors.suggest import WITH_CONFIG, reads_state
 from backstay.testing import Etcd
-from tests.support.alert_servers import web_hook
-from tests.support.repository_cli import RepositoryCli
-from tests.support.sample_repository import small_history
-from tests.support.suggestion_check import Origin, faults_in
-from tests.support.typed_commands import commands_in
+from tests.support.backups.sample_repository import small_history
+from tests.support.commands.repository_cli import RepositoryCli
+from tests.support.commands.suggestion_check import Origin, faults_in
+from tests.support.commands.typed_commands import commands_in
+from tests.support.services.alert_servers import web_hook
 
 
 class Host:

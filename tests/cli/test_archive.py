@@ -11,8 +11,8 @@ from pathlib import Path
 import pytest
 
 from backstay.cli.app import run
-from tests.support.followed_cluster import BatchWriter, local_place
-from tests.support.sample_repository import small_history
+from tests.support.backups.followed_cluster import BatchWriter, local_place
+from tests.support.backups.sample_repository import small_history
 
 
 class ArchiveCli:

@@ -10,8 +10,8 @@ import pytest
 from backstay.repository.retention import pins
 from backstay.runtime.clock import SystemClock
 from backstay.testing import Etcd
-from tests.support.repository_cli import RepositoryCli, forget_daily_keys
-from tests.support.sample_repository import Cluster
+from tests.support.backups.sample_repository import Cluster
+from tests.support.commands.repository_cli import RepositoryCli, forget_daily_keys
 
 
 def filled(count: int, name: bytes = b"shop") -> Cluster:

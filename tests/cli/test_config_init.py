@@ -12,8 +12,8 @@ import pytest
 from backstay.cli.app import run
 from backstay.config.template import with_repository
 from backstay.testing import Etcd
-from tests.support import distribution_hosts
-from tests.support.terminal import on_a_terminal
+from tests.support.commands.terminal import on_a_terminal
+from tests.support.hosts import distribution_hosts
 
 
 class Host:

@@ -15,10 +15,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.console_server import served
-from tests.support.past_cluster import past_cluster
-from tests.support.repository_cli import RepositoryCli
-from tests.support.sample_repository import Cluster
+from tests.support.backups.past_cluster import past_cluster
+from tests.support.backups.sample_repository import Cluster
+from tests.support.commands.repository_cli import RepositoryCli
+from tests.support.console.console_server import served
 
 
 @pytest.fixture

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.repository_cli import RepositoryCli
-from tests.support.sample_repository import Cluster
+from tests.support.backups.sample_repository import Cluster
+from tests.support.commands.repository_cli import RepositoryCli
 
 
 def test_a_copy_is_made_kept_up_and_read_like_the_repository(

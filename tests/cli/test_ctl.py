@@ -16,7 +16,7 @@ from backstay.cli.command_groups import load
 from backstay.cli.commands.ctl import check
 from backstay.cli.commands.ctl.command_table import TABLE
 from backstay.testing import Etcd
-from tests.support.etcd_process import free_ports
+from tests.support.etcd.etcd_process import free_ports
 
 Ctl = Callable[..., tuple[int, str, str]]
 

@@ -16,8 +16,8 @@ from backstay.etcd.connection_options import ConnectionOptions
 from backstay.runtime.clock import SystemClock
 from backstay.snapshot.hash import hash_kv_of
 from backstay.snapshot.opened import open_file
-from tests.support.etcd_process import EtcdCluster
-from tests.support.peers import Peer
+from tests.support.etcd.etcd_process import EtcdCluster
+from tests.support.harness.peers import Peer
 
 QUOTA = 12_000_000
 VALUE = b"x" * 1_000_000

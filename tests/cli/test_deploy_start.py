@@ -14,7 +14,7 @@ from backstay.cli.app import run
 from backstay.config import search_path
 from backstay.host import systemd
 from backstay.testing import Etcd
-from tests.support.unit_runner import UnitRunner
+from tests.support.hosts.unit_runner import UnitRunner
 
 
 class Host:

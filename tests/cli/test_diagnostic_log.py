@@ -17,8 +17,8 @@ from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions
 from backstay.telemetry import log
 from backstay.testing import Etcd
-from tests.support.repository_cli import RepositoryCli
-from tests.support.s3_stand_in import Refusal, S3StandIn
+from tests.support.commands.repository_cli import RepositoryCli
+from tests.support.services.s3_stand_in import Refusal, S3StandIn
 
 CANARY = "CANARY"
 SECRETS = {

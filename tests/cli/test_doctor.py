@@ -17,9 +17,10 @@ from backstay.errors.suggest import OWN, READ_ONLY
 from backstay.formats import schema
 from backstay.formats.bbolt import build
 from backstay.formats.mvcc import KeyValue, Record, RevisionKey, encode_record
-from tests.support import doctor_units, golden
-from tests.support.command_kinds import kinds_of
-from tests.support.doctor_triggers import TRIGGERS
+from tests.support.commands.command_kinds import kinds_of
+from tests.support.incidents import doctor_units
+from tests.support.incidents.doctor_triggers import TRIGGERS
+from tests.support.samples import golden
 
 MANIFEST = """
 apiVersion: v1

@@ -9,8 +9,8 @@ import pytest
 
 from backstay.cli.app import run
 from backstay.testing import Etcd
-from tests.support.emptied_disk import authority_of, kubernetes_backup
-from tests.support.host_layouts import pod
+from tests.support.hosts.host_layouts import pod
+from tests.support.incidents.emptied_disk import authority_of, kubernetes_backup
 
 CONFIGURATION = """\
 state_dir = "{root}/state"

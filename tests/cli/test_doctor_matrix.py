@@ -30,9 +30,9 @@ from backstay.recover.bootstrap.old_cluster import stored
 from backstay.runtime.clock import SystemClock
 from backstay.telemetry import SilentProgress
 from backstay.testing import Certificates, Etcd
-from tests.support import golden
-from tests.support.broken_directories import put_back_older_database
-from tests.support.host_layouts import LAYOUTS, PEERS, HostOfFiles
+from tests.support.etcd.broken_directories import put_back_older_database
+from tests.support.hosts.host_layouts import LAYOUTS, PEERS, HostOfFiles
+from tests.support.samples import golden
 
 NOBODY_LISTENS = 1
 DATA = "3.5.1/killed"

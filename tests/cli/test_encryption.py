@@ -15,9 +15,9 @@ from backstay.cli.app import run
 from backstay.formats.encryption_metadata import name_of
 from backstay.store.encryption.key_file import read_key_file
 from backstay.testing import Etcd
-from tests.support.encrypted_store import CHANGED, MARKER, hearing_hangups, plain_values, until_logged
-from tests.support.kms_plugin import running_plugin
-from tests.support.repository_cli import RepositoryCli, forget_daily_keys
+from tests.support.commands.repository_cli import RepositoryCli, forget_daily_keys
+from tests.support.server.encrypted_store import CHANGED, MARKER, hearing_hangups, plain_values, until_logged
+from tests.support.services.kms_plugin import running_plugin
 from tools.tar_files import extract_all
 
 GOLDEN = Path(__file__).parents[1] / "data" / "sealing"

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.repository_cli import RepositoryCli
-from tests.support.sample_repository import CANARY, Cluster
+from tests.support.backups.sample_repository import CANARY, Cluster
+from tests.support.commands.repository_cli import RepositoryCli
 
 
 @pytest.fixture

@@ -28,8 +28,8 @@ from backstay.rotate import breaks
 from backstay.rotate.destination import Destination, examine
 from backstay.runtime.clock import SystemClock
 from backstay.testing import Etcd
-from tests.support.repository_cli import RepositoryCli
-from tests.support.sample_repository import Cluster
+from tests.support.backups.sample_repository import Cluster
+from tests.support.commands.repository_cli import RepositoryCli
 
 NO_PROOF = "no later backup was compared with it"
 

@@ -12,9 +12,9 @@ from backstay.cli.app import build_root, run
 from backstay.cli.command_table import TABLE
 from backstay.cli.overview import STEPS
 from backstay.repository.points import selection
-from tests.support.command_parser import parse
-from tests.support.repository_cli import RepositoryCli
-from tests.support.sample_repository import SetClock, small_history
+from tests.support.backups.sample_repository import SetClock, small_history
+from tests.support.commands.command_parser import parse
+from tests.support.commands.repository_cli import RepositoryCli
 
 
 def test_backstay_alone_fits_a_terminal_and_every_command_on_it_parses(capsys: pytest.CaptureFixture[str]) -> None:

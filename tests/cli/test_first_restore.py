@@ -9,7 +9,7 @@ import pytest
 
 from backstay.cli.app import run
 from tests.docs.shop_scenes import shop
-from tests.support.repository_cli import forget_daily_keys
+from tests.support.commands.repository_cli import forget_daily_keys
 
 
 def test_a_first_restore_names_each_mistake_and_the_command_after_it(

@@ -16,8 +16,8 @@ from backstay.cli.command_groups import Command, LazyGroup
 from backstay.cli.command_table import WRITES
 from backstay.cli.grammar import options_by_name, takes_value
 from backstay.cli.options.option_groups import given_flags
-from tests.support.command_parser import parse
-from tests.support.sampling import Sample
+from tests.support.commands.command_parser import parse
+from tests.support.harness.sampling import Sample
 from tools.generate_reference import context, contexts
 
 ROOT = build_root()

@@ -12,7 +12,7 @@ from backstay.durable import LocalDisk
 from backstay.remote.recovery.journal import ClusterJournal
 from backstay.remote.ssh import LOCAL_COMMAND, Caller, RemoteHost
 from backstay.runtime.clock import SystemClock
-from tests.support.laptop import Laptop
+from tests.support.hosts.laptop import Laptop
 
 
 @pytest.fixture

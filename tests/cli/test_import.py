@@ -27,10 +27,10 @@ from backstay.cli import app
 from backstay.repository.lineage import commit
 from backstay.repository.object_names import MANIFESTS
 from backstay.repository.points.draft import CommittedPoint
-from tests.support import peers
-from tests.support.repository_cli import RepositoryCli
-from tests.support.retention_options import ALLOWED, HURRIED
-from tests.support.sample_repository import CANARY, Cluster
+from tests.support.backups.retention_options import ALLOWED, HURRIED
+from tests.support.backups.sample_repository import CANARY, Cluster
+from tests.support.commands.repository_cli import RepositoryCli
+from tests.support.harness import peers
 
 
 class Folder:

@@ -11,8 +11,8 @@ from pathlib import Path
 import pytest
 
 from backstay.testing import Etcd
-from tests.support.kubernetes_cases import ROOT
-from tests.support.subprocess_cli import backstay, environment
+from tests.support.commands.subprocess_cli import backstay, environment
+from tests.support.samples.kubernetes_cases import ROOT
 
 HEAVY = ("grpc", "rich", "cryptography", "nacl", "yaml", "google", "asyncio", "backstay.formats", "backstay.snapshot")
 EVERY_COMMAND = "click .cli .durable .errors .formats .moved .repository .resolve .runtime .snapshot .telemetry .text"

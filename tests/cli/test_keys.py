@@ -13,7 +13,7 @@ import pytest
 import yaml
 
 from backstay.cli.app import run
-from tests.support import golden
+from tests.support.samples import golden
 
 VERSION = "3.7.3"
 EXPECTED = golden.expectation(f"{VERSION}/snapshot")

@@ -15,9 +15,9 @@ import pytest
 
 from backstay.cli.app import run
 from backstay.kube.api_server import watchdog
-from tests.support.etcd_process import EtcdProcess
-from tests.support.small_api_server import SmallApiServer
-from tests.support.small_cluster import (
+from tests.support.etcd.etcd_process import EtcdProcess
+from tests.support.kubernetes.small_api_server import SmallApiServer
+from tests.support.kubernetes.small_cluster import (
     CONFIG,
     ROOT,
     SHOP,
@@ -30,9 +30,9 @@ from tests.support.small_cluster import (
     put_all,
     restore,
 )
-from tests.support.small_cluster import etcd as etcd
-from tests.support.small_cluster import server as server
-from tests.support.small_objects import HOLDER, OTHER_ROOT, RBAC, claim, content, entry, volume, workload
+from tests.support.kubernetes.small_cluster import etcd as etcd
+from tests.support.kubernetes.small_cluster import server as server
+from tests.support.kubernetes.small_objects import HOLDER, OTHER_ROOT, RBAC, claim, content, entry, volume, workload
 from tests.unit.kube.kubernetes_values import write_store
 
 Capture = pytest.CaptureFixture[str]

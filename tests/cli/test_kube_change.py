@@ -17,11 +17,11 @@ import yaml
 from backstay.cli.app import run
 from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions
-from tests.support import kubernetes_cases
-from tests.support.etcd_process import StartEtcd
-from tests.support.kubernetes_cases import ROOT
-from tests.support.peers import Peer
-from tests.support.sample_repository import Cluster
+from tests.support.backups.sample_repository import Cluster
+from tests.support.etcd.etcd_process import StartEtcd
+from tests.support.harness.peers import Peer
+from tests.support.samples import kubernetes_cases
+from tests.support.samples.kubernetes_cases import ROOT
 from tests.unit.kube.kubernetes_values import write_store
 
 MIXED = ROOT / "k1.37.2-mixed/encryption-3.yaml"

@@ -10,9 +10,9 @@ from unittest import mock
 import pytest
 
 from backstay.cli.app import run
-from tests.support.etcd_process import EtcdProcess
-from tests.support.small_api_server import SmallApiServer
-from tests.support.small_cluster import (
+from tests.support.etcd.etcd_process import EtcdProcess
+from tests.support.kubernetes.small_api_server import SmallApiServer
+from tests.support.kubernetes.small_cluster import (
     ROOT,
     SHOP,
     SNAPSHOT_DEFINITIONS,
@@ -23,9 +23,9 @@ from tests.support.small_cluster import (
     put_all,
     restore,
 )
-from tests.support.small_cluster import etcd as etcd
-from tests.support.small_cluster import server as server
-from tests.support.small_objects import HOLDER, OTHER_ROOT, RBAC, claim, content, entry, volume, workload
+from tests.support.kubernetes.small_cluster import etcd as etcd
+from tests.support.kubernetes.small_cluster import server as server
+from tests.support.kubernetes.small_objects import HOLDER, OTHER_ROOT, RBAC, claim, content, entry, volume, workload
 
 Capture = pytest.CaptureFixture[str]
 HELD = {**HOLDER, "uid": "old-PersistentVolumeClaim-data"}

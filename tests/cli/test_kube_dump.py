@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 
 from backstay.cli.app import run
-from tests.support import kubernetes_cases
-from tests.support.etcd_process import StartEtcd
-from tests.support.peers import Peer
+from tests.support.etcd.etcd_process import StartEtcd
+from tests.support.harness.peers import Peer
+from tests.support.samples import kubernetes_cases
 
 
 def dump(*arguments: object) -> int:

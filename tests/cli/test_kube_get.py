@@ -11,9 +11,9 @@ import pytest
 
 from backstay.cli.app import run
 from backstay.lab.course import read_snapshot
-from tests.support import kubernetes_cases
-from tests.support.kubectl_output import CASES, cluster, printed, without_ages
-from tests.support.kubernetes_cases import ROOT, differences
+from tests.support.kubernetes.kubectl_output import CASES, cluster, printed, without_ages
+from tests.support.samples import kubernetes_cases
+from tests.support.samples.kubernetes_cases import ROOT, differences
 
 
 @pytest.fixture(scope="module")

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from backstay.cli.app import run
-from tests.support.sample_repository import Cluster
+from tests.support.backups.sample_repository import Cluster
 
 GET = "get {db} secret db -n shop"
 

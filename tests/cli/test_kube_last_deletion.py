@@ -19,12 +19,12 @@ from backstay.cli.app import run
 from backstay.durable import LocalDisk
 from backstay.etcd import Client, ConnectionOptions
 from backstay.resolve import last_whole_state
-from tests.support import peers
-from tests.support.etcd_process import EtcdProcess
-from tests.support.followed_cluster import BatchWriter
-from tests.support.repository_cli import forget_daily_keys
-from tests.support.sample_repository import Cluster, SampleRepository
-from tests.support.small_api_server import small_api_server
+from tests.support.backups.followed_cluster import BatchWriter
+from tests.support.backups.sample_repository import Cluster, SampleRepository
+from tests.support.commands.repository_cli import forget_daily_keys
+from tests.support.etcd.etcd_process import EtcdProcess
+from tests.support.harness import peers
+from tests.support.kubernetes.small_api_server import small_api_server
 
 
 class Unclear(Exception):

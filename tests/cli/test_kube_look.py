@@ -12,8 +12,8 @@ from typing import Any
 import pytest
 
 from backstay.cli.app import run
-from tests.support import kubernetes_cases
-from tests.support.kubectl_output import cluster
+from tests.support.kubernetes.kubectl_output import cluster
+from tests.support.samples import kubernetes_cases
 
 NOT_SEARCHED = "the values of Secrets were not searched; to search them, add --show-secrets\n"
 

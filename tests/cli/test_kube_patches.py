@@ -7,9 +7,10 @@ from pathlib import Path
 import pytest
 
 from backstay.cli.app import run
-from tests.support.etcd_process import EtcdProcess
-from tests.support.small_api_server import SmallApiServer
-from tests.support.small_cluster import (
+from tests.support.commands.terminal import COLUMNS, terminal_here
+from tests.support.etcd.etcd_process import EtcdProcess
+from tests.support.kubernetes.small_api_server import SmallApiServer
+from tests.support.kubernetes.small_cluster import (
     ALL,
     CONFIG,
     DISK,
@@ -27,9 +28,8 @@ from tests.support.small_cluster import (
     put_all,
     restore,
 )
-from tests.support.small_cluster import etcd as etcd
-from tests.support.small_cluster import server as server
-from tests.support.terminal import COLUMNS, terminal_here
+from tests.support.kubernetes.small_cluster import etcd as etcd
+from tests.support.kubernetes.small_cluster import server as server
 
 PATCHES = """
 - target: {kind: Deployment}

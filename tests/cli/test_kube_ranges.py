@@ -19,9 +19,9 @@ from backstay.sources.decryption import DecryptedSource
 from backstay.sources.repository import open_point
 from backstay.testing import Etcd
 from backstay.text.values import Revision
-from tests.support.past_cluster import DISASTER, past_cluster
-from tests.support.sample_repository import Cluster, SampleRepository
-from tests.support.small_api_server import small_api_server
+from tests.support.backups.past_cluster import DISASTER, past_cluster
+from tests.support.backups.sample_repository import Cluster, SampleRepository
+from tests.support.kubernetes.small_api_server import small_api_server
 
 
 class Desk:

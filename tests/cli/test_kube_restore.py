@@ -20,10 +20,9 @@ import pytest
 
 from backstay import connect
 from backstay.cli.app import run
-from tests.support import golden
-from tests.support.etcd_process import EtcdProcess
-from tests.support.small_api_server import SmallApiServer
-from tests.support.small_cluster import (
+from tests.support.etcd.etcd_process import EtcdProcess
+from tests.support.kubernetes.small_api_server import SmallApiServer
+from tests.support.kubernetes.small_cluster import (
     ALL,
     CONFIG,
     DEFINITION,
@@ -45,8 +44,9 @@ from tests.support.small_cluster import (
     put_all,
     restore,
 )
-from tests.support.small_cluster import etcd as etcd
-from tests.support.small_cluster import server as server
+from tests.support.kubernetes.small_cluster import etcd as etcd
+from tests.support.kubernetes.small_cluster import server as server
+from tests.support.samples import golden
 from tests.unit.kube.kubernetes_values import write_store
 
 

@@ -19,9 +19,9 @@ import pytest
 from backstay.cli.app import run
 from backstay.formats.protowire import bytes_field
 from backstay.kube.read_only_api.discovery import AGGREGATED, priority
-from tests.support import kubernetes_cases
-from tests.support.kube_shell import METADATA, TABLE, Served, served
-from tests.support.sample_repository import Cluster
+from tests.support.backups.sample_repository import Cluster
+from tests.support.kubernetes.kube_shell import METADATA, TABLE, Served, served
+from tests.support.samples import kubernetes_cases
 
 PASSWORD = "aHVudGVyMi1zZWNyZXQ="
 SECRETS = "/api/v1/namespaces/shop/secrets"

@@ -21,9 +21,9 @@ from backstay.errors import BackstayError
 from backstay.resolve import deprecated
 from backstay.resolve.identities import read_identity, unpacking_with
 from backstay.sources import Selection
-from tests.support import golden
-from tests.support.repository_cli import forget_daily_keys
-from tests.support.sample_repository import Cluster
+from tests.support.backups.sample_repository import Cluster
+from tests.support.commands.repository_cli import forget_daily_keys
+from tests.support.samples import golden
 
 PLACE, STATE, KEY, OTHER_KEY = "place", "state", "operator.key", "other.key"
 

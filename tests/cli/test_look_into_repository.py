@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from backstay.sources import key_text
-from tests.support.repository_cli import RepositoryCli, forget_daily_keys
-from tests.support.sample_repository import CANARY, Cluster
+from tests.support.backups.sample_repository import CANARY, Cluster
+from tests.support.commands.repository_cli import RepositoryCli, forget_daily_keys
 
 
 @pytest.fixture
@@ -76,7 +76,7 @@ def test_a_remote_repository_is_read_once_and_kept_encrypted(
     from backstay import blobs
     from backstay.blobs.local import LocalStore
     from backstay.runtime.clock import SystemClock
-    from tests.support.metered_store import MeteredStore
+    from tests.support.services.metered_store import MeteredStore
 
     metered = MeteredStore(LocalStore(cli.place), SystemClock())
     monkeypatch.setattr(blobs, "open_store", lambda where, environment: metered)

@@ -17,7 +17,7 @@ from backstay.cli.app import run
 from backstay.repository.repository import Repository
 from backstay.runtime.clock import SystemClock
 from backstay.testing import Etcd
-from tests.support.alert_servers import web_hook
+from tests.support.services.alert_servers import web_hook
 
 BEGIN = datetime(2022, 6, 1, 2, tzinfo=UTC)
 

@@ -9,7 +9,7 @@ import pytest
 import yaml
 
 from backstay.cli.app import run
-from tests.support.sample_repository import Cluster
+from tests.support.backups.sample_repository import Cluster
 
 
 def _stored(kind: str, name: str, api_version: str = "v1", **more: object) -> bytes:

@@ -11,8 +11,8 @@ import pytest
 
 from backstay.cli.error_handler import render
 from backstay.cli.output import line_wrap
-from tests.support import golden
-from tests.support.terminal import COLUMNS, on_a_terminal
+from tests.support.commands.terminal import COLUMNS, on_a_terminal
+from tests.support.samples import golden
 
 COLOUR = re.compile(r"\x1b\[[0-9;]*m")
 

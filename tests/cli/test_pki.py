@@ -11,9 +11,9 @@ from backstay import errors
 from backstay.cli.app import run
 from backstay.errors import BackstayError
 from backstay.etcd import Client, ConnectionOptions, Credentials
-from tests.support.etcd_process import EtcdProcess, Tls
-from tests.support.etcd_server import BackstayServer
-from tests.support.peers import Peer
+from tests.support.etcd.etcd_process import EtcdProcess, Tls
+from tests.support.harness.peers import Peer
+from tests.support.server.etcd_server import BackstayServer
 
 
 def test_a_plan_changes_nothing_and_a_run_prints_the_flags(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.subprocess_cli import backstay, environment
+from tests.support.commands.subprocess_cli import backstay, environment
 
 
 def test_gnu_style_exit_of_an_unknown_command() -> None:

@@ -19,10 +19,10 @@ from backstay.restore.temporary_snapshot import open_private
 from backstay.retention.mark import commit_change
 from backstay.sources.repository.open import open_state
 from backstay.telemetry import SilentProgress
-from tests.support.followed_cluster import state_of
-from tests.support.maintained_repository import MaintainedRepository
-from tests.support.repository_cli import RepositoryCli
-from tests.support.sample_repository import Cluster
+from tests.support.backups.followed_cluster import state_of
+from tests.support.backups.maintained_repository import MaintainedRepository
+from tests.support.backups.sample_repository import Cluster
+from tests.support.commands.repository_cli import RepositoryCli
 
 DELETED, OWN = 3, 5
 """A revision of the deleted history, and the revision of the backup."""

@@ -19,10 +19,10 @@ from backstay.host.control_plane import STOP_ORDER
 from backstay.recover import gather_facts
 from backstay.recover.journal import DIRECTORY
 from backstay.runtime.clock import SystemClock
-from tests.support import golden
-from tests.support.kubelet import MEMBER_NAME, ControlPlane
-from tests.support.peers import Peer
-from tests.support.recoveries import break_log, fill, save
+from tests.support.harness.peers import Peer
+from tests.support.hosts.kubelet import MEMBER_NAME, ControlPlane
+from tests.support.incidents.recoveries import break_log, fill, save
+from tests.support.samples import golden
 
 UNIT = "/etc/systemd/system/etcd.service"
 
@@ -81,7 +81,7 @@ def test_a_change_while_facts_are_gathered_invalidates_the_plan(
         looked.append(SystemClock().now())
         return gather_facts(*arguments)
 
-    monkeypatch.setattr("backstay.resolve.recovery_host.gather_facts", gather)
+    monkeypatch.setattr("backstay.resolve.recovery.host.gather_facts", gather)
     assert recover(node.root, "--from", snapshot, "--dry-run", "-o", "json") == 0
     assert datetime.fromisoformat(json.loads(capsys.readouterr().out)["began"]) <= looked[0]
 

@@ -32,11 +32,12 @@ from backstay.recover import RecoverOptions
 from backstay.recover.distributions import Distribution, DistributionProcedure, prepare
 from backstay.snapshot.opened import open_file
 from backstay.telemetry import SilentProgress
-from tests.support import distribution_hosts, golden
-from tests.support.distribution_hosts import HOSTS, RESOURCES
-from tests.support.kubespray import write
-from tests.support.peers import Peer
-from tests.support.repository_cli import RepositoryCli
+from tests.support.commands.repository_cli import RepositoryCli
+from tests.support.harness.peers import Peer
+from tests.support.hosts import distribution_hosts
+from tests.support.hosts.distribution_hosts import HOSTS, RESOURCES
+from tests.support.hosts.kubespray import write
+from tests.support.samples import golden
 
 Capture = pytest.CaptureFixture[str]
 

@@ -15,14 +15,14 @@ from backstay.recover.bootstrap.verify import RecoveryProof
 from backstay.recover.host import control_plane
 from backstay.verdict.verdicts import Healthy
 from tests.docs.member_scenes import hosts_with_equal_data
-from tests.support.three_hosts import Hosts, recover, refused
+from tests.support.hosts.three_hosts import Hosts, recover, refused
 
 
 @pytest.fixture
 def hosts(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Hosts:
     """Three hosts with the same data. Nothing runs there; an etcd that is started answers at once."""
     monkeypatch.setattr(verify, "wait_until_serving", lambda work: None)
-    monkeypatch.setattr("backstay.resolve.recovery_host.RecoveryHost.next_verdict", lambda here: Healthy())
+    monkeypatch.setattr("backstay.resolve.recovery.host.RecoveryHost.next_verdict", lambda here: Healthy())
     monkeypatch.setattr(verify, "compare", lambda options, prediction, clock, with_hash: RecoveryProof((), ()))
     monkeypatch.setattr(control_plane, "readiness", lambda port, address, seconds=0.0, certificate=None: 200)
     monkeypatch.setattr(control_plane, "SETTLED_SECONDS", 0.0)

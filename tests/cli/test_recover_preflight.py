@@ -15,10 +15,10 @@ from backstay.errors import ExitStatus
 from backstay.host import DiskSpace, LocalHost
 from backstay.host.control_plane import STOP_ORDER
 from backstay.host.images import check_images
-from tests.support import golden
-from tests.support.container_runtime import PAUSE, SOCKET, Runtime, serving
-from tests.support.kubelet import ControlPlane
-from tests.support.peers import Peer
+from tests.support.harness.peers import Peer
+from tests.support.hosts.container_runtime import PAUSE, SOCKET, Runtime, serving
+from tests.support.hosts.kubelet import ControlPlane
+from tests.support.samples import golden
 
 Plan: TypeAlias = Callable[..., tuple[int, str]]
 ROOMY = DiskSpace("/var", "ext4", 100 << 30, 50 << 30, 0, 0, False)

@@ -28,12 +28,12 @@ from backstay.resolve.point_in_time import dated_revision
 from backstay.sources import Selection
 from backstay.sources.open import open_direct
 from backstay.text.values import Revision
-from tests.support import golden
-from tests.support.emptied_disk import authority_of, kubernetes_backup
-from tests.support.etcd_process import free_ports
-from tests.support.kubelet import PKI
-from tests.support.past_host import HOUR, LATE, ORDERS, Host, Past, host, past, problems
-from tests.support.sampling import Sample
+from tests.support.etcd.etcd_process import free_ports
+from tests.support.harness.sampling import Sample
+from tests.support.hosts.kubelet import PKI
+from tests.support.hosts.past_host import HOUR, LATE, ORDERS, Host, Past, host, past, problems
+from tests.support.incidents.emptied_disk import authority_of, kubernetes_backup
+from tests.support.samples import golden
 
 __all__ = ["host", "past"]
 

@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from backstay.testing import Etcd
-from tests.support.repository_cli import RepositoryCli
-from tests.support.sample_repository import Cluster
+from tests.support.backups.sample_repository import Cluster
+from tests.support.commands.repository_cli import RepositoryCli
 
 
 @pytest.fixture

@@ -11,9 +11,9 @@ import pytest
 from backstay.blobs.wrappers.rate_limit import Rate
 from backstay.crypto.key_slots import identity_of
 from backstay.snapshot.opened import open_file
-from tests.support import golden
-from tests.support.repository_cli import RepositoryCli, forget_daily_keys
-from tests.support.sample_repository import CANARY, small_history
+from tests.support.backups.sample_repository import CANARY, small_history
+from tests.support.commands.repository_cli import RepositoryCli, forget_daily_keys
+from tests.support.samples import golden
 
 
 @pytest.fixture

@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from backstay.crypto.key_slots import identity_of
-from tests.support.repository_cli import RepositoryCli, forget_daily_keys
-from tests.support.sample_repository import Cluster, small_history
+from tests.support.backups.sample_repository import Cluster, small_history
+from tests.support.commands.repository_cli import RepositoryCli, forget_daily_keys
 
 KEEPER = identity_of(b"\7" * 32)
 SECRET = b"-----BEGIN EC PRIVATE KEY----- canary-companion-41c7"

@@ -11,8 +11,8 @@ import pytest
 
 from backstay import errors
 from backstay.cli.app import run
-from tests.support.repository_cli import forget_daily_keys
-from tests.support.sample_repository import Cluster, small_history
+from tests.support.backups.sample_repository import Cluster, small_history
+from tests.support.commands.repository_cli import forget_daily_keys
 
 TEXT = """\
 state_dir = "{root}/state"

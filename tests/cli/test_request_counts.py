@@ -8,10 +8,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.repository_cli import RepositoryCli
-from tests.support.s3_stand_in import S3StandIn
-from tests.support.sample_repository import Cluster
-from tests.support.sampling import few
+from tests.support.backups.sample_repository import Cluster
+from tests.support.commands.repository_cli import RepositoryCli
+from tests.support.harness.sampling import few
+from tests.support.services.s3_stand_in import S3StandIn
 
 KEYS = {"AWS_ACCESS_KEY_ID": "key", "AWS_SECRET_ACCESS_KEY": "long-secret"}
 

@@ -10,8 +10,8 @@ import pytest
 from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
 
 from backstay.snapshot.opened import open_file
-from tests.support.repository_cli import RepositoryCli, forget_daily_keys
-from tests.support.sample_repository import Cluster
+from tests.support.backups.sample_repository import Cluster
+from tests.support.commands.repository_cli import RepositoryCli, forget_daily_keys
 
 ROOT = Path(__file__).resolve().parents[1]
 

@@ -8,8 +8,8 @@ import pytest
 
 from backstay.formats import schema
 from backstay.snapshot.opened import open_directory, open_file
-from tests.support.repository_cli import RepositoryCli, forget_daily_keys
-from tests.support.sample_repository import Cluster
+from tests.support.backups.sample_repository import Cluster
+from tests.support.commands.repository_cli import RepositoryCli, forget_daily_keys
 
 THREE = "a=http://127.0.0.1:1,b=http://127.0.0.1:2,c=http://127.0.0.1:3"
 

@@ -13,11 +13,11 @@ import pytest
 from backstay.cli.app import run
 from backstay.etcd import Client, ConnectionOptions
 from backstay.store.durable.wal_replay import read_segments
-from tests.support.acknowledged import held, writing
-from tests.support.etcd_process import StartEtcd
-from tests.support.peers import Peer
-from tests.support.repository_cli import RepositoryCli
-from tests.support.small_member import SmallMember
+from tests.support.commands.repository_cli import RepositoryCli
+from tests.support.etcd.etcd_process import StartEtcd
+from tests.support.etcd.small_member import SmallMember
+from tests.support.harness.peers import Peer
+from tests.support.server.acknowledged import held, writing
 
 
 @pytest.fixture

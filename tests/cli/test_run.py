@@ -16,10 +16,10 @@ from backstay.cli.app import run
 from backstay.runtime.clock import SystemClock
 from backstay.store.encryption.key_file import new_key_file
 from backstay.testing import Etcd
-from tests.support import fake_member
-from tests.support.fake_member import FakeMember
-from tests.support.repository_cli import forget_daily_keys
-from tests.support.snapshot_saves import content_of
+from tests.support.backups.snapshot_saves import content_of
+from tests.support.commands.repository_cli import forget_daily_keys
+from tests.support.etcd import fake_member
+from tests.support.etcd.fake_member import FakeMember
 
 RECIPIENT = "age1mwp9q5q40wk7kczq4txyh9t4nkckc0vmzlt0p2ec87ml7uykcq6qtljyct"
 TEXT = """\

@@ -24,7 +24,7 @@ from backstay import errors
 from backstay.cli.commands.serve.process import SWITCH_SECONDS
 from backstay.errors import BackstayError, ExitStatus
 from backstay.testing import Certificates, Etcd
-from tests.support.serve_output import log_of, value_of
+from tests.support.server.serve_output import log_of, value_of
 
 SECONDS = 60.0
 

@@ -8,8 +8,8 @@ import pytest
 
 from backstay.cli.app import run
 from backstay.errors import ExitStatus
-from tests.support import golden
-from tests.support.broken_directories import add_member
+from tests.support.etcd.broken_directories import add_member
+from tests.support.samples import golden
 
 
 def planned(*arguments: object) -> int:

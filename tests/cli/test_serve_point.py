@@ -10,9 +10,9 @@ import pytest
 
 from backstay.errors import BackstayError
 from backstay.testing import Etcd
-from tests.support.repository_cli import RepositoryCli, forget_daily_keys
-from tests.support.sample_repository import CANARY, Cluster
-from tests.support.serve_output import log_of, value_of
+from tests.support.backups.sample_repository import CANARY, Cluster
+from tests.support.commands.repository_cli import RepositoryCli, forget_daily_keys
+from tests.support.server.serve_output import log_of, value_of
 
 
 @pytest.fixture

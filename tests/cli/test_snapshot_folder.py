@@ -15,9 +15,9 @@ import pyrage
 import pytest
 
 from backstay.backup.folder import survey
-from tests.support.repository_cli import RepositoryCli
-from tests.support.sample_repository import Cluster
-from tests.support.terminal import on_a_terminal
+from tests.support.backups.sample_repository import Cluster
+from tests.support.commands.repository_cli import RepositoryCli
+from tests.support.commands.terminal import on_a_terminal
 
 
 class Cron:

@@ -12,8 +12,8 @@ import pytest
 import yaml
 
 from backstay.cli.app import run
-from tests.support import golden
-from tests.support.restores import golden_snapshot
+from tests.support.etcd.restores import golden_snapshot
+from tests.support.samples import golden
 
 THREE = "--initial-cluster=a=http://127.0.0.1:1,b=http://127.0.0.1:2,c=http://127.0.0.1:3"
 

@@ -12,8 +12,8 @@ import pytest
 
 from backstay.cli.app import run
 from backstay.text.values import hex_id
-from tests.support.fake_member import MEMBER_ID, FakeMember
-from tests.support.snapshot_saves import content_of
+from tests.support.backups.snapshot_saves import content_of
+from tests.support.etcd.fake_member import MEMBER_ID, FakeMember
 
 OLD = "etcd-backup-20200101-000000.db"
 

@@ -14,9 +14,9 @@ from pathlib import Path
 import pytest
 
 from backstay.cli.app import run
-from tests.support.fake_member import Break, FakeMember, ScriptedMessage, Send, Stall
-from tests.support.sample_repository import Cluster
-from tests.support.snapshot_saves import content_of
+from tests.support.backups.sample_repository import Cluster
+from tests.support.backups.snapshot_saves import content_of
+from tests.support.etcd.fake_member import Break, FakeMember, ScriptedMessage, Send, Stall
 
 SOURCE = Path(__file__).resolve().parents[2] / "src"
 

@@ -10,7 +10,7 @@ import pytest
 import yaml
 
 from backstay.cli.app import run
-from tests.support import golden
+from tests.support.samples import golden
 
 
 def saved(tmp_path: Path, content: bytes) -> str:

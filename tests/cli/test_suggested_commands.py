@@ -17,16 +17,16 @@ from backstay.doctor.diagnosis import diagnose, run_checks
 from backstay.doctor.facts import Facts
 from backstay.host.discovery import InstallationKind
 from backstay.recover.bootstrap.survivors import parse as parse_survivor
-from tests.support import golden
-from tests.support.command_parser import parse
-from tests.support.distribution_hosts import HOSTS
-from tests.support.doctor_failures import DAMAGED, DEAD
-from tests.support.doctor_triggers import TRIGGERS
-from tests.support.kubelet import ControlPlane
-from tests.support.peers import Peer
-from tests.support.repository_cli import RepositoryCli
-from tests.support.sample_repository import small_history
-from tests.support.typed_commands import AWKWARD, arguments_of, commands_in
+from tests.support.backups.sample_repository import small_history
+from tests.support.commands.command_parser import parse
+from tests.support.commands.repository_cli import RepositoryCli
+from tests.support.commands.typed_commands import AWKWARD, arguments_of, commands_in
+from tests.support.harness.peers import Peer
+from tests.support.hosts.distribution_hosts import HOSTS
+from tests.support.hosts.kubelet import ControlPlane
+from tests.support.incidents.doctor_failures import DAMAGED, DEAD
+from tests.support.incidents.doctor_triggers import TRIGGERS
+from tests.support.samples import golden
 from tests.unit.doctor.healthy import INSTALLATION, facts, peer
 
 NAMES = ("control-plane", "cp2", "cp3", "near")

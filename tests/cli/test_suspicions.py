@@ -15,8 +15,8 @@ from backstay.formats import schema
 from backstay.formats.membership import Member, encode_member
 from backstay.formats.recovery_record import RecoveryRecord, encode_recoveries
 from backstay.testing import Etcd
-from tests.support.repository_cli import RepositoryCli
-from tests.support.sample_repository import Cluster
+from tests.support.backups.sample_repository import Cluster
+from tests.support.commands.repository_cli import RepositoryCli
 
 WORKLOADS = ("pods", "replicasets", "jobs", "controllerrevisions", "services/endpoints", "endpointslices")
 

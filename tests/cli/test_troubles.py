@@ -12,8 +12,7 @@ from pathlib import Path
 import pytest
 
 from backstay.testing import Etcd
-from tests.support.sampling import few
-from tests.support.troubled_host import (
+from tests.support.backups.troubled_host import (
     SUBJECTS,
     Fault,
     Host,
@@ -24,6 +23,7 @@ from tests.support.troubled_host import (
     timer,
     troubled_host,
 )
+from tests.support.harness.sampling import few
 
 
 @pytest.fixture

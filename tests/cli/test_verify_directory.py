@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from backstay.cli.app import run
-from tests.support import golden
+from tests.support.samples import golden
 
 DIRECTORIES = golden.KILLED + golden.COMPACTING
 

@@ -8,9 +8,9 @@ from pathlib import Path
 
 import backstay
 from backstay.runtime import native
-from tests.support.etcd_server import BackstayServer
-from tests.support.peers import Peer
-from tests.support.subprocess_cli import backstay as run
+from tests.support.commands.subprocess_cli import backstay as run
+from tests.support.harness.peers import Peer
+from tests.support.server.etcd_server import BackstayServer
 
 
 def test_the_extension_is_named_unless_it_is_absent_or_turned_off() -> None:

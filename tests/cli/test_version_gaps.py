@@ -20,9 +20,9 @@ from backstay.snapshot.inspect import inspect
 from backstay.snapshot.opened import open_store
 from backstay.store import durable
 from backstay.store.durable import LocalStoreDisk
-from tests.support import peers
-from tests.support.durable_stores import keys_of
-from tests.support.repository_cli import RepositoryCli
+from tests.support.commands.repository_cli import RepositoryCli
+from tests.support.harness import peers
+from tests.support.server.durable_stores import keys_of
 
 COMPACTED = 9
 

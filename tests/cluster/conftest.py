@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 from _pytest.runner import runtestprotocol
 
-from tests.support.real_cluster import FIGURES, Boot, Host, Scenario
+from tests.support.kubernetes.real_cluster import FIGURES, Boot, Host, Scenario
 from tools.cluster.disks import Disks
 from tools.cluster.guest import Guest
 from tools.cluster.hypervisor import hypervisor

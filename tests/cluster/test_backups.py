@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import backstay
-from tests.support.real_cluster import ETCD_MANIFEST, Boot, Host, Scenario
+from tests.support.kubernetes.real_cluster import ETCD_MANIFEST, Boot, Host, Scenario
 from tools.cluster.images import REGISTRY
 from tools.cluster.root import INSTALLED
 from tools.image.facts import image_name

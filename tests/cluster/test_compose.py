@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from tests.support.guest_ledger import QUOTA_BYTES, Ledger
-from tests.support.real_cluster import Boot
+from tests.support.kubernetes.guest_ledger import QUOTA_BYTES, Ledger
+from tests.support.kubernetes.real_cluster import Boot
 from tools.cluster.disks import WITHOUT_KUBELET
 from tools.cluster.images import REGISTRY
 from tools.cluster.root import INSTALLED

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 import pytest
 
-from tests.support.real_cluster import ETCD_MANIFEST, MANIFESTS, Boot, Host, Scenario
+from tests.support.kubernetes.real_cluster import ETCD_MANIFEST, MANIFESTS, Boot, Host, Scenario
 
 PKI = "/etc/kubernetes/pki/etcd"
 ETCD_READY = "curl --silent --fail http://127.0.0.1:2381/readyz"

@@ -7,7 +7,7 @@ import re
 from collections.abc import Sequence
 from typing import Any
 
-from tests.support.real_cluster import MANIFESTS, Boot, Host, assert_three_equal_voters
+from tests.support.kubernetes.real_cluster import MANIFESTS, Boot, Host, assert_three_equal_voters
 
 ADDRESSES = "10.0.0.11,10.0.0.12,10.0.0.13"
 _INSTALL_SSH = """

@@ -11,9 +11,9 @@ import tomllib
 
 import pytest
 
-from tests.support import kubespray
-from tests.support.kubespray import CERTIFICATES, DATA, ENVIRONMENT, PROGRAM, UNIT
-from tests.support.real_cluster import ETCD_MANIFEST, MANIFESTS, Boot, Host, Scenario
+from tests.support.hosts import kubespray
+from tests.support.hosts.kubespray import CERTIFICATES, DATA, ENVIRONMENT, PROGRAM, UNIT
+from tests.support.kubernetes.real_cluster import ETCD_MANIFEST, MANIFESTS, Boot, Host, Scenario
 from tools.cluster.disks import WITHOUT_KUBELET
 from tools.cluster.images import REGISTRY
 from tools.cluster.root import INSTALLED

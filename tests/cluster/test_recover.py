@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from tests.support.real_cluster import ETCD_MANIFEST, MANIFESTS, Boot, Host, Scenario
+from tests.support.kubernetes.real_cluster import ETCD_MANIFEST, MANIFESTS, Boot, Host, Scenario
 from tools.cluster.images import CONTROL_PLANE, PAUSE, REGISTRY
 from tools.cluster.root import INSTALLED, UPGRADE
 

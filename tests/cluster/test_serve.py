@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import yaml
 
-from tests.support.real_cluster import ETCD_MANIFEST, Host, Scenario
+from tests.support.kubernetes.real_cluster import ETCD_MANIFEST, Host, Scenario
 from tools.image.facts import image_name
 
 

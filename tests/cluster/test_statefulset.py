@@ -5,9 +5,9 @@ from __future__ import annotations
 import json
 from pathlib import Path
 
-from tests.support import cluster_dns
-from tests.support.guest_ledger import QUOTA_BYTES, Ledger
-from tests.support.real_cluster import Boot, Host
+from tests.support.kubernetes import cluster_dns
+from tests.support.kubernetes.guest_ledger import QUOTA_BYTES, Ledger
+from tests.support.kubernetes.real_cluster import Boot, Host
 from tools.cluster.images import REGISTRY
 from tools.cluster.root import INSTALLED
 from tools.image.facts import image_name

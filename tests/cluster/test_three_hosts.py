@@ -6,7 +6,7 @@ import re
 
 import pytest
 
-from tests.support.real_cluster import Boot, Host, Scenario, assert_three_equal_voters
+from tests.support.kubernetes.real_cluster import Boot, Host, Scenario, assert_three_equal_voters
 
 GUIDE = "docs/guide/three-members.md"
 VOTES = "docs/guide/votes-by-hand.md"

@@ -18,8 +18,8 @@ from backstay.agent.alerts import BACKUPS, CHECKS, REMIND_AFTER, Alarm
 from backstay.agent.problems import Problem, Trouble
 from backstay.durable import LocalDisk
 from backstay.runtime.clock import SystemClock
-from tests.support import peers
-from tests.support.alert_servers import SENDER, Alertmanager, Postfix
+from tests.support.harness import peers
+from tests.support.services.alert_servers import SENDER, Alertmanager, Postfix
 
 FAILS = Trouble.of([Problem(copy="far", code="storage-unreachable", evidence="it is down")])
 

@@ -11,10 +11,10 @@ from pathlib import Path
 import pytest
 
 from backstay.cli.app import run
-from tests.support.fake_member import FakeMember
-from tests.support.onlooker import needs_root, onlooker
-from tests.support.peers import Peer
-from tests.support.sample_repository import CANARY, Cluster
+from tests.support.backups.sample_repository import CANARY, Cluster
+from tests.support.commands.other_user import needs_root, onlooker
+from tests.support.etcd.fake_member import FakeMember
+from tests.support.harness.peers import Peer
 
 PASSPHRASE = "a passphrase of several words"
 STORAGE_KEY = "the-key-of-an-object-store"

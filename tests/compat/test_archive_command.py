@@ -20,9 +20,9 @@ from backstay.etcd import Client, ConnectionOptions
 from backstay.repository.repository import open_repository
 from backstay.snapshot.opened import open_file
 from backstay.testing import Etcd as Served
-from tests.support.etcd_process import EtcdCluster, StartEtcd
-from tests.support.peers import Peer
-from tests.support.s3_stand_in import Refusal, S3StandIn
+from tests.support.etcd.etcd_process import EtcdCluster, StartEtcd
+from tests.support.harness.peers import Peer
+from tests.support.services.s3_stand_in import Refusal, S3StandIn
 
 TOML = """
 state_dir = "{root}/state"

@@ -30,10 +30,18 @@ from backstay.repository.repository import Repository
 from backstay.runtime.clock import SystemClock
 from backstay.store.encryption.key_file import new_key_file
 from backstay.testing import Etcd as Served
-from tests.support.etcd_process import EtcdCluster, EtcdProcess, StartEtcd
-from tests.support.followed_cluster import CLUSTER, QUICK, FollowerThread, archived, followed, local_place, state_of
-from tests.support.peers import Peer
-from tests.support.sample_repository import SampleRepository
+from tests.support.backups.followed_cluster import (
+    CLUSTER,
+    QUICK,
+    FollowerThread,
+    archived,
+    followed,
+    local_place,
+    state_of,
+)
+from tests.support.backups.sample_repository import SampleRepository
+from tests.support.etcd.etcd_process import EtcdCluster, EtcdProcess, StartEtcd
+from tests.support.harness.peers import Peer
 
 
 @pytest.fixture

@@ -16,10 +16,10 @@ from backstay.runtime.clock import SystemClock
 from backstay.server.etcd_version import VERSION
 from backstay.testing import Etcd as Served
 from backstay.text.values import Revision
-from tests.support.etcd_process import StartEtcd
-from tests.support.followed_cluster import CLUSTER, followed, hash_of, local_place, state_of
-from tests.support.peers import Peer
-from tests.support.sampling import Sample
+from tests.support.backups.followed_cluster import CLUSTER, followed, hash_of, local_place, state_of
+from tests.support.etcd.etcd_process import StartEtcd
+from tests.support.harness.peers import Peer
+from tests.support.harness.sampling import Sample
 
 OPERATIONS = 12_000
 ANSWERS = 200

@@ -12,8 +12,8 @@ from backstay import errors
 from backstay.etcd import AsyncClient, Compare, ConnectionOptions, Credentials, EventType, Operation, prefix_end
 from backstay.etcd.asynchronous import AsyncWatcher
 from backstay.etcd.messages.watch import WatchBatch, WatchCompacted
-from tests.support import peers
-from tests.support.etcd_process import EtcdProcess, StartEtcd, free_ports
+from tests.support.etcd.etcd_process import EtcdProcess, StartEtcd, free_ports
+from tests.support.harness import peers
 
 OLDEST, NEWEST = peers.VERSIONS[0], peers.VERSIONS[-1]
 STEP_SECONDS = 20.0

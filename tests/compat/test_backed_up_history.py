@@ -11,10 +11,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.support import peers
-from tests.support.backup_histories import EMBEDDED, play
-from tests.support.etcd_process import StartEtcd
-from tests.support.peers import Peer
+from tests.support.backups.backup_histories import EMBEDDED, play
+from tests.support.etcd.etcd_process import StartEtcd
+from tests.support.harness import peers
+from tests.support.harness.peers import Peer
 
 
 @pytest.mark.parametrize("release", [*peers.each_release(), EMBEDDED])

@@ -25,9 +25,9 @@ from backstay.etcd.messages.results import DeleteResult, Permission, PermissionT
 from backstay.etcd.messages.transactions import SortOrder, SortTarget
 from backstay.etcd.messages.watch import WatchCompacted
 from backstay.etcd.services.maintenance import DowngradeAction
-from tests.support import peers
-from tests.support.etcd_process import EtcdProcess, StartEtcd, free_ports
-from tests.support.peers import Peer
+from tests.support.etcd.etcd_process import EtcdProcess, StartEtcd, free_ports
+from tests.support.harness import peers
+from tests.support.harness.peers import Peer
 
 Changed = TypeVar("Changed")
 

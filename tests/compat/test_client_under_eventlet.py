@@ -5,9 +5,9 @@ from __future__ import annotations
 import subprocess
 import sys
 
-from tests.support import peers
-from tests.support.etcd_process import StartEtcd
-from tests.support.peers import Peer
+from tests.support.etcd.etcd_process import StartEtcd
+from tests.support.harness import peers
+from tests.support.harness.peers import Peer
 
 PROGRAM = """
 import sys

@@ -14,8 +14,8 @@ from backstay.cli.app import run
 from backstay.cluster.local import Origin, load_cluster, plan_empty
 from backstay.errors import BackstayError
 from backstay.etcd import Client
-from tests.support.acknowledged import held
-from tests.support.peers import Peer
+from tests.support.harness.peers import Peer
+from tests.support.server.acknowledged import held
 
 
 def test_a_killed_member_restarts_and_an_emptied_member_joins_again(

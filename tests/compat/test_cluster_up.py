@@ -22,11 +22,11 @@ from backstay.errors import BackstayError
 from backstay.etcd import Client
 from backstay.formats import requests
 from backstay.store.durable import Founder, StoreOptions, checkpoint, open_store
-from tests.support import peers
-from tests.support.acknowledged import held, writing
-from tests.support.durable_stores import do, keys_of, put
-from tests.support.etcd_process import EtcdCluster, StartEtcd
-from tests.support.peers import Peer
+from tests.support.etcd.etcd_process import EtcdCluster, StartEtcd
+from tests.support.harness import peers
+from tests.support.harness.peers import Peer
+from tests.support.server.acknowledged import held, writing
+from tests.support.server.durable_stores import do, keys_of, put
 
 ROOT = Path(__file__).resolve().parents[2]
 GROWING = peers.each_release(("3.4.23", "3.5.35", "3.6.16", "3.7.3"))

@@ -21,14 +21,14 @@ from backstay.agent.destination import CopyState, Verified
 from backstay.agent.status import RPO_BREACHED, CopyStatus, judge
 from backstay.console import server
 from backstay.policy.three_two_one import CopyStorage
-from tests.support.browser import PROGRAM, Browser, Page
-from tests.support.console_pages import values_of_secrets
-from tests.support.console_server import ConsoleClient, served, site_of
-from tests.support.console_sites import backups, site_with
-from tests.support.past_cluster import past_cluster
-from tests.support.peers import NOT_FOUND, tool
-from tests.support.sample_repository import Cluster
-from tests.support.sampling import Sample
+from tests.support.backups.past_cluster import past_cluster
+from tests.support.backups.sample_repository import Cluster
+from tests.support.console.browser import PROGRAM, Browser, Page
+from tests.support.console.console_pages import values_of_secrets
+from tests.support.console.console_server import ConsoleClient, served, site_of
+from tests.support.console.console_sites import backups, site_with
+from tests.support.harness.peers import NOT_FOUND, tool
+from tests.support.harness.sampling import Sample
 
 PAGES = (
     "/prod", "/prod/objects", "/prod/objects?kind=deployments.apps&ns=staging", "/prod/objects?q=catalog", "/prod/changes",

@@ -16,11 +16,11 @@ from backstay.resolve.connection_options import resolve
 from backstay.resolve.repositories import Access
 from backstay.resolve.sources import NO_CACHE, Sources
 from backstay.telemetry import SilentReporter
-from tests.support.console_pages import follow
-from tests.support.console_server import served
-from tests.support.etcd_process import EtcdProcess
-from tests.support.peers import Peer
-from tests.support.sample_repository import Cluster, SampleRepository
+from tests.support.backups.sample_repository import Cluster, SampleRepository
+from tests.support.console.console_pages import follow
+from tests.support.console.console_server import served
+from tests.support.etcd.etcd_process import EtcdProcess
+from tests.support.harness.peers import Peer
 
 
 def test_members_and_leases_are_shown(newest_peer: Peer, tmp_path: Path) -> None:

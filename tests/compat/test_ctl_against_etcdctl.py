@@ -29,8 +29,7 @@ from tests.compat.etcdctl_script import (
     ctl,
     formats,
 )
-from tests.support import peers
-from tests.support.ctl_comparison import (
+from tests.support.commands.ctl_comparison import (
     VERSION,
     InProcess,
     both_tools,
@@ -38,7 +37,8 @@ from tests.support.ctl_comparison import (
     outcomes,
     server,
 )
-from tests.support.etcd_process import EtcdCluster, EtcdProcess, Tls
+from tests.support.etcd.etcd_process import EtcdCluster, EtcdProcess, Tls
+from tests.support.harness import peers
 
 
 def test_every_invocation_prints_what_etcdctl_prints(tmp_path: Path) -> None:

@@ -17,14 +17,14 @@ from backstay.remote.ssh import Caller
 from backstay.resolve.repositories import read_root_key
 from backstay.runtime.clock import SystemClock
 from backstay.testing import Etcd
-from tests.support.laptop import Laptop
+from tests.support.hosts.laptop import Laptop
 
 WITH_UNIT_RUNNER = f"""
 import os, sys
 sys.path.append({str(Path(__file__).parents[2])!r})
 from backstay.cli.app import run
 from backstay.remote import deployment
-from tests.support.unit_runner import UnitRunner
+from tests.support.hosts.unit_runner import UnitRunner
 deployment._systemd = lambda root: UnitRunner(root / "etc/systemd/system")
 sys.argv[0] = "__main__.py"
 sys.exit(run(sys.argv[1:], os.environ))

@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.kubelet import ControlPlane
-from tests.support.peers import Peer
-from tests.support.protected_host import ProtectedHost
+from tests.support.backups.protected_host import ProtectedHost
+from tests.support.harness.peers import Peer
+from tests.support.hosts.kubelet import ControlPlane
 
 
 def test_a_failed_backup_is_reported_until_one_succeeds(

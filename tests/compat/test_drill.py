@@ -13,8 +13,8 @@ from backstay.errors import BackstayError
 from backstay.restore.drill import DrillOptions, DrillReport, drill
 from backstay.runtime.clock import SystemClock
 from backstay.telemetry import SilentProgress
-from tests.support import golden
-from tests.support.peers import Peer
+from tests.support.harness.peers import Peer
+from tests.support.samples import golden
 
 PASSWORDS = golden.expectation("3.7.3/snapshot")["passwords"]
 

@@ -13,8 +13,8 @@ from backstay.cli.app import run
 from backstay.snapshot.hash import hash_kv_of
 from backstay.snapshot.opened import open_file
 from backstay.text.values import Revision
-from tests.support.peers import Peer
-from tests.support.sample_repository import small_history
+from tests.support.backups.sample_repository import small_history
+from tests.support.harness.peers import Peer
 
 
 @pytest.fixture

@@ -20,10 +20,11 @@ from backstay.cluster.etcd_search import find_again, find_etcd_on
 from backstay.errors import ExitStatus
 from backstay.host import LocalHost, Process
 from backstay.host.executables import program_of, trusted_file
-from tests.support import golden, image_stores
-from tests.support.etcd_process import StartEtcd
-from tests.support.image_stores import STORES, Layer
-from tests.support.peers import Peer
+from tests.support.etcd.etcd_process import StartEtcd
+from tests.support.harness.peers import Peer
+from tests.support.hosts import image_stores
+from tests.support.hosts.image_stores import STORES, Layer
+from tests.support.samples import golden
 from tools.tar_files import extract_all
 
 OWN = "mirror.example/k8s/etcd:3.5.15-0"

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.peers import NOT_FOUND
+from tests.support.harness.peers import NOT_FOUND
 from tools.etcd_suite import building, running
 from tools.etcd_suite.running import PASSED, SKIPPED, Runner
 

@@ -6,7 +6,7 @@ import re
 import subprocess
 
 from backstay.server.settings import FLAGS, RENAMED
-from tests.support.peers import Peer
+from tests.support.harness.peers import Peer
 
 FLAG = re.compile(r"^  --([a-z0-9-]+)(?: '?(.*?)'?)?$", re.MULTILINE)
 DIFFERENT_DEFAULTS = {"enable-grpc-gateway", "memory-mlock"}

@@ -13,9 +13,9 @@ from pathlib import Path
 import pytest
 import trustme
 
-from tests.support import peers
-from tests.support.etcd_process import EtcdProcess, StartEtcd, Tls
-from tests.support.peers import Peer
+from tests.support.etcd.etcd_process import EtcdProcess, StartEtcd, Tls
+from tests.support.harness import peers
+from tests.support.harness.peers import Peer
 
 SCRIPT = Path(__file__).with_name("foreign_clients.py")
 SECONDS = 120.0

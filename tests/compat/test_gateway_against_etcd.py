@@ -6,8 +6,8 @@ import json
 from http.client import HTTPConnection
 
 from tests.compat.gateway_script import SCRIPT, GatewayRequest, ask
-from tests.support.etcd_process import StartEtcd
-from tests.support.peers import Peer
+from tests.support.etcd.etcd_process import StartEtcd
+from tests.support.harness.peers import Peer
 
 A = "YQ=="
 

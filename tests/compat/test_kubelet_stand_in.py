@@ -10,15 +10,15 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.peers import Peer
+from tests.support.harness.peers import Peer
 
 REPOSITORY = Path(__file__).resolve().parents[2]
 SECONDS = 60.0
 RUN = """
 import sys, time
 from pathlib import Path
-from tests.support import peers
-from tests.support.kubelet import ControlPlane
+from tests.support.harness import peers
+from tests.support.hosts.kubelet import ControlPlane
 with ControlPlane(Path(sys.argv[1]) / "host", peers.peer(sys.argv[2])) as plane:
     plane.wait_ready()  # a program that is still starting has not yet asked to end with its parent
     print(plane.kubelet.process("etcd").pid, flush=True)

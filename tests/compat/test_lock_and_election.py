@@ -14,8 +14,8 @@ from backstay.etcd.pb import lock_pb2 as lock
 from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.store.encryption.key_file import new_key_file
 from tests.model import wire
-from tests.support.etcd_process import EtcdProcess, StartEtcd
-from tests.support.peers import Peer
+from tests.support.etcd.etcd_process import EtcdProcess, StartEtcd
+from tests.support.harness.peers import Peer
 
 LEASES = (201, 202, 203)
 SECONDS = 20.0

@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.support import peers
-from tests.support.etcd_process import EtcdProcess, free_ports
-from tests.support.etcd_server import BackstayServer
+from tests.support.etcd.etcd_process import EtcdProcess, free_ports
+from tests.support.harness import peers
+from tests.support.server.etcd_server import BackstayServer
 
 
 @pytest.mark.parametrize(("kind", "release"), [("learner", "3.7.3"), ("voter", "3.5.35"), ("voter", "3.7.3")])

@@ -5,8 +5,8 @@ from __future__ import annotations
 import re
 import urllib.request
 
-from tests.support.etcd_process import EtcdProcess, StartEtcd
-from tests.support.peers import Peer
+from tests.support.etcd.etcd_process import EtcdProcess, StartEtcd
+from tests.support.harness.peers import Peer
 
 OTHERS = re.compile(
     r"go_|promhttp_|process_network_|process_virtual_memory_max"  # Go's own runtime and its libraries

@@ -16,8 +16,8 @@ from backstay.cli.app import run
 from backstay.etcd import Client, ConnectionOptions
 from backstay.etcd.recipes.mirror import Mirror
 from backstay.testing import Etcd
-from tests.support import peers
-from tests.support.etcd_process import EtcdProcess
+from tests.support.etcd.etcd_process import EtcdProcess
+from tests.support.harness import peers
 
 SECONDS = 120.0
 

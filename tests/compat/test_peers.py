@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 import trustme
 
-from tests.support.etcd_process import EtcdCluster, EtcdFailed, EtcdProcess, StartEtcd, Tls, free_ports
-from tests.support.peers import Peer
+from tests.support.etcd.etcd_process import EtcdCluster, EtcdFailed, EtcdProcess, StartEtcd, Tls, free_ports
+from tests.support.harness.peers import Peer
 
 
 def test_keeps_a_key_over_a_kill_and_a_restart(etcd_peer: Peer, start_etcd: StartEtcd) -> None:

@@ -15,8 +15,8 @@ from backstay.cluster.etcd_binary import EtcdProgram
 from backstay.cluster.quarantine import quarantined
 from backstay.etcd.client import Client
 from backstay.runtime.clock import SystemClock
-from tests.support.onlooker import BECOME_NOBODY, CAN_BE_STARTED, listening_ports
-from tests.support.peers import Peer
+from tests.support.commands.other_user import BECOME_NOBODY, CAN_BE_STARTED, listening_ports
+from tests.support.harness.peers import Peer
 
 CONNECT = "import socket, sys; socket.socket(socket.AF_UNIX).connect(sys.argv[1])"
 

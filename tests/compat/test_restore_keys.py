@@ -15,9 +15,9 @@ from backstay.etcd.connection_options import ConnectionOptions
 from backstay.formats.mvcc import KeyValue
 from backstay.restore import keys as job
 from backstay.testing import Etcd
-from tests.support import peers
-from tests.support.etcd_process import EtcdProcess
-from tests.support.sampling import few
+from tests.support.etcd.etcd_process import EtcdProcess
+from tests.support.harness import peers
+from tests.support.harness.sampling import few
 from tests.unit.kube.kubernetes_values import write_store
 
 Restore = Callable[..., int]

@@ -19,9 +19,9 @@ from backstay.snapshot.restore import Changes, LeaseTreatment
 from backstay.snapshot.restore.leases import MISSING_LEASE_SECONDS
 from backstay.testing import Etcd
 from backstay.text.values import LeaseId
-from tests.support.etcd_process import StartEtcd
-from tests.support.peers import Peer
-from tests.support.restores import Restored, restore_one
+from tests.support.etcd.etcd_process import StartEtcd
+from tests.support.etcd.restores import Restored, restore_one
+from tests.support.harness.peers import Peer
 
 SHORT, LONG, PARTLY, LOST, EMPTY = 0x11, 0x12, 0x13, 0x14, 0x7FFF000000000015
 LEASES = (

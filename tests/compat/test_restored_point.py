@@ -24,12 +24,12 @@ from backstay.snapshot.restore import Changes, LeaseTreatment
 from backstay.telemetry import SilentProgress
 from backstay.testing import Etcd
 from backstay.text.values import Revision
-from tests.support.etcd_process import StartEtcd
-from tests.support.followed_cluster import BatchWriter
-from tests.support.maintained_repository import MaintainedRepository
-from tests.support.peers import Peer
-from tests.support.restores import one_directory, restore_one
-from tests.support.sample_repository import Cluster, SampleRepository, small_history
+from tests.support.backups.followed_cluster import BatchWriter
+from tests.support.backups.maintained_repository import MaintainedRepository
+from tests.support.backups.sample_repository import Cluster, SampleRepository, small_history
+from tests.support.etcd.etcd_process import StartEtcd
+from tests.support.etcd.restores import one_directory, restore_one
+from tests.support.harness.peers import Peer
 
 
 def restored(

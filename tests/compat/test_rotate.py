@@ -13,10 +13,10 @@ import pytest
 
 from backstay.cli.app import run
 from backstay.etcd import Client, ConnectionOptions
-from tests.support import peers
-from tests.support.blob_servers import S3Server, SftpServer
-from tests.support.etcd_process import StartEtcd
-from tests.support.peers import NOT_FOUND, Peer
+from tests.support.etcd.etcd_process import StartEtcd
+from tests.support.harness import peers
+from tests.support.harness.peers import NOT_FOUND, Peer
+from tests.support.services.blob_servers import S3Server, SftpServer
 
 
 def test_zstd_and_etcdutl_bring_an_encrypted_backup_back(

@@ -14,8 +14,8 @@ from pathlib import Path
 import pytest
 
 from backstay.etcd import Client, ConnectionOptions
-from tests.support.etcd_process import free_ports
-from tests.support.peers import Peer
+from tests.support.etcd.etcd_process import free_ports
+from tests.support.harness.peers import Peer
 
 SECONDS = 60.0
 OURS = (sys.executable, "-m", "backstay", "serve")

@@ -18,8 +18,8 @@ from backstay.errors import BackstayError
 from backstay.etcd import Client, ConnectionOptions
 from backstay.etcd.recipes.lock_and_election import Candidate, Leaders
 from backstay.etcd.recipes.session import Session
-from tests.support import peers
-from tests.support.etcd_process import EtcdProcess
+from tests.support.etcd.etcd_process import EtcdProcess
+from tests.support.harness import peers
 
 SECONDS = 30.0
 

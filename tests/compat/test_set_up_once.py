@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.installation import Installation
-from tests.support.long_life import Life, Setup, troubles
+from tests.support.backups.installation import Installation
+from tests.support.backups.long_life import Life, Setup, troubles
 
 SHORT = Setup({"daily": 3, "weekly": 2})
 """A policy that is full within days."""

@@ -12,8 +12,8 @@ from backstay.cli.app import run
 from backstay.etcd import Client, ConnectionOptions
 from backstay.sources import Selection, open_direct
 from backstay.text.values import NO_COMPACTION, Revision
-from tests.support.etcd_process import EtcdProcess, StartEtcd
-from tests.support.peers import Peer
+from tests.support.etcd.etcd_process import EtcdProcess, StartEtcd
+from tests.support.harness.peers import Peer
 
 KEYS = 2500
 """More than two pages of values."""

@@ -21,9 +21,9 @@ from backstay.cli.app import run
 from backstay.errors import BackstayError, ErrorKind
 from backstay.etcd import Client, ConnectionOptions, Credentials
 from backstay.etcd.messages.results import Permission, PermissionType
-from tests.support import peers
-from tests.support.etcd_process import EtcdProcess, StartEtcd, Tls
-from tests.support.peers import Peer
+from tests.support.etcd.etcd_process import EtcdProcess, StartEtcd, Tls
+from tests.support.harness import peers
+from tests.support.harness.peers import Peer
 
 
 @dataclass(frozen=True)

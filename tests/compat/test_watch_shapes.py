@@ -11,9 +11,9 @@ import grpc
 from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.formats import requests
 from tests.model import wire
-from tests.support.concurrent_writers import write_until_broken
-from tests.support.etcd_process import EtcdProcess, StartEtcd
-from tests.support.peers import Peer
+from tests.support.etcd.etcd_process import EtcdProcess, StartEtcd
+from tests.support.harness.peers import Peer
+from tests.support.server.concurrent_writers import write_until_broken
 
 BIG = [("grpc.max_receive_message_length", 64 << 20)]
 Shape = list[tuple[bool, list[bytes]]]

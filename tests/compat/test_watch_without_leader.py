@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from backstay.cli.app import run
-from tests.support.etcd_process import EtcdCluster
-from tests.support.peers import Peer
+from tests.support.etcd.etcd_process import EtcdCluster
+from tests.support.harness.peers import Peer
 
 
 def test_a_watch_ends_without_a_leader(newest_peer: Peer, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:

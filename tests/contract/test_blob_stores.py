@@ -16,8 +16,8 @@ from backstay.blobs.wrappers.rate_limit import LimitedStore, Rate
 from backstay.blobs.wrappers.retry import RetryingStore
 from backstay.runtime.clock import SystemClock
 from backstay.testing import ContractBroken, check_blob_store
-from tests.support.memory_store import MemoryStore
-from tests.support.metered_store import MeteredStore
+from tests.support.services.memory_store import MemoryStore
+from tests.support.services.metered_store import MeteredStore
 
 WRAPPERS: dict[str, Callable[[BlobStore], BlobStore]] = {
     "retrying": lambda inner: RetryingStore(inner, SystemClock(), random.Random(1)),

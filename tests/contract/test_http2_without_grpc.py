@@ -14,9 +14,9 @@ from backstay.server.calls.contract import Conn
 from backstay.server.calls.methods import Op
 from backstay.server.listeners.listener import Listener, Serves
 from backstay.server.native import frontend
-from tests.support import http2_bytes
-from tests.support.http2_bytes import PREFACE, frame, headers, literal
-from tests.support.store_servers import Certificates, RecordingServer, needs_native, on_a_loop, serving
+from tests.support.server import http2_bytes
+from tests.support.server.http2_bytes import PREFACE, frame, headers, literal
+from tests.support.server.store_servers import Certificates, RecordingServer, needs_native, on_a_loop, serving
 
 GET, POST = b"\x82", b"\x83"
 SETTINGS = frame(4, 0, 0, b"\0\4" + (1 << 30).to_bytes(4)) + frame(8, 0, 0, (1 << 30).to_bytes(4))

@@ -12,9 +12,9 @@ import trustme
 from backstay import connect, connect_async, errors
 from backstay.client import Etcd, Value, key, put
 from backstay.errors import BackstayError
-from tests.support.etcd_process import EtcdProcess, StartEtcd, Tls, free_ports
-from tests.support.faulty_proxy import PASS, REFUSE, FaultyProxy
-from tests.support.peers import Peer
+from tests.support.etcd.etcd_process import EtcdProcess, StartEtcd, Tls, free_ports
+from tests.support.faults.faulty_proxy import PASS, REFUSE, FaultyProxy
+from tests.support.harness.peers import Peer
 
 
 def test_a_watch_goes_on_after_a_restart_and_misses_nothing(newest_peer: Peer, start_etcd: StartEtcd) -> None:

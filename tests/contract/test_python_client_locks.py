@@ -15,8 +15,8 @@ import pytest
 
 from backstay import connect, connect_async, errors
 from backstay.client import Etcd, WaitTimeout, key, put
-from tests.support import peers
-from tests.support.etcd_process import EtcdProcess
+from tests.support.etcd.etcd_process import EtcdProcess
+from tests.support.harness import peers
 
 SECONDS = 60
 

@@ -23,9 +23,10 @@ from backstay.resolve.deprecated import open_location
 from backstay.snapshot.opened import OpenedStore, open_file
 from backstay.sources import Selection, Source, open_direct
 from backstay.text.values import Revision
-from tests.support import golden, peers
-from tests.support.etcd_process import StartEtcd
-from tests.support.sample_repository import SampleRepository
+from tests.support.backups.sample_repository import SampleRepository
+from tests.support.etcd.etcd_process import StartEtcd
+from tests.support.harness import peers
+from tests.support.samples import golden
 
 ALL = Selection.parse("")
 

@@ -32,9 +32,17 @@ from backstay.server.calls.methods import PATHS, Op
 from backstay.server.listeners.listener import Listener
 from backstay.server.listeners.sockets import bind
 from backstay.server.native import frontend
-from tests.support import http2_bytes
-from tests.support.http2_bytes import PREFACE, frame, headers
-from tests.support.store_servers import SECONDS, Certificates, RecordingServer, call, needs_native, on_a_loop, serving
+from tests.support.server import http2_bytes
+from tests.support.server.http2_bytes import PREFACE, frame, headers
+from tests.support.server.store_servers import (
+    SECONDS,
+    Certificates,
+    RecordingServer,
+    call,
+    needs_native,
+    on_a_loop,
+    serving,
+)
 from tests.unit.server.scripted_handler import HeldJournal, QuickJournal
 
 Pair = tuple[RecordingServer, grpc.aio.Channel]

@@ -12,7 +12,7 @@ from backstay.formats.bbolt import layout
 from backstay.kube.objects import open_objects
 from backstay.sources import Selection, open_direct
 from backstay.text.values import Revision
-from tests.support import kubernetes_cases
+from tests.support.samples import kubernetes_cases
 
 ROUNDS = 60
 

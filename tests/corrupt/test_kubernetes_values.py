@@ -1,4 +1,5 @@
-"""Hostile values of Kubernetes objects end as labelled output: some of what `tests.support.kubernetes_fuzz` does for hours.
+"""Hostile values of Kubernetes objects end as labelled output: some of what `tests.support.kubernetes.kubernetes_fuzz` does for
+hours.
 
 The values that once broke something are here by seed.
 """
@@ -10,7 +11,7 @@ import json
 import pytest
 
 from backstay.formats.mvcc import KeyValue
-from tests.support.kubernetes_fuzz import ValueExerciser, ValueMutator, corpus
+from tests.support.kubernetes.kubernetes_fuzz import ValueExerciser, ValueMutator, corpus
 
 SAMPLE = 120
 

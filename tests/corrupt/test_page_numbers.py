@@ -19,7 +19,7 @@ from backstay.snapshot.read_only_state import view_state
 from backstay.sources import Selection
 from backstay.sources.stored import StoredSource
 from backstay.text.values import Revision
-from tests.support.changed_files import snapshot_of
+from tests.support.faults.changed_files import snapshot_of
 
 READERS = {
     "keys": lambda store: list(StoredSource(store).keys(Selection())),

@@ -18,11 +18,11 @@ from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.losses import Losses, ManifestRange
 from backstay.repository.notes.write_offs import put_write_off
 from backstay.repository.points.damage import lost_points
-from tests.support.followed_cluster import BatchWriter, state_of
-from tests.support.maintained_repository import MaintainedRepository
-from tests.support.repository_cli import RepositoryCli
-from tests.support.sample_repository import Cluster
-from tests.support.sampling import Sample
+from tests.support.backups.followed_cluster import BatchWriter, state_of
+from tests.support.backups.maintained_repository import MaintainedRepository
+from tests.support.backups.sample_repository import Cluster
+from tests.support.commands.repository_cli import RepositoryCli
+from tests.support.harness.sampling import Sample
 
 
 def flip(path: Path) -> None:

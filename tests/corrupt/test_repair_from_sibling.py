@@ -14,8 +14,8 @@ from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.repository import open_repository
 from backstay.runtime.clock import SystemClock
 from backstay.testing import Etcd
-from tests.support.repository_cli import RepositoryCli, forget_daily_keys
-from tests.support.sample_repository import Cluster
+from tests.support.backups.sample_repository import Cluster
+from tests.support.commands.repository_cli import RepositoryCli, forget_daily_keys
 
 
 @pytest.fixture

@@ -21,10 +21,10 @@ from backstay.repository.repository import new_epoch, open_repository
 from backstay.restore.verify import verify
 from backstay.snapshot.verify import Level
 from backstay.telemetry import SilentProgress
-from tests.support.maintained_repository import MaintainedRepository
-from tests.support.memory_store import MemoryStore
-from tests.support.sample_repository import Cluster, SampleRepository, small_history
-from tests.support.sampling import Sample
+from tests.support.backups.maintained_repository import MaintainedRepository
+from tests.support.backups.sample_repository import Cluster, SampleRepository, small_history
+from tests.support.harness.sampling import Sample
+from tests.support.services.memory_store import MemoryStore
 
 
 class SmallRepository(NamedTuple):

@@ -13,9 +13,9 @@ from backstay.formats.requests import Compaction, DeleteRange, Operation, Put, T
 from backstay.snapshot.opened import Unpacking
 from backstay.snapshot.salvage import Salvage, examine, open_damaged
 from backstay.telemetry import SilentProgress
-from tests.support.damaged_stores import overwritten, pages_of_records, records_of
-from tests.support.sampling import few
-from tests.support.small_member import SmallMember
+from tests.support.etcd.small_member import SmallMember
+from tests.support.harness.sampling import few
+from tests.support.server.damaged_stores import overwritten, pages_of_records, records_of
 
 pytestmark = [pytest.mark.parametrize("seed", few(range(3, 23), 1)), pytest.mark.parametrize("compacts", [False, True])]
 TRANSACTIONS, KEYS = 16, 60

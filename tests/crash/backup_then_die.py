@@ -15,8 +15,8 @@ from pathlib import Path
 
 from backstay.blobs.local import LocalStore
 from backstay.repository.points.writer_state import encode_memory
-from tests.support.faulty_disk import DyingDisk
-from tests.support.sample_repository import Cluster, SampleRepository
+from tests.support.backups.sample_repository import Cluster, SampleRepository
+from tests.support.faults.faulty_disk import DyingDisk
 
 
 def beginning(directory: Path) -> tuple[SampleRepository, Cluster]:

@@ -17,9 +17,9 @@ from backstay.repository.points.reader import PointReader
 from backstay.restore.restore import plan_restore, restore
 from backstay.runtime.clock import SystemClock
 from backstay.telemetry import SilentProgress
-from tests.support.faulty_disk import DyingDisk
-from tests.support.restores import one_directory
-from tests.support.sample_repository import SampleRepository, small_history
+from tests.support.backups.sample_repository import SampleRepository, small_history
+from tests.support.etcd.restores import one_directory
+from tests.support.faults.faulty_disk import DyingDisk
 
 REVISION = 12
 

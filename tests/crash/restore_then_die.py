@@ -13,8 +13,8 @@ import sys
 from pathlib import Path
 
 from backstay.durable import Disk
-from tests.support.faulty_disk import DyingDisk
-from tests.support.restores import restore_all, restore_one
+from tests.support.etcd.restores import restore_all, restore_one
+from tests.support.faults.faulty_disk import DyingDisk
 
 THREE = "a=http://127.0.0.1:1,b=http://127.0.0.1:2,c=http://127.0.0.1:3"
 

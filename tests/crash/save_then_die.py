@@ -11,8 +11,8 @@ import os
 import sys
 from pathlib import Path
 
-from tests.support.faulty_disk import DyingDisk
-from tests.support.snapshot_saves import content_of, save_content
+from tests.support.backups.snapshot_saves import content_of, save_content
+from tests.support.faults.faulty_disk import DyingDisk
 
 
 def main(place: str, steps: str) -> None:

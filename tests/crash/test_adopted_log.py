@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from tests.support.adopted_log import cut_the_power
-from tests.support.peers import Peer
+from tests.support.harness.peers import Peer
+from tests.support.server.adopted_log import cut_the_power
 
 
 def test_no_acknowledged_write_is_missing_after_a_power_cut(newest_peer: Peer, tmp_path: Path) -> None:

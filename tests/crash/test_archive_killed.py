@@ -10,10 +10,10 @@ from pathlib import Path
 
 from backstay.etcd import Client, ConnectionOptions
 from backstay.repository.lineage.catalogue import read_catalogue
-from tests.support.etcd_process import StartEtcd
-from tests.support.followed_cluster import CLUSTER, archived, hash_of, local_place, state_of, written
-from tests.support.peers import Peer
-from tests.support.sampling import Sample
+from tests.support.backups.followed_cluster import CLUSTER, archived, hash_of, local_place, state_of, written
+from tests.support.etcd.etcd_process import StartEtcd
+from tests.support.harness.peers import Peer
+from tests.support.harness.sampling import Sample
 
 KILLS = 100
 LATEST_SECONDS = 30.0

@@ -24,9 +24,9 @@ from backstay.runtime.clock import SystemClock
 from backstay.snapshot.verify import Level
 from backstay.telemetry import SilentProgress
 from tests.crash.backup_then_die import beginning
-from tests.support.faulty_disk import DEAD, CountingDisk
-from tests.support.memory_store import MemoryStore
-from tests.support.sample_repository import Cluster, SampleRepository, small_history
+from tests.support.backups.sample_repository import Cluster, SampleRepository, small_history
+from tests.support.faults.faulty_disk import DEAD, CountingDisk
+from tests.support.services.memory_store import MemoryStore
 
 ROOT = Path(__file__).resolve().parents[2]
 EFFECTS = ("put", "get", "stat", "list")

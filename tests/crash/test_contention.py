@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.contended_commands import NAMES, contended
+from tests.support.faults.contended_commands import NAMES, contended
 
 
 @pytest.mark.parametrize("name", NAMES)

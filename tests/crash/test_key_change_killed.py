@@ -12,8 +12,15 @@ import pytest
 from backstay.etcd import Client
 from backstay.store.encryption.key_file import new_key_file
 from backstay.testing import Etcd
-from tests.support.encrypted_store import CHANGED, MARKER, change_key, hearing_hangups, plain_values, until_logged
-from tests.support.sampling import few
+from tests.support.harness.sampling import few
+from tests.support.server.encrypted_store import (
+    CHANGED,
+    MARKER,
+    change_key,
+    hearing_hangups,
+    plain_values,
+    until_logged,
+)
 
 KEYS = 300
 SIZE = 2_000

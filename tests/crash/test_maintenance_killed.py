@@ -14,11 +14,11 @@ from backstay.blobs.interface import Blob, BlobStore
 from backstay.errors import BackstayError
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.points.incremental import BaseRule
-from tests.support.maintained_repository import MaintainedRepository, copied
-from tests.support.maintenance_events import LONG, WORDS, StoreWithEvents, nothing, ready
-from tests.support.memory_store import MemoryStore
-from tests.support.sample_repository import small_history
-from tests.support.sampling import Sample
+from tests.support.backups.maintained_repository import MaintainedRepository, copied
+from tests.support.backups.maintenance_events import LONG, WORDS, StoreWithEvents, nothing, ready
+from tests.support.backups.sample_repository import small_history
+from tests.support.harness.sampling import Sample
+from tests.support.services.memory_store import MemoryStore
 
 STEPS = ("expire", "fade", "merge", "sweep")
 

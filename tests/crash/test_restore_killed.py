@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 
 from tests.crash.restore_then_die import restore_shape
-from tests.support.directory_contents import ROOT, contents, names_at
-from tests.support.faulty_disk import DEAD, CountingDisk
-from tests.support.restores import golden_snapshot
+from tests.support.etcd.directory_contents import ROOT, contents, names_at
+from tests.support.etcd.restores import golden_snapshot
+from tests.support.faults.faulty_disk import DEAD, CountingDisk
 
 
 @pytest.mark.parametrize("shape", ["log-elsewhere", "one-member", "all-members"])

@@ -10,9 +10,9 @@ from pathlib import Path
 import pytest
 
 from tests.crash.restore_point_then_die import restore_shape
-from tests.support.directory_contents import ROOT, contents, names_at
-from tests.support.faulty_disk import DEAD, CountingDisk
-from tests.support.sample_repository import CANARY
+from tests.support.backups.sample_repository import CANARY
+from tests.support.etcd.directory_contents import ROOT, contents, names_at
+from tests.support.faults.faulty_disk import DEAD, CountingDisk
 
 
 @pytest.mark.parametrize("shape", ["file", "history", "directory"])

@@ -8,8 +8,8 @@ from pathlib import Path
 
 from backstay.snapshot.opened import open_file
 from backstay.snapshot.verify import Level, verify
-from tests.support.faulty_disk import DEAD, CountingDisk
-from tests.support.snapshot_saves import content_of, save_content
+from tests.support.backups.snapshot_saves import content_of, save_content
+from tests.support.faults.faulty_disk import DEAD, CountingDisk
 
 ROOT = Path(__file__).resolve().parents[2]
 

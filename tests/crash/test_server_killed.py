@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from tests.support.killed_server import kill_again_and_again
-from tests.support.peers import Peer
+from tests.support.harness.peers import Peer
+from tests.support.server.killed_server import kill_again_and_again
 
 
 def test_a_server_killed_while_it_writes_and_checkpoints_loses_nothing(newest_peer: Peer, tmp_path: Path) -> None:

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.killed_store import kill_again_and_again
+from tests.support.server.killed_store import kill_again_and_again
 
 
 @pytest.mark.usefixtures("implementation")

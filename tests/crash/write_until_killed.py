@@ -15,7 +15,7 @@ from backstay.errors import BackstayError
 from backstay.formats import requests
 from backstay.store.durable import StoreOptions, adopt, open_store, plan_checkpoint, run_checkpoint
 from backstay.store.durable.checkpoint_child import build_database
-from tests.support.durable_stores import do
+from tests.support.server.durable_stores import do
 
 OPTIONS = StoreOptions(segment_size=50_000)
 IN_FLIGHT = 32

@@ -4,4 +4,4 @@ import backstay.cli.commands.doctor
 import backstay.cli.commands.recover.command
 import backstay.cli.remote_session
 import backstay.remote.statefulset.job
-import backstay.resolve.own_backups  # noqa: F401
+import backstay.resolve.recovery.own_backups  # noqa: F401

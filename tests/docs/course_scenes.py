@@ -11,7 +11,7 @@ from backstay.lab.cluster.control_plane import restore
 from backstay.lab.course import read_snapshot
 from backstay.testing import Etcd
 from tests.docs.guide_runner import SERVED
-from tests.support.small_api_server import small_api_server
+from tests.support.kubernetes.small_api_server import small_api_server
 
 
 def course(root: Path, patch: pytest.MonkeyPatch) -> Iterator[None]:

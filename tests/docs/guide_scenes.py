@@ -29,13 +29,14 @@ from tests.docs.process_scenes import killed_for_memory, suspended_etcd, waiting
 from tests.docs.readme_scenes import first_hour
 from tests.docs.retention_scenes import two_a_day, two_a_day_marked
 from tests.docs.shop_scenes import shop_backups, shop_folder
-from tests.support import golden, peers
-from tests.support.durable_stores import put
-from tests.support.emptied_disk import emptied_control_plane
-from tests.support.evenings import damage_pages, fill_disk, free_space, small_disk
-from tests.support.kubelet import ControlPlane
-from tests.support.recoveries import fill, outgrow_the_first_segment, save
-from tests.support.small_member import SmallMember
+from tests.support.etcd.small_member import SmallMember
+from tests.support.harness import peers
+from tests.support.hosts.kubelet import ControlPlane
+from tests.support.incidents.emptied_disk import emptied_control_plane
+from tests.support.incidents.full_disk import damage_pages, fill_disk, free_space, small_disk
+from tests.support.incidents.recoveries import fill, outgrow_the_first_segment, save
+from tests.support.samples import golden
+from tests.support.server.durable_stores import put
 
 NOBODY_LISTENS = 1
 BACKUP = "backup/etcd-backup-20261120-180000.db"

@@ -9,7 +9,7 @@ import pytest
 
 from backstay.cli.app import run
 from backstay.resolve import repositories
-from tests.support.sample_repository import Cluster
+from tests.support.backups.sample_repository import Cluster
 
 _FILES = {
     "etc/kubernetes/pki/ca.crt": "certificate",

@@ -13,9 +13,10 @@ from backstay.durable import LocalDisk
 from backstay.snapshot import restore as restoring
 from backstay.snapshot.restore import Changes, Target
 from backstay.telemetry import SilentProgress
-from tests.support import golden, peers
-from tests.support.recoveries import fill, save
-from tests.support.three_hosts import Hosts
+from tests.support.harness import peers
+from tests.support.hosts.three_hosts import Hosts
+from tests.support.incidents.recoveries import fill, save
+from tests.support.samples import golden
 
 VALUE = b"x" * 50
 BACKUP = "backup/etcd.db"

@@ -13,8 +13,9 @@ import pytest
 
 from backstay.host import LocalHost
 from backstay.resolve import clusters
-from tests.support import golden, peers
-from tests.support.etcd_process import EtcdProcess
+from tests.support.etcd.etcd_process import EtcdProcess
+from tests.support.harness import peers
+from tests.support.samples import golden
 
 KILLED = (
     "etcd.service: A process of this unit has been killed by the OOM killer.",

@@ -14,8 +14,8 @@ from backstay.lab.cluster.certificates import make_certificates
 from backstay.resolve import repositories
 from backstay.testing import Etcd
 from tests.docs.shop_scenes import shop
-from tests.support import peers
-from tests.support.unit_runner import UnitRunner
+from tests.support.harness import peers
+from tests.support.hosts.unit_runner import UnitRunner
 
 _MANIFEST = """\
 apiVersion: v1

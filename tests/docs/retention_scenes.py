@@ -12,8 +12,8 @@ from backstay.backup.host_state import WriterState
 from backstay.blobs.local import LocalStore
 from backstay.durable import LocalDisk
 from backstay.repository.points.incremental import BaseRule
-from tests.support.maintained_repository import MaintainedRepository
-from tests.support.sample_repository import small_history
+from tests.support.backups.maintained_repository import MaintainedRepository
+from tests.support.backups.sample_repository import small_history
 
 POINTS = 10
 

@@ -12,7 +12,7 @@ import pytest
 
 from backstay.cli.app import run
 from backstay.resolve import repositories
-from tests.support.sample_repository import Cluster
+from tests.support.backups.sample_repository import Cluster
 
 _VOLUME = {
     "apiVersion": "v1",

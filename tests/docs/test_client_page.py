@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.support import peers
-from tests.support.etcd_process import EtcdProcess
-from tests.support.etcd_server import BackstayServer
+from tests.support.etcd.etcd_process import EtcdProcess
+from tests.support.harness import peers
+from tests.support.server.etcd_server import BackstayServer
 
 PAGE = Path(__file__).parents[2] / "docs" / "guide" / "client.md"
 BLOCKS = re.findall(r"```python\n(.*?)```", PAGE.read_text(encoding="utf-8"), re.DOTALL)

@@ -16,7 +16,7 @@ from pathlib import Path
 import pytest
 
 from backstay.lab.demo import STORY, TO_TRY, command_of
-from tests.support.console_pages import text_of
+from tests.support.console.console_pages import text_of
 
 DEMO = [sys.executable, "-m", "backstay", "demo"]
 

@@ -15,8 +15,8 @@ from backstay.doctor.priority import RULES
 from backstay.lab.definition import NAMES
 from tests.docs.guide_runner import Session, command_lines, commands_in_sentences, copied_words, difference, sessions
 from tests.docs.guide_scenes import SCENES, scene
-from tests.support.command_parser import backstay_lines, parse
-from tests.support.terminal import terminal_here
+from tests.support.commands.command_parser import backstay_lines, parse
+from tests.support.commands.terminal import terminal_here
 from tools.failure_pages import BEGIN
 
 DOCS = Path(__file__).parents[2] / "docs"

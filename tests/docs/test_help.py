@@ -15,7 +15,7 @@ from backstay.cli.app import build_root, run
 from backstay.cli.command_groups import Command, LazyGroup, load
 from backstay.cli.command_table import GROUPS, TABLE, CommandRow
 from backstay.cli.commands.ctl import command_table as ctl
-from tests.support.command_parser import backstay_lines, parse
+from tests.support.commands.command_parser import backstay_lines, parse
 from tools.manpages import write_pages
 
 

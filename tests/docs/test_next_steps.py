@@ -13,7 +13,7 @@ import pytest
 
 from backstay.cli.app import build_root
 from backstay.cli.commands.explain.command import explanations
-from tests.support.command_parser import backstay_lines, parse
+from tests.support.commands.command_parser import backstay_lines, parse
 
 SOURCE = Path(__file__).parents[2] / "src" / "backstay"
 COMMAND = re.compile(r"`((?:sudo )?backstay [^`]+)`")

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from backstay.errors.suggest import OWN, READ_ONLY, ROUTINE, CommandKind
-from tests.support.command_kinds import kinds_of
+from tests.support.commands.command_kinds import kinds_of
 
 ROOT = Path(__file__).parents[2]
 SOURCE = ROOT / "src" / "backstay"

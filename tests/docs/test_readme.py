@@ -24,10 +24,10 @@ from backstay.runtime.clock import SystemClock
 from tests.docs.guide_runner import Call
 from tests.docs.guide_scenes import scene
 from tests.docs.readme_scenes import control_plane
-from tests.support.console_pages import follow
-from tests.support.console_server import served
-from tests.support.sample_repository import SetClock
-from tests.support.small_api_server import small_api_server
+from tests.support.backups.sample_repository import SetClock
+from tests.support.console.console_pages import follow
+from tests.support.console.console_server import served
+from tests.support.kubernetes.small_api_server import small_api_server
 
 README = (Path(__file__).parents[2] / "README.md").read_text(encoding="utf-8")
 BLOCK = README.partition("```sh\n")[2].partition("```")[0]

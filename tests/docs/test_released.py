@@ -13,9 +13,9 @@ import pytest
 
 import backstay
 from backstay.moved import MOVED, RENAMED
-from tests.support import released_session
-from tests.support.peers import NOT_FOUND
-from tests.support.released_program import RELEASES
+from tests.support.harness.peers import NOT_FOUND
+from tests.support.samples import released_session
+from tests.support.samples.released_program import RELEASES
 from tools.surface import call_forms, command_forms, recorded, released
 from tools.surface.today import surface
 

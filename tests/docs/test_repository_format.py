@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
-from tests.support.crypto_vectors import DOCUMENT, PUBLIC, SEALED, SECRET
+from tests.support.samples.crypto_vectors import DOCUMENT, PUBLIC, SEALED, SECRET
 
 ROOT = Path(__file__).resolve().parents[2]
 PAGE = (ROOT / "docs" / "formats" / "repository.md").read_text(encoding="utf-8")

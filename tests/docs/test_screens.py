@@ -36,11 +36,11 @@ from backstay.runtime import native
 from backstay.runtime.clock import SystemClock
 from backstay.testing import Etcd
 from tests.docs import recovery_screens
-from tests.support import peers
-from tests.support.repository_cli import forget_daily_keys
-from tests.support.small_api_server import small_api_server
-from tests.support.terminal import COLUMNS, ROWS, on_a_terminal, terminal_here
-from tests.support.unit_runner import UnitRunner
+from tests.support.commands.repository_cli import forget_daily_keys
+from tests.support.commands.terminal import COLUMNS, ROWS, on_a_terminal, terminal_here
+from tests.support.harness import peers
+from tests.support.hosts.unit_runner import UnitRunner
+from tests.support.kubernetes.small_api_server import small_api_server
 
 GOLDEN = Path(__file__).with_name("screens")
 LAST_NIGHT = datetime(2026, 12, 29, 2, 0, 4, tzinfo=UTC)

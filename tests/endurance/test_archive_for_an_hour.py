@@ -15,9 +15,9 @@ from backstay.etcd import Client, ConnectionOptions
 from backstay.repository.archive.spans import archived_spans
 from backstay.repository.archive.timeline import Timeline
 from backstay.repository.lineage.catalogue import read_catalogue
-from tests.support.etcd_process import StartEtcd
-from tests.support.followed_cluster import CLUSTER, archived, hash_of, local_place, state_of, written
-from tests.support.peers import Peer
+from tests.support.backups.followed_cluster import CLUSTER, archived, hash_of, local_place, state_of, written
+from tests.support.etcd.etcd_process import StartEtcd
+from tests.support.harness.peers import Peer
 
 SECONDS, SCALE, PARTS = 3600, 10, 12
 GROWTH = 1.15

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.installation import Installation, documents_read_once
-from tests.support.long_life import ARCHIVED, HOURLY, NIGHTLY, Life, Setup, troubles
+from tests.support.backups.installation import Installation, documents_read_once
+from tests.support.backups.long_life import ARCHIVED, HOURLY, NIGHTLY, Life, Setup, troubles
 
 
 @pytest.mark.parametrize("setup", [NIGHTLY, ARCHIVED, HOURLY], ids=["nightly", "archived", "hourly"])

@@ -17,8 +17,8 @@ from typing import Any
 from backstay.cli.app import run
 from backstay.server import startup
 from backstay.store.durable import LocalStoreDisk
-from tests.support.etcd_server import READY
-from tests.support.power_loss import SECTOR
+from tests.support.faults.power_loss import SECTOR
+from tests.support.server.etcd_server import READY
 
 
 def main(step: str, number: str, error: str, *arguments: str) -> int:

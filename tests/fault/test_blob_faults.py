@@ -17,8 +17,8 @@ from backstay.blobs.local import LocalStore
 from backstay.blobs.wrappers.retry import RetryingStore, RetryPolicy
 from backstay.durable import LocalDisk, hold_file, is_temporary
 from backstay.testing import SteppingClock
-from tests.support.faulty_disk import CountingDisk, FailingDisk
-from tests.support.memory_store import MemoryStore
+from tests.support.faults.faulty_disk import CountingDisk, FailingDisk
+from tests.support.services.memory_store import MemoryStore
 
 
 class FlakyStore(MemoryStore):

@@ -19,12 +19,12 @@ from pathlib import Path
 
 import pytest
 
-from tests.support import peers
-from tests.support.blob_servers import S3Server
-from tests.support.faulty_proxy import STALL, FaultyProxy
-from tests.support.key_service_stand_ins import VaultStandIn
-from tests.support.repository_cli import RepositoryCli
-from tests.support.sample_repository import Cluster, small_history
+from tests.support.backups.sample_repository import Cluster, small_history
+from tests.support.commands.repository_cli import RepositoryCli
+from tests.support.faults.faulty_proxy import STALL, FaultyProxy
+from tests.support.harness import peers
+from tests.support.services.blob_servers import S3Server
+from tests.support.services.key_service_stand_ins import VaultStandIn
 
 VALUE, KEY, FILE = b"canary-value-5b1f02d7", b"canary-key-9ad3e1c8", b"canary-companion-77e0c3"
 PASSPHRASE, CLOUD = "canary-passphrase-31c8", "canary-cloud-secret-8e21"

@@ -16,7 +16,8 @@ from backstay.cli.app import run
 from backstay.errors import BackstayError
 from backstay.snapshot.opened import MappedFile, open_file
 from backstay.testing import Etcd
-from tests.support.changed_files import (
+from tests.support.commands.repository_cli import RepositoryCli
+from tests.support.faults.changed_files import (
     DAMAGING,
     HARMLESS,
     KEYS,
@@ -33,8 +34,7 @@ from tests.support.changed_files import (
     restrict,
     snapshot_of,
 )
-from tests.support.repository_cli import RepositoryCli
-from tests.support.sampling import Sample
+from tests.support.harness.sampling import Sample
 
 LONGEST_SECONDS = 0.15
 """About as long as a restore takes, so that changes come before, during and after it."""

@@ -26,8 +26,8 @@ from backstay.server.http.gateway import protojson
 from backstay.server.listeners import timeouts
 from backstay.server.listeners.listener import Listener, Serves
 from backstay.server.native import frontend
-from tests.support import http2_bytes
-from tests.support.store_servers import Certificates, RecordingServer, answering, call, on_a_loop, serving
+from tests.support.server import http2_bytes
+from tests.support.server.store_servers import Certificates, RecordingServer, answering, call, on_a_loop, serving
 
 pytestmark = pytest.mark.usefixtures("each_transport")
 

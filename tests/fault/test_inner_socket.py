@@ -12,7 +12,7 @@ from backstay import errors
 from backstay.errors import BackstayError
 from backstay.server.calls.methods import Op
 from backstay.server.grpcio.frontend import GrpcioFrontend
-from tests.support.store_servers import RecordingServer, call, on_a_loop, serving
+from tests.support.server.store_servers import RecordingServer, call, on_a_loop, serving
 
 
 def test_a_grpc_server_that_ends_by_itself_ends_the_wait() -> None:

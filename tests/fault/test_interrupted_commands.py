@@ -19,8 +19,8 @@ import pytest
 
 from backstay.cli.app import run
 from backstay.testing import Etcd
-from tests.support import peers
-from tests.support.sample_repository import Cluster
+from tests.support.backups.sample_repository import Cluster
+from tests.support.harness import peers
 
 LONGEST_SECONDS = 60.0
 """Until a busy machine has cleaned up; a command that hangs takes more."""

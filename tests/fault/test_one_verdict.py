@@ -22,10 +22,10 @@ from backstay.resolve.repositories import Access
 from backstay.resolve.sources import NO_CACHE, Sources
 from backstay.runtime.clock import SystemClock
 from backstay.testing import Etcd
-from tests.support import peers
-from tests.support.console_pages import text_of
-from tests.support.console_server import served
-from tests.support.troubled_host import SUBJECTS, Fault, Host, mistake_in_the_configuration, troubled_host
+from tests.support.backups.troubled_host import SUBJECTS, Fault, Host, mistake_in_the_configuration, troubled_host
+from tests.support.console.console_pages import text_of
+from tests.support.console.console_server import served
+from tests.support.harness import peers
 
 MINUTES = 65
 """Longer than any rule waits."""

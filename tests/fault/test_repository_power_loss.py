@@ -1,6 +1,6 @@
 """The power is cut behind any durable step of a directory that takes backups: no reported point is lost, no half one listed.
 
-What was not synced is there, gone, or torn by sectors in any mixture (`tests/support/power_loss.py`).
+What was not synced is there, gone, or torn by sectors in any mixture (`tests/support/faults/power_loss.py`).
 """
 
 from __future__ import annotations
@@ -15,8 +15,8 @@ from backstay.repository.repository import open_repository
 from backstay.restore.verify import verify
 from backstay.snapshot.verify import Level
 from backstay.telemetry import SilentProgress
-from tests.support.power_loss import RecordedDisk, images
-from tests.support.sample_repository import Cluster, SampleRepository
+from tests.support.backups.sample_repository import Cluster, SampleRepository
+from tests.support.faults.power_loss import RecordedDisk, images
 
 
 def life(disk: RecordedDisk, root: Path) -> SampleRepository:

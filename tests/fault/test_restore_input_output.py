@@ -11,8 +11,8 @@ import pytest
 from backstay import errors
 from backstay.durable import Disk
 from backstay.errors import BackstayError
-from tests.support.faulty_disk import CountingDisk, FailingDisk
-from tests.support.restores import golden_snapshot, restore_all, restore_one
+from tests.support.etcd.restores import golden_snapshot, restore_all, restore_one
+from tests.support.faults.faulty_disk import CountingDisk, FailingDisk
 
 TWO = "a=http://127.0.0.1:1,b=http://127.0.0.1:2"
 

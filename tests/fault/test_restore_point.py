@@ -18,9 +18,9 @@ from backstay.restore.restore import RestoredPoint, plan_restore, restore
 from backstay.runtime import native
 from backstay.runtime.clock import SystemClock
 from backstay.telemetry import SilentProgress
-from tests.support.faulty_disk import CountingDisk, FailingDisk
-from tests.support.restores import one_directory
-from tests.support.sample_repository import SampleRepository, small_history
+from tests.support.backups.sample_repository import SampleRepository, small_history
+from tests.support.etcd.restores import one_directory
+from tests.support.faults.faulty_disk import CountingDisk, FailingDisk
 
 KINDS = {errno.ENOSPC: errors.TARGET_FULL, errno.EIO: errors.INPUT_OUTPUT, errno.EROFS: errors.TARGET_UNWRITABLE}
 

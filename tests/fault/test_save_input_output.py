@@ -11,8 +11,8 @@ from backstay import errors
 from backstay.errors import BackstayError
 from backstay.snapshot.save import save
 from backstay.text.values import size_text
-from tests.support.faulty_disk import CountingDisk, FailingDisk
-from tests.support.snapshot_saves import SteppingClock, content_of, save_content, source_of
+from tests.support.backups.snapshot_saves import SteppingClock, content_of, save_content, source_of
+from tests.support.faults.faulty_disk import CountingDisk, FailingDisk
 
 KINDS = {errno.ENOSPC: errors.TARGET_FULL, errno.EIO: errors.INPUT_OUTPUT, errno.EROFS: errors.TARGET_UNWRITABLE}
 

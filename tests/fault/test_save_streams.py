@@ -11,8 +11,8 @@ import pytest
 from backstay import errors
 from backstay.errors import BackstayError, ErrorKind
 from backstay.snapshot.save import save
-from tests.support import golden
-from tests.support.snapshot_saves import Chunk, SteppingClock, answering, chunks_of, content_of, source_of
+from tests.support.backups.snapshot_saves import Chunk, SteppingClock, answering, chunks_of, content_of, source_of
+from tests.support.samples import golden
 
 GOOD = content_of()
 HONEST = chunks_of(GOOD)

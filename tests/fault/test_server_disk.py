@@ -13,9 +13,9 @@ import grpc
 import pytest
 
 from backstay.errors.kinds import ExitStatus
-from tests.support.concurrent_writers import Contents, everything, hash_kv, write_until_broken
-from tests.support.etcd_server import BackstayServer
-from tests.support.peers import NOT_FOUND, Peer
+from tests.support.harness.peers import NOT_FOUND, Peer
+from tests.support.server.concurrent_writers import Contents, everything, hash_kv, write_until_broken
+from tests.support.server.etcd_server import BackstayServer
 
 UNANSWERED = {grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.CANCELLED}
 SECONDS = 30.0

@@ -21,10 +21,10 @@ from backstay.store.durable.checkpoint import CheckpointPlan
 from backstay.store.durable.checkpoint_child import build_database
 from backstay.store.durable.incremental_checkpoint import BuiltBase
 from backstay.testing import Etcd
-from tests.support import peers
-from tests.support.acknowledged import held
-from tests.support.etcd_process import StartEtcd
-from tests.support.power_loss import VARIANTS, RecordedDisk, images
+from tests.support.etcd.etcd_process import StartEtcd
+from tests.support.faults.power_loss import VARIANTS, RecordedDisk, images
+from tests.support.harness import peers
+from tests.support.server.acknowledged import held
 
 WRITES = 90
 CHECKPOINTS = {"snapshot-count": "30"}

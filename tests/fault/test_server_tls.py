@@ -21,7 +21,7 @@ from backstay import errors
 from backstay.errors import BackstayError
 from backstay.server.calls.methods import Op
 from backstay.server.listeners.tls import ServerTls
-from tests.support.store_servers import (
+from tests.support.server.store_servers import (
     Certificates,
     NoStatistics,
     RecordingServer,

@@ -11,8 +11,8 @@ import pytest
 from backstay.server.calls.contract import Call, Reply
 from backstay.server.calls.methods import PATHS, Op
 from backstay.server.native import frontend
-from tests.support import http2_bytes
-from tests.support.store_servers import RecordingServer, answering, call, needs_native, on_a_loop, serving
+from tests.support.server import http2_bytes
+from tests.support.server.store_servers import RecordingServer, answering, call, needs_native, on_a_loop, serving
 
 LONG = bytes(5 << 20)
 DATA, SETTINGS, PING, WINDOW_UPDATE = 0, 4, 6, 8

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 
-from tests.support.store_servers import on_a_loop, serving
+from tests.support.server.store_servers import on_a_loop, serving
 from tests.unit.server.scripted_handler import HeldJournal
 
 PUT = b'POST /v3/kv/put HTTP/1.1\r\nHost: x\r\nContent-Length: 29\r\n\r\n{"key":"aw==","value":"dg=="}'

@@ -18,11 +18,11 @@ from backstay.blobs import object_store
 from backstay.blobs.sftp import connection as sftp
 from backstay.blobs.wrappers import retry
 from backstay.blobs.wrappers.retry import RetryPolicy
-from tests.support import peers
-from tests.support.blob_servers import AzureServer, RcloneServer, S3Server, SftpServer
-from tests.support.faulty_proxy import PASS, REFUSE, STALL, FaultyProxy, answer, cut_after
-from tests.support.repository_cli import RepositoryCli
-from tests.support.sample_repository import Cluster, small_history
+from tests.support.backups.sample_repository import Cluster, small_history
+from tests.support.commands.repository_cli import RepositoryCli
+from tests.support.faults.faulty_proxy import PASS, REFUSE, STALL, FaultyProxy, answer, cut_after
+from tests.support.harness import peers
+from tests.support.services.blob_servers import AzureServer, RcloneServer, S3Server, SftpServer
 
 RETAINED = ("--keep", "1h:1h", "--all-within", "0", "--minimum-points", "2", "--allow", "young-points")
 RETAINED += ("--allow", "many-points", "--allow", "head-unverified")

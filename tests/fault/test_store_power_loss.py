@@ -12,8 +12,8 @@ import pytest
 
 from backstay.errors import BackstayError
 from backstay.store.durable import LocalStoreDisk, open_store
-from tests.support.durable_stores import keys_of, put
-from tests.support.power_loss import OPTIONS, VARIANTS, FastDisk, RecordedDisk, images, live
+from tests.support.faults.power_loss import OPTIONS, VARIANTS, FastDisk, RecordedDisk, images, live
+from tests.support.server.durable_stores import keys_of, put
 
 
 class ForgetfulDisk(RecordedDisk):

@@ -12,9 +12,9 @@ from pathlib import Path
 import pytest
 
 from backstay.runtime.clock import SystemClock
-from tests.support.followed_cluster import BatchWriter, local_place
-from tests.support.released_program import RELEASES, source_of
-from tests.support.sample_repository import small_history
+from tests.support.backups.followed_cluster import BatchWriter, local_place
+from tests.support.backups.sample_repository import small_history
+from tests.support.samples.released_program import RELEASES, source_of
 
 
 @pytest.mark.parametrize("release", RELEASES)

@@ -21,11 +21,11 @@ from backstay.formats.hashkv import rule_of
 from backstay.snapshot.hash import HashKV, hash_kv_of
 from backstay.snapshot.opened import open_directory, open_file
 from backstay.text.values import Revision
-from tests.support import peers
-from tests.support.acknowledged import held, writing
-from tests.support.etcd_process import EtcdCluster, EtcdFailed, EtcdProcess, StartEtcd
-from tests.support.etcd_server import BackstayServer
-from tests.support.peers import Peer
+from tests.support.etcd.etcd_process import EtcdCluster, EtcdFailed, EtcdProcess, StartEtcd
+from tests.support.harness import peers
+from tests.support.harness.peers import Peer
+from tests.support.server.acknowledged import held, writing
+from tests.support.server.etcd_server import BackstayServer
 
 OFTEN = ("--snapshot-count=150",)
 """Checkpoints, and raft snapshots, while the test writes."""

@@ -17,9 +17,10 @@ import pytest
 from backstay.etcd import AlarmType, Client, ConnectionOptions, Credentials
 from backstay.formats import mvcc, schema
 from backstay.formats.bbolt import check_structure, open_database
-from tests.support import golden, peers
-from tests.support.etcd_process import StartEtcd
-from tests.support.peers import Peer
+from tests.support.etcd.etcd_process import StartEtcd
+from tests.support.harness import peers
+from tests.support.harness.peers import Peer
+from tests.support.samples import golden
 from tests.unit.formats import databases
 
 

@@ -6,10 +6,10 @@ from pathlib import Path
 
 from backstay.etcd import Client, Compare, ConnectionOptions, Operation
 from backstay.store.encryption.key_file import new_key_file
-from tests.support.encrypted_store import MARKER, plain_values
-from tests.support.etcd_process import EtcdProcess, StartEtcd
-from tests.support.etcd_server import BackstayServer
-from tests.support.peers import Peer
+from tests.support.etcd.etcd_process import EtcdProcess, StartEtcd
+from tests.support.harness.peers import Peer
+from tests.support.server.encrypted_store import MARKER, plain_values
+from tests.support.server.etcd_server import BackstayServer
 
 
 def client_of(process: EtcdProcess) -> Client:

@@ -13,7 +13,7 @@ import pytest
 from backstay.sources import Selection
 from backstay.sources.open import open_direct
 from backstay.testing import Etcd
-from tests.support.repository_cli import RepositoryCli
+from tests.support.commands.repository_cli import RepositoryCli
 from tools.tar_files import extract_all
 
 GOLDEN = Path(__file__).resolve().parents[1] / "data" / "repository"
@@ -21,7 +21,7 @@ SPAN_FIELDS = {"cluster", "first_revision", "from", "hole_until", "last_revision
 
 
 class GoldenDesk(RepositoryCli):
-    """The directory that `tests/support/golden_archive.py` left."""
+    """The directory that `tests/support/samples/golden_archive.py` left."""
 
     def __init__(self, directory: Path, capsys: pytest.CaptureFixture[str], name: str) -> None:
         super().__init__(directory, capsys)

@@ -9,16 +9,16 @@ from typing import Any
 
 import pytest
 
-from tests.support.golden_host import ROUNDS, go_on
-from tests.support.repository_cli import RepositoryCli
-from tests.support.sample_repository import small_history
+from tests.support.backups.sample_repository import small_history
+from tests.support.commands.repository_cli import RepositoryCli
+from tests.support.samples.golden_host import ROUNDS, go_on
 from tools.tar_files import extract_all
 
 GOLDEN = Path(__file__).resolve().parents[1] / "data" / "repository" / "host-6084967.tar.xz"
 
 
 class GoldenHostCli(RepositoryCli):
-    """The directory that `tests/support/golden_host.py` left, at another place than it was written."""
+    """The directory that `tests/support/samples/golden_host.py` left, at another place than it was written."""
 
     def __init__(self, directory: Path, capsys: pytest.CaptureFixture[str]) -> None:
         with tarfile.open(GOLDEN) as archive:

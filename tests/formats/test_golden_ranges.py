@@ -15,7 +15,7 @@ from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.points import key_reader
 from backstay.repository.repository import open_repository
 from backstay.sources.repository.open import open_state
-from tests.support.ranged_reads import assert_ranges_equal_the_whole
+from tests.support.backups.ranged_reads import assert_ranges_equal_the_whole
 from tools.tar_files import extract_all
 
 GOLDEN = Path(__file__).resolve().parents[1] / "data" / "repository"

@@ -21,7 +21,7 @@ from backstay.restore.verify import verify
 from backstay.runtime.clock import SystemClock
 from backstay.snapshot.verify import Level
 from backstay.telemetry import SilentProgress
-from tests.support.sample_repository import entropy_of
+from tests.support.backups.sample_repository import entropy_of
 from tools.tar_files import extract_all
 
 GOLDEN = Path(__file__).resolve().parents[1] / "data" / "repository"

@@ -25,7 +25,7 @@ from backstay.repository.record.segments import read_records
 from backstay.repository.repository import open_repository
 from backstay.runtime.clock import SystemClock
 from backstay.snapshot.opened import open_file
-from tests.support.repository_cli import RepositoryCli
+from tests.support.commands.repository_cli import RepositoryCli
 from tools.tar_files import extract_all
 
 GOLDEN = Path(__file__).resolve().parents[1] / "data" / "hosts"

@@ -13,8 +13,8 @@ from backstay.etcd import Client, ConnectionOptions
 from backstay.formats import hashkv, membership, schema
 from backstay.formats.schema import AlarmType
 from backstay.snapshot.opened import OpenedStore, open_directory
-from tests.support.etcd_process import EtcdProcess, StartEtcd
-from tests.support.peers import Peer
+from tests.support.etcd.etcd_process import EtcdProcess, StartEtcd
+from tests.support.harness.peers import Peer
 
 ROOT = ("--user", "root:rootpw")
 ALICE = ("--user", "alice:apw")

@@ -12,9 +12,9 @@ import pytest
 from backstay.formats.comparison import Comparison, Outcome, decode_comparison, encode_comparison
 from backstay.repository.notes.releases import Release, put_release, read_releases
 from backstay.testing import Etcd
-from tests.support.released_program import RELEASES, ReleasedProgram
-from tests.support.repository_cli import RepositoryCli
-from tests.support.sample_repository import SampleRepository, small_history
+from tests.support.backups.sample_repository import SampleRepository, small_history
+from tests.support.commands.repository_cli import RepositoryCli
+from tests.support.samples.released_program import RELEASES, ReleasedProgram
 
 GOLDEN = Path(__file__).parents[1] / "data/history"
 

@@ -12,9 +12,9 @@ from backstay.formats.membership import ConfState
 from backstay.formats.raft import HardState
 from backstay.formats.raft_snapshot import RaftSnapshot, RaftSnapshotName, V2Store
 from backstay.formats.wal import SegmentName, SnapshotRecord
-from tests.support import golden
-from tests.support.etcd_process import EtcdFailed, StartEtcd
-from tests.support.peers import Peer
+from tests.support.etcd.etcd_process import EtcdFailed, StartEtcd
+from tests.support.harness.peers import Peer
+from tests.support.samples import golden
 from tests.unit.formats import logs
 
 NODE = logs.SMALL_MEMBER.id

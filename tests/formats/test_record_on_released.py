@@ -11,11 +11,11 @@ import pytest
 from backstay.blobs.local import LocalStore
 from backstay.repository.record.segments import Record, read_records
 from backstay.repository.repository import open_repository
-from tests.support.golden_host import ALLOWED, MARKING
-from tests.support.golden_record import ENTRIES
-from tests.support.released_program import RELEASES, ReleasedProgram
-from tests.support.repository_cli import RepositoryCli
-from tests.support.sample_repository import Cluster
+from tests.support.backups.sample_repository import Cluster
+from tests.support.commands.repository_cli import RepositoryCli
+from tests.support.samples.golden_host import ALLOWED, MARKING
+from tests.support.samples.golden_record import ENTRIES
+from tests.support.samples.released_program import RELEASES, ReleasedProgram
 from tools.tar_files import extract_all
 
 GOLDEN = Path(__file__).resolve().parents[1] / "data" / "repository" / "record.tar.xz"

@@ -14,9 +14,9 @@ from backstay.etcd.messages.results import KeyValue
 from backstay.formats import schema
 from backstay.snapshot.opened import open_file
 from backstay.text.values import Revision
-from tests.support.etcd_process import StartEtcd
-from tests.support.peers import Peer
-from tests.support.sample_repository import CANARY
+from tests.support.backups.sample_repository import CANARY
+from tests.support.etcd.etcd_process import StartEtcd
+from tests.support.harness.peers import Peer
 
 POINTS = 4
 

@@ -15,10 +15,8 @@ from typing import Any
 import pytest
 
 from backstay.snapshot.restore import Changes, LeaseTreatment
-from tests.support import golden, peers
-from tests.support.etcd_process import StartEtcd
-from tests.support.peers import Peer
-from tests.support.restore_checks import (
+from tests.support.etcd.etcd_process import StartEtcd
+from tests.support.etcd.restore_checks import (
     BUMPED,
     KEPT,
     all_keys,
@@ -29,7 +27,10 @@ from tests.support.restore_checks import (
     predicted,
     write_and_read,
 )
-from tests.support.restores import WITHOUT_BUMP, golden_snapshot, restore_one
+from tests.support.etcd.restores import WITHOUT_BUMP, golden_snapshot, restore_one
+from tests.support.harness import peers
+from tests.support.harness.peers import Peer
+from tests.support.samples import golden
 
 ONE_MEMBER = [
     pytest.param("3.4.23", "3.7.3", KEPT, id="3.7.3-on-3.4.23"),

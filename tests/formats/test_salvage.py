@@ -26,8 +26,10 @@ from backstay.snapshot.opened import Unpacking
 from backstay.snapshot.salvage import Salvage, examine, open_damaged, write
 from backstay.snapshot.salvage.log_writes import write_of
 from backstay.telemetry import SilentProgress
-from tests.support import golden, peers
-from tests.support.damaged_stores import (
+from tests.support.etcd.etcd_process import EtcdProcess
+from tests.support.harness import peers
+from tests.support.samples import golden
+from tests.support.server.damaged_stores import (
     PAGE,
     content,
     directory_with,
@@ -37,7 +39,6 @@ from tests.support.damaged_stores import (
     some_pages,
     write_history,
 )
-from tests.support.etcd_process import EtcdProcess
 
 NEWEST = peers.VERSIONS[-1]
 MOST_AMBIGUOUS = 3

@@ -17,9 +17,9 @@ from backstay.etcd import Client, ConnectionOptions, Operation
 from backstay.runtime.clock import SystemClock
 from backstay.snapshot.save import SaveReport, Verdict, save
 from backstay.snapshot.save.member_choice import running_source
-from tests.support import peers
-from tests.support.etcd_process import EtcdCluster, StartEtcd
-from tests.support.peers import Peer
+from tests.support.etcd.etcd_process import EtcdCluster, StartEtcd
+from tests.support.harness import peers
+from tests.support.harness.peers import Peer
 
 JUDGES = [version for version in peers.VERSIONS if not version.startswith("3.4.")]
 

@@ -20,9 +20,9 @@ from backstay.repository.trust.update import put_trust, with_maintainers
 from backstay.restore.restore import plan_restore, restore
 from backstay.runtime.clock import SystemClock
 from backstay.telemetry import SilentProgress
-from tests.support.forged_commits import Forger
-from tests.support.maintained_repository import MaintainedRepository
-from tests.support.sample_repository import Cluster, SampleRepository, small_history
+from tests.support.backups.forged_commits import Forger
+from tests.support.backups.maintained_repository import MaintainedRepository
+from tests.support.backups.sample_repository import Cluster, SampleRepository, small_history
 
 READER = Path(__file__).resolve().parents[2] / "tools" / "standalone_reader.py"
 MOST_LINES = 300

@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from backstay.cli.app import run
-from tests.support import golden
-from tests.support.peers import Peer
+from tests.support.harness.peers import Peer
+from tests.support.samples import golden
 
 
 def tool(peer: Peer) -> Path:

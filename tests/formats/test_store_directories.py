@@ -16,11 +16,11 @@ from backstay.snapshot.opened import open_directory
 from backstay.store.durable import Founder, LocalStoreDisk, StoreOptions, checkpoint, open_store
 from backstay.store.durable.checkpoint_child import build_database
 from backstay.text.values import Revision
-from tests.support import peers
-from tests.support.durable_stores import SMALL, do, keys_of, put
-from tests.support.etcd_process import EtcdFailed, EtcdProcess, StartEtcd, free_ports
-from tests.support.peers import Peer
-from tests.support.power_loss import RecordedDisk, images, live
+from tests.support.etcd.etcd_process import EtcdFailed, EtcdProcess, StartEtcd, free_ports
+from tests.support.faults.power_loss import RecordedDisk, images, live
+from tests.support.harness import peers
+from tests.support.harness.peers import Peer
+from tests.support.server.durable_stores import SMALL, do, keys_of, put
 
 BIG = StoreOptions(segment_size=1 << 20)
 

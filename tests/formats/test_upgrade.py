@@ -12,7 +12,7 @@ import pytest
 from backstay import connect
 from backstay.cli.app import run
 from backstay.testing import Etcd
-from tests.support.released_program import RELEASES, ReleasedProgram
+from tests.support.samples.released_program import RELEASES, ReleasedProgram
 
 CONFIGURATION = """
 state_dir = "{root}/{host}"

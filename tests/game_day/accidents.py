@@ -15,8 +15,8 @@ from tests.game_day.cases import Accident
 from tests.game_day.cluster import Cluster, Disk, other_etcd
 from tests.game_day.ledger import EMPTY, LARGE_BYTES, State
 from tests.game_day.shell import STATE
-from tests.support.kubelet import DATA
-from tests.support.supervised_hosts import Host
+from tests.support.hosts.kubelet import DATA
+from tests.support.hosts.supervised_hosts import Host
 
 _PAGE, _LEAF = 4096, 2
 _DATABASE = "member/snap/db"

@@ -17,8 +17,8 @@ from tests.game_day.ledger import EMPTY
 from tests.game_day.program import Result
 from tests.game_day.referee import Referee
 from tests.game_day.shell import Shell
-from tests.support.followed_advice import SKIPPED, changes_something
-from tests.support.supervised_hosts import Host
+from tests.support.hosts.supervised_hosts import Host
+from tests.support.incidents.followed_advice import SKIPPED, changes_something
 
 _MOST_ROUNDS, _MOST_ERRORS = 6, 8
 _RECOVER = re.compile(r"(?:sudo backstay|backstay(?= recover --hosts)) (recover[^`\n#]*)")

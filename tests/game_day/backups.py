@@ -15,9 +15,9 @@ from tests.game_day.cluster import Cluster
 from tests.game_day.ledger import State
 from tests.game_day.program import Result
 from tests.game_day.shell import HOME, Shell
-from tests.support.alert_servers import web_hook
-from tests.support.kubelet import WAIT_SECONDS
-from tests.support.supervised_hosts import Host
+from tests.support.hosts.kubelet import WAIT_SECONDS
+from tests.support.hosts.supervised_hosts import Host
+from tests.support.services.alert_servers import web_hook
 
 _POLICY = ("--schedule", "02:00", "--timezone", "UTC", "--keep-daily", "2")
 """Shorter than README's, so that a few runs let a backup expire."""

@@ -6,7 +6,7 @@ import random
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
-from tests.support.generated_incidents import RELEASES
+from tests.support.incidents.generated_incidents import RELEASES
 
 _WEIGHTS = {
     "empty-disk": 5,

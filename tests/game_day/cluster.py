@@ -18,11 +18,11 @@ from backstay.errors import BackstayError
 from backstay.etcd import Client, Compare, ConnectionOptions, Operation
 from tests.game_day.cases import Case
 from tests.game_day.ledger import EMPTY, Ledger, State
-from tests.support import peers
-from tests.support.generated_incidents import SETUPS
-from tests.support.kubelet import MORTAL, PKI, WAIT_SECONDS, ControlPlane, Ports
-from tests.support.supervised_hosts import Host, PodHost
-from tests.support.three_hosts import lasting_ports
+from tests.support.harness import peers
+from tests.support.hosts.kubelet import MORTAL, PKI, WAIT_SECONDS, ControlPlane, Ports
+from tests.support.hosts.supervised_hosts import Host, PodHost
+from tests.support.hosts.three_hosts import lasting_ports
+from tests.support.incidents.generated_incidents import SETUPS
 
 PASSWORD = "of-a-test"
 _PUBLISHED = b"/registry/configmaps/kube-system/extension-apiserver-authentication"

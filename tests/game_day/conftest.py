@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from tests.game_day.program import Program, loaded
-from tests.support.released_program import ROOT
+from tests.support.samples.released_program import ROOT
 
 
 @pytest.fixture(scope="session")

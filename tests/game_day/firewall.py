@@ -8,9 +8,9 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Sequence
 
-from tests.support.faulty_proxy import Behaviour, FaultyProxy
-from tests.support.supervised_hosts import Host
-from tests.support.three_hosts import lasting_ports
+from tests.support.faults.faulty_proxy import Behaviour, FaultyProxy
+from tests.support.hosts.supervised_hosts import Host
+from tests.support.hosts.three_hosts import lasting_ports
 
 
 class Firewall:

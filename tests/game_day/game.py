@@ -16,8 +16,8 @@ from tests.game_day.ledger import EMPTY
 from tests.game_day.program import Program
 from tests.game_day.referee import Referee
 from tests.game_day.shell import Shell
-from tests.support.faulty_proxy import PASS, REFUSE, STALL
-from tests.support.supervised_hosts import Host
+from tests.support.faults.faulty_proxy import PASS, REFUSE, STALL
+from tests.support.hosts.supervised_hosts import Host
 
 _PAUSE_DAYS = (0, 31, 4, 5)
 """Before each of the final runs. The last two runs mark and delete what has expired."""

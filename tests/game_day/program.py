@@ -16,7 +16,7 @@ from datetime import timedelta
 from pathlib import Path
 from typing import Any
 
-from tests.support.kubelet import MORTAL
+from tests.support.hosts.kubelet import MORTAL
 
 _PATIENCE_SECONDS = 400
 

@@ -23,7 +23,7 @@ from tests.game_day.cluster import Cluster, Disk, Serving
 from tests.game_day.ledger import EMPTY, State, spans
 from tests.game_day.program import Result
 from tests.game_day.shell import Shell
-from tests.support.supervised_hosts import Host
+from tests.support.hosts.supervised_hosts import Host
 
 
 class Referee:

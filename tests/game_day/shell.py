@@ -18,7 +18,7 @@ from pathlib import Path
 from tests.game_day import ssh
 from tests.game_day.cluster import PASSWORD, Cluster
 from tests.game_day.program import Process, Program, Result
-from tests.support.supervised_hosts import Host
+from tests.support.hosts.supervised_hosts import Host
 
 HOME, STATE = "etc/backstay", "var/lib/backstay"
 _PAST = timedelta(days=100)

@@ -16,8 +16,8 @@ import pytest
 from tests.game_day.cases import Accident, Case, draw
 from tests.game_day.game import play
 from tests.game_day.program import Program, loaded
-from tests.support.released_program import source_of
-from tests.support.sampling import also_in_integration, few
+from tests.support.harness.sampling import also_in_integration, few
+from tests.support.samples.released_program import source_of
 
 pytestmark = pytest.mark.timeout(1800)
 

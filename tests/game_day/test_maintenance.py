@@ -12,7 +12,7 @@ from tests.game_day.cases import Case
 from tests.game_day.cluster import Cluster, retried
 from tests.game_day.program import Program
 from tests.game_day.shell import Shell
-from tests.support import peers
+from tests.support.harness import peers
 
 pytestmark = pytest.mark.integration
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from tests.support import peers
-from tests.support.peers import Tool
+from tests.support.harness import peers
+from tests.support.harness.peers import Tool
 
 
 @pytest.fixture(scope="session")

@@ -18,11 +18,11 @@ import pytest
 from backstay import errors
 from backstay.errors import BackstayError
 from backstay.runtime.native import IMPLEMENTATION
-from tests.support.kubelet import PKI, ControlPlane
-from tests.support.kubernetes_api import GONE, Informer, KubernetesApi, Refused
-from tests.support.kubernetes_latencies import CLIENT_REQUESTS, STORE_CALLS, latencies
-from tests.support.kubernetes_load import Load, create_all, errors_in
-from tests.support.peers import Peer, Tool
+from tests.support.harness.peers import Peer, Tool
+from tests.support.hosts.kubelet import PKI, ControlPlane
+from tests.support.kubernetes.kubernetes_api import GONE, Informer, KubernetesApi, Refused
+from tests.support.kubernetes.kubernetes_latencies import CLIENT_REQUESTS, STORE_CALLS, latencies
+from tests.support.kubernetes.kubernetes_load import Load, create_all, errors_in
 
 OBJECTS = 10_000
 PAGE = 500

@@ -1,6 +1,7 @@
 """The Helm chart on a real API server with its scheduler and controllers: it saves, verifies, maintains and restores.
 
-`make test-kubernetes` runs this. The pods run from the files of the image, which needs root; `tests/support/node.py` starts them.
+`make test-kubernetes` runs this. The pods run from the files of the image, which needs root; `tests/support/kubernetes/node.py`
+starts them.
 """
 
 from __future__ import annotations
@@ -14,12 +15,12 @@ from pathlib import Path
 import pytest
 
 import backstay
-from tests.support import peers
-from tests.support.kubelet import PKI, ControlPlane
-from tests.support.kubernetes_api import KubernetesApi
-from tests.support.kubernetes_scheduler import Cluster, scheduler
-from tests.support.node import Node
-from tests.support.peers import Peer, Tool
+from tests.support.harness import peers
+from tests.support.harness.peers import Peer, Tool
+from tests.support.hosts.kubelet import PKI, ControlPlane
+from tests.support.kubernetes.kubernetes_api import KubernetesApi
+from tests.support.kubernetes.kubernetes_scheduler import Cluster, scheduler
+from tests.support.kubernetes.node import Node
 from tools.chart import pack_chart
 from tools.image.__main__ import main as build_image
 

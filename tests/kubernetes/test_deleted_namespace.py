@@ -13,10 +13,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.support import kubernetes_shop
-from tests.support.kubelet import ControlPlane
-from tests.support.kubernetes_cli import NAMESPACE, ClusterCli
-from tests.support.peers import Peer, Tool
+from tests.support.harness.peers import Peer, Tool
+from tests.support.hosts.kubelet import ControlPlane
+from tests.support.kubernetes import kubernetes_shop
+from tests.support.kubernetes.kubernetes_cli import NAMESPACE, ClusterCli
 
 pytestmark = pytest.mark.timeout(1800)
 

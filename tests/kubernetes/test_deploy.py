@@ -8,9 +8,9 @@ from __future__ import annotations
 import subprocess
 from pathlib import Path
 
-from tests.support.kubelet import PKI, ControlPlane
-from tests.support.kubernetes_deployment import CONFIGURATION, deployed
-from tests.support.peers import Peer, Tool
+from tests.support.harness.peers import Peer, Tool
+from tests.support.hosts.kubelet import PKI, ControlPlane
+from tests.support.kubernetes.kubernetes_deployment import CONFIGURATION, deployed
 
 VARIATIONS = (
     [],

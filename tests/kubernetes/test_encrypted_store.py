@@ -15,10 +15,10 @@ import pytest
 import trustme
 
 from backstay.formats.data_directory import MEMBER
-from tests.support.kms_plugin import running_plugin
-from tests.support.kubelet import PKI, ControlPlane
-from tests.support.kubernetes_api import KubernetesApi
-from tests.support.peers import Peer, Tool
+from tests.support.harness.peers import Peer, Tool
+from tests.support.hosts.kubelet import PKI, ControlPlane
+from tests.support.kubernetes.kubernetes_api import KubernetesApi
+from tests.support.services.kms_plugin import running_plugin
 
 FILE = "encryption.yaml"
 CORE = "/api/v1/namespaces/default"

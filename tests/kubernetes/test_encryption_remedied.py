@@ -15,10 +15,10 @@ from typing import Any
 
 import pytest
 
-from tests.support import kubernetes_shop
-from tests.support.kubelet import PKI, ControlPlane
-from tests.support.kubernetes_cli import NAMESPACE, ClusterCli
-from tests.support.peers import Peer, Tool
+from tests.support.harness.peers import Peer, Tool
+from tests.support.hosts.kubelet import PKI, ControlPlane
+from tests.support.kubernetes import kubernetes_shop
+from tests.support.kubernetes.kubernetes_cli import NAMESPACE, ClusterCli
 
 FILE = "encryption.yaml"
 

@@ -11,11 +11,12 @@ from typing import NamedTuple
 
 import pytest
 
-from tests.support import kubernetes_cases, peers
-from tests.support.kube_shell import served
-from tests.support.kubelet import PKI, ControlPlane
-from tests.support.kubernetes_cli import ClusterCli
-from tests.support.peers import Tool
+from tests.support.harness import peers
+from tests.support.harness.peers import Tool
+from tests.support.hosts.kubelet import PKI, ControlPlane
+from tests.support.kubernetes.kube_shell import served
+from tests.support.kubernetes.kubernetes_cli import ClusterCli
+from tests.support.samples import kubernetes_cases
 
 pytestmark = pytest.mark.timeout(900)
 

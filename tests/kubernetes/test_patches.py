@@ -13,11 +13,11 @@ from backstay.cli.app import run
 from backstay.kube.patches.patch_file import read_patches
 from backstay.kube.patches.patcher import Patcher
 from backstay.kube.values import Identity
-from tests.support import peers
-from tests.support.kubelet import PKI
-from tests.support.kubernetes_cli import ClusterCli
-from tests.support.operator_cluster import FastControlPlane, made
-from tests.support.peers import Tool
+from tests.support.harness import peers
+from tests.support.harness.peers import Tool
+from tests.support.hosts.kubelet import PKI
+from tests.support.kubernetes.kubernetes_cli import ClusterCli
+from tests.support.kubernetes.operator_cluster import FastControlPlane, made
 
 PORTS = [{"containerPort": number, "protocol": "TCP"} for number in (1, 2, 4)]
 MAIN = {

@@ -14,11 +14,12 @@ from typing import Any
 import pytest
 
 from backstay.host.api_server_readiness import readiness
-from tests.support import peers
-from tests.support.evenings import backstay, damage_pages
-from tests.support.kubelet import PKI, ControlPlane
-from tests.support.kubernetes_api import GONE, Informer, KubernetesApi, Refused
-from tests.support.kubernetes_recovery import (
+from tests.support.harness import peers
+from tests.support.harness.peers import Peer, Tool
+from tests.support.hosts.kubelet import PKI, ControlPlane
+from tests.support.incidents.full_disk import backstay, damage_pages
+from tests.support.kubernetes.kubernetes_api import GONE, Informer, KubernetesApi, Refused
+from tests.support.kubernetes.kubernetes_recovery import (
     CONFIGMAPS,
     LARGE_BYTES,
     VERSIONS,
@@ -26,7 +27,6 @@ from tests.support.kubernetes_recovery import (
     check_objects,
     fill,
 )
-from tests.support.peers import Peer, Tool
 
 LARGE_OBJECTS = 800
 

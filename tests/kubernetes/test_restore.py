@@ -18,12 +18,14 @@ import pytest
 import trustme
 import yaml
 
-from tests.support import kubernetes_cases, kubernetes_shop, peers
-from tests.support.api_server_client import serving
-from tests.support.cut_connection import CutConnection
-from tests.support.kubelet import PKI, ControlPlane
-from tests.support.kubernetes_cli import ClusterCli
-from tests.support.peers import Tool
+from tests.support.etcd.api_server_client import serving
+from tests.support.faults.cut_connection import CutConnection
+from tests.support.harness import peers
+from tests.support.harness.peers import Tool
+from tests.support.hosts.kubelet import PKI, ControlPlane
+from tests.support.kubernetes import kubernetes_shop
+from tests.support.kubernetes.kubernetes_cli import ClusterCli
+from tests.support.samples import kubernetes_cases
 from tests.unit.kube.kubernetes_values import write_store
 
 Json = dict[str, Any]

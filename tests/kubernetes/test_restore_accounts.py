@@ -22,14 +22,14 @@ from typing import NamedTuple
 import pytest
 
 from backstay.cli.app import run
-from tests.support import peers
-from tests.support.kubelet import PKI
-from tests.support.kubernetes_api import KubernetesApi
-from tests.support.kubernetes_cli import ClusterCli
-from tests.support.object_comparison import State, family, lasting
-from tests.support.operator_cluster import FastControlPlane, Json, Name, made, selecting
-from tests.support.peers import Tool
-from tests.support.storage_cluster import (
+from tests.support.harness import peers
+from tests.support.harness.peers import Tool
+from tests.support.hosts.kubelet import PKI
+from tests.support.kubernetes.kubernetes_api import KubernetesApi
+from tests.support.kubernetes.kubernetes_cli import ClusterCli
+from tests.support.kubernetes.object_comparison import State, family, lasting
+from tests.support.kubernetes.operator_cluster import FastControlPlane, Json, Name, made, selecting
+from tests.support.kubernetes.storage_cluster import (
     CLAIMS,
     CLASSES,
     CONTENTS,

@@ -15,12 +15,13 @@ import pytest
 
 from backstay.cli.app import run
 from backstay.cli.context import Call
-from tests.support import kubernetes_shop, peers
-from tests.support.kubelet import PKI
-from tests.support.kubernetes_api import KubernetesApi
-from tests.support.kubernetes_cli import ClusterCli
-from tests.support.operator_cluster import FOREIGN_FINALIZER, FastControlPlane, Json, wait_for
-from tests.support.peers import Tool
+from tests.support.harness import peers
+from tests.support.harness.peers import Tool
+from tests.support.hosts.kubelet import PKI
+from tests.support.kubernetes import kubernetes_shop
+from tests.support.kubernetes.kubernetes_api import KubernetesApi
+from tests.support.kubernetes.kubernetes_cli import ClusterCli
+from tests.support.kubernetes.operator_cluster import FOREIGN_FINALIZER, FastControlPlane, Json, wait_for
 
 pytestmark = pytest.mark.timeout(900)
 

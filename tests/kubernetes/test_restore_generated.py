@@ -24,13 +24,21 @@ import pytest
 
 from backstay.cli.app import run
 from backstay.runtime.clock import SystemClock
-from tests.support import peers
-from tests.support.kubelet import PKI
-from tests.support.kubernetes_api import KubernetesApi, Refused
-from tests.support.kubernetes_cli import ClusterCli
-from tests.support.object_comparison import State, compare, family
-from tests.support.operator_cluster import GITOPS, SHOP, FastControlPlane, Json, Name, OperatorCluster, wait_for
-from tests.support.peers import Tool
+from tests.support.harness import peers
+from tests.support.harness.peers import Tool
+from tests.support.hosts.kubelet import PKI
+from tests.support.kubernetes.kubernetes_api import KubernetesApi, Refused
+from tests.support.kubernetes.kubernetes_cli import ClusterCli
+from tests.support.kubernetes.object_comparison import State, compare, family
+from tests.support.kubernetes.operator_cluster import (
+    GITOPS,
+    SHOP,
+    FastControlPlane,
+    Json,
+    Name,
+    OperatorCluster,
+    wait_for,
+)
 
 pytestmark = pytest.mark.timeout(900)
 

@@ -20,9 +20,12 @@ import pytest
 import yaml
 
 from backstay.cli.app import run
-from tests.support import kubernetes_shop, peers
-from tests.support.cut_connection import CutConnection
-from tests.support.database_operator import (
+from tests.support.faults.cut_connection import CutConnection
+from tests.support.harness import peers
+from tests.support.harness.peers import Tool
+from tests.support.hosts.kubelet import PKI
+from tests.support.kubernetes import kubernetes_shop
+from tests.support.kubernetes.database_operator import (
     CLAIM,
     DATABASE,
     DEFINITION,
@@ -34,12 +37,10 @@ from tests.support.database_operator import (
     DatabaseCluster,
     database_cluster,
 )
-from tests.support.kubelet import PKI
-from tests.support.kubernetes_api import KubernetesApi, Refused
-from tests.support.kubernetes_cli import ClusterCli
-from tests.support.object_comparison import State, compare, lasting
-from tests.support.operator_cluster import SHOP, FastControlPlane, Json, Name, made, selecting, wait_for
-from tests.support.peers import Tool
+from tests.support.kubernetes.kubernetes_api import KubernetesApi, Refused
+from tests.support.kubernetes.kubernetes_cli import ClusterCli
+from tests.support.kubernetes.object_comparison import State, compare, lasting
+from tests.support.kubernetes.operator_cluster import SHOP, FastControlPlane, Json, Name, made, selecting, wait_for
 
 pytestmark = pytest.mark.timeout(900)
 

@@ -13,10 +13,10 @@ from typing import Any
 import pytest
 import yaml
 
-from tests.support import peers
-from tests.support.kubelet import ControlPlane
-from tests.support.kubernetes_deployment import CONFIGURATION, deployed
-from tests.support.kubernetes_scheduler import Cluster, scheduler
+from tests.support.harness import peers
+from tests.support.hosts.kubelet import ControlPlane
+from tests.support.kubernetes.kubernetes_deployment import CONFIGURATION, deployed
+from tests.support.kubernetes.kubernetes_scheduler import Cluster, scheduler
 
 ROLE = "node-role.kubernetes.io"
 NO_SCHEDULE, NO_EXECUTE = "NoSchedule", "NoExecute"

@@ -11,13 +11,13 @@ from pathlib import Path
 
 import pytest
 
-from tests.support import peers
-from tests.support.kubelet import PKI, ControlPlane
-from tests.support.kubernetes_api import Informer, KubernetesApi
-from tests.support.kubernetes_recovery import CONFIGMAPS, VERSIONS, change_after_backup, check_objects, fill
-from tests.support.peers import Tool
-from tests.support.recoveries import save
-from tests.support.three_hosts import Hosts, joining, recover
+from tests.support.harness import peers
+from tests.support.harness.peers import Tool
+from tests.support.hosts.kubelet import PKI, ControlPlane
+from tests.support.hosts.three_hosts import Hosts, joining, recover
+from tests.support.incidents.recoveries import save
+from tests.support.kubernetes.kubernetes_api import Informer, KubernetesApi
+from tests.support.kubernetes.kubernetes_recovery import CONFIGMAPS, VERSIONS, change_after_backup, check_objects, fill
 
 
 def api_of(plane: ControlPlane) -> KubernetesApi:

@@ -13,10 +13,10 @@ from typing import Any
 
 import pytest
 
-from tests.support.kubelet import PKI, ControlPlane
-from tests.support.kubernetes_api import KubernetesApi
-from tests.support.kubernetes_cli import ClusterCli
-from tests.support.peers import Peer, Tool
+from tests.support.harness.peers import Peer, Tool
+from tests.support.hosts.kubelet import PKI, ControlPlane
+from tests.support.kubernetes.kubernetes_api import KubernetesApi
+from tests.support.kubernetes.kubernetes_cli import ClusterCli
 
 PODS = "/api/v1/namespaces/default/pods"
 

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.support.ordinary_user import OrdinaryUser, ordinary_user
+from tests.support.commands.ordinary_user import OrdinaryUser, ordinary_user
 
 
 @pytest.fixture(scope="session")

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from pathlib import Path
 
-from tests.support.ordinary_user import OrdinaryUser
+from tests.support.commands.ordinary_user import OrdinaryUser
 
 
 def test_a_lab_goes_on_after_every_interruption(learner: OrdinaryUser) -> None:

@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from backstay.lab.definition import NAMES
-from tests.support import peers
-from tests.support.ordinary_user import OrdinaryUser
+from tests.support.commands.ordinary_user import OrdinaryUser
+from tests.support.harness import peers
 
 
 @pytest.mark.parametrize(("lab", "kind"), [*((each, "room") for each in NAMES), ("friday", "fence")])

@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 
 from backstay.lab.quiz import choose, read_questions
-from tests.support import peers
-from tests.support.ordinary_user import OrdinaryUser
-from tests.support.sampling import also_in_integration
+from tests.support.commands.ordinary_user import OrdinaryUser
+from tests.support.harness import peers
+from tests.support.harness.sampling import also_in_integration
 
 ANSWERER = Path(__file__).with_name("answer_quiz.py")
 *OTHERS, QUICK = ("backstay", *peers.VERSIONS)

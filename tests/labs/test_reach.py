@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.support import peers
-from tests.support.ordinary_user import OrdinaryUser
+from tests.support.commands.ordinary_user import OrdinaryUser
+from tests.support.harness import peers
 
 TYPED = 15
 

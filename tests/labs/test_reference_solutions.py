@@ -7,8 +7,8 @@ import json
 import pytest
 
 from backstay.lab.definition import NAMES
-from tests.support import peers
-from tests.support.ordinary_user import OrdinaryUser
+from tests.support.commands.ordinary_user import OrdinaryUser
+from tests.support.harness import peers
 
 IN_INTEGRATION = (("namespace", "etcd"), ("exam", "backstay"), ("quota", "etcd"))
 

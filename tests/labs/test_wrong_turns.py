@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from backstay.lab.definition import NAMES, wrong_turns
-from tests.support import peers
-from tests.support.ordinary_user import OrdinaryUser
+from tests.support.commands.ordinary_user import OrdinaryUser
+from tests.support.harness import peers
 
 TAKER = Path(__file__).with_name("take_wrong_turns.py")
 

@@ -23,7 +23,7 @@ from tests.linearizability.requests_of_clients import EVERYTHING, KEYS, endless
 from tests.linearizability.verdict import judge, logged_requests
 from tests.linearizability.watched import Response, Watched, problems_of_watch
 from tests.model import wire
-from tests.support.etcd_process import EtcdProcess
+from tests.support.etcd.etcd_process import EtcdProcess
 
 CLIENTS = 8
 CALLS = 1_000

@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 
 from tests.linearizability.clients import problems_of_history
-from tests.support.etcd_process import EtcdProcess
-from tests.support.linearizability_server import WAYS, server_for
-from tests.support.peers import Peer
+from tests.support.etcd.etcd_process import EtcdProcess
+from tests.support.harness.peers import Peer
+from tests.support.server.linearizability_server import WAYS, server_for
 
 
 def test_the_checker_agrees_with_a_real_etcd(newest_peer: Peer, tmp_path: Path) -> None:

@@ -44,8 +44,8 @@ from backstay.retention.mark import commit_change
 from backstay.retention.merge import merge
 from backstay.retention.sweep import sweep
 from backstay.telemetry import SilentProgress
-from tests.support.memory_store import MemoryStore
-from tests.support.sample_repository import Cluster, SampleRepository, SetClock
+from tests.support.backups.sample_repository import Cluster, SampleRepository, SetClock
+from tests.support.services.memory_store import MemoryStore
 
 Content = dict[bytes, bytes]
 Item = int | tuple[str, int]

@@ -24,7 +24,7 @@ from backstay.store.watch import WatchSpec
 from backstay.text.values import ClusterId, LeaseId, MemberId
 from tests.model import wire
 from tests.model.random_requests import ENDS, KEYS, random_request
-from tests.support.etcd_process import EtcdProcess
+from tests.support.etcd.etcd_process import EtcdProcess
 
 STEPS = 25
 NO_WAIT_FOR_THE_DISK = "--unsafe-no-fsync"

@@ -12,8 +12,8 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from backstay.runtime.closeable import Closing
-from tests.support.etcd_process import CHEAP_PASSWORDS, EtcdProcess, free_ports
-from tests.support.peers import Peer
+from tests.support.etcd.etcd_process import CHEAP_PASSWORDS, EtcdProcess, free_ports
+from tests.support.harness.peers import Peer
 
 FAULTS = ("kill", "freeze", "cut off")
 ROOT = "--user=root:secret"

@@ -43,10 +43,10 @@ from backstay.retention.plan import make_plan
 from backstay.retention.policy_check import every_point, judge, read_marked_points, stored_runs
 from backstay.retention.sweep import ClusterPolicy, sweep
 from backstay.telemetry import SilentProgress
-from tests.support.forged_commits import FORGERIES, Forger
-from tests.support.maintained_repository import GRACE, MaintainedRepository
-from tests.support.repository_histories import step
-from tests.support.sample_repository import Cluster, SampleRepository
+from tests.support.backups.forged_commits import FORGERIES, Forger
+from tests.support.backups.maintained_repository import GRACE, MaintainedRepository
+from tests.support.backups.repository_histories import step
+from tests.support.backups.sample_repository import Cluster, SampleRepository
 
 HISTORIES = 40
 """How many `make test-integration` runs; `make soak` continues from there."""

@@ -35,10 +35,10 @@ from backstay.formats.requests import (
     Txn,
 )
 from tests.model import wire
-from tests.support.damaged_stores import directory_with, overwritten, pages_of_records
-from tests.support.etcd_process import EtcdProcess, free_ports
-from tests.support.etcd_server import BackstayServer
-from tests.support.peers import Peer
+from tests.support.etcd.etcd_process import EtcdProcess, free_ports
+from tests.support.harness.peers import Peer
+from tests.support.server.damaged_stores import directory_with, overwritten, pages_of_records
+from tests.support.server.etcd_server import BackstayServer
 
 KEYS = tuple(b"key-%d" % number for number in range(8))
 EVERYTHING = Range(key=b"\0", range_end=b"\0")

@@ -13,8 +13,8 @@ from backstay.formats.record_scan import KeyspaceSurvey
 from backstay.text.values import Revision
 from tests.model.etcd_model import EtcdModel
 from tests.model.steps import Check, Compact, DeleteRange, Grant, Put, RandomHistory, Range, Revoke, Step, Txn
-from tests.support.etcd_process import EtcdProcess
-from tests.support.surviving_records import surviving_records
+from tests.support.etcd.etcd_process import EtcdProcess
+from tests.support.etcd.surviving_records import surviving_records
 from tests.unit.formats import databases
 
 COMPARE = {

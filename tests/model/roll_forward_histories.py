@@ -28,10 +28,10 @@ from backstay.snapshot.restore import examine
 from backstay.snapshot.roll_forward import Ending, RollForward
 from backstay.store.durable.wal_replay import consistent_index
 from backstay.telemetry import SilentProgress
-from tests.support.etcd_lives import QUICK, Driver, Event, Life, Step, live, script
-from tests.support.etcd_process import EtcdCluster, EtcdProcess, free_ports
-from tests.support.peers import Peer
-from tests.support.wrecks import Original, Wreck
+from tests.support.etcd.etcd_lives import QUICK, Driver, Event, Life, Step, live, script
+from tests.support.etcd.etcd_process import EtcdCluster, EtcdProcess, free_ports
+from tests.support.etcd.wrecked_directories import Original, Wreck
+from tests.support.harness.peers import Peer
 
 STEPS = 80
 _MOST_OVERLAP = 12

@@ -25,7 +25,7 @@ from tests.model import wire
 from tests.model.engine_histories import NO_WAIT_FOR_THE_DISK
 from tests.model.random_requests import ENDS, KEYS, random_delete, random_put, random_range, random_request, random_txn
 from tests.model.watch_pair import WatchClient
-from tests.support.etcd_process import CHEAP_PASSWORDS, EtcdProcess
+from tests.support.etcd.etcd_process import CHEAP_PASSWORDS, EtcdProcess
 
 STEPS = 25
 AT_ONCE = 8

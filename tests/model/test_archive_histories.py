@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from tests.model.archive_histories import Life
-from tests.support.sampling import few
+from tests.support.harness.sampling import few
 
 STEPS = 30
 

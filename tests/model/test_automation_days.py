@@ -10,8 +10,8 @@ from datetime import timedelta
 import pytest
 
 from backstay.policy.tiers import BUILT_IN
-from tests.support.automation_promises import check_life, check_rpo, outages_of
-from tests.support.days import DAY, SimulatedClock, Simulation
+from tests.support.backups.automation_promises import check_life, check_rpo, outages_of
+from tests.support.backups.days import DAY, SimulatedClock, Simulation
 
 DAYS = {"development": 90, "staging": 90, "production": 45, "critical": 14}
 

@@ -17,10 +17,10 @@ from backstay.policy.tiers import Tier, retention_of
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.lineage.manifest import Manifest
 from backstay.retention.object_lock import NOT_LOCKED
-from tests.support.days import DAY, DOWN, Outage
-from tests.support.sample_repository import SampleRepository
-from tests.support.simulated_deployment import SimulatedDeployment
-from tests.support.workers import SequentialWorkers
+from tests.support.backups.days import DAY, DOWN, Outage
+from tests.support.backups.sample_repository import SampleRepository
+from tests.support.backups.simulated_deployment import SimulatedDeployment
+from tests.support.backups.workers import SequentialWorkers
 
 FOUR_DAYS = Tier("four-days", Period.parse("4h"), Period.parse("4d"), Period.parse("1h"), Period.parse("4h"))
 SHORT = retention_of(Period.parse("4h"), Period.parse("1d"))

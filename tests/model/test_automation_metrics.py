@@ -1,6 +1,6 @@
 """Within one interval the right metric tells of every outage, and of its end; metrics of success never move on a failure (P22).
 
-That the latter holds after every single run is checked by tests/support/days.py in every test that lives through days.
+That the latter holds after every single run is checked by tests/support/backups/days.py in every test that lives through days.
 """
 
 from __future__ import annotations
@@ -10,7 +10,18 @@ from collections.abc import Callable
 import pytest
 
 from backstay.policy.tiers import BUILT_IN
-from tests.support.days import DOWN, FULL, HANGING, MINUTE, RUNNER, SLOW, SOURCE, Outage, SimulatedClock, Simulation
+from tests.support.backups.days import (
+    DOWN,
+    FULL,
+    HANGING,
+    MINUTE,
+    RUNNER,
+    SLOW,
+    SOURCE,
+    Outage,
+    SimulatedClock,
+    Simulation,
+)
 
 TIER = BUILT_IN["critical"]
 INTERVAL = 750.0

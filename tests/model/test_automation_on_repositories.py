@@ -1,7 +1,7 @@
 """Days of automation with real repositories and plain files, in memory, that are down and full at times: all points come back.
 
-What tests/support/days.py simulates is real here: a cluster that changes, sealed points on what the writer remembers, verification,
-retention, and a maintainer every day with the identity. Simulated are time, the wire, and the storages' troubles.
+What tests/support/backups/days.py simulates is real here: a cluster that changes, sealed points on what the writer remembers,
+verification, retention, and a maintainer every day with the identity. Simulated are time, the wire, and the storages' troubles.
 """
 
 from __future__ import annotations
@@ -21,10 +21,10 @@ from backstay.repository.notes.verification_results import read_facts
 from backstay.restore.verify import verify
 from backstay.snapshot.verify import Level
 from backstay.telemetry import SilentProgress
-from tests.support.days import DAY, PLACES
-from tests.support.sample_repository import entropy_of
-from tests.support.simulated_deployment import OUTAGES, SimulatedDeployment
-from tests.support.workers import SequentialWorkers
+from tests.support.backups.days import DAY, PLACES
+from tests.support.backups.sample_repository import entropy_of
+from tests.support.backups.simulated_deployment import OUTAGES, SimulatedDeployment
+from tests.support.backups.workers import SequentialWorkers
 
 DAYS = 3
 

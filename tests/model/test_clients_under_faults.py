@@ -19,9 +19,9 @@ from backstay import connect
 from backstay.errors import BackstayError
 from tests.model.client_actors import ACTORS, LOGIN
 from tests.model.failing_cluster import FAULTS, ROOT, FailingCluster
-from tests.support.peers import Peer
-from tests.support.repository_cli import RepositoryCli
-from tests.support.sampling import few
+from tests.support.commands.repository_cli import RepositoryCli
+from tests.support.harness.peers import Peer
+from tests.support.harness.sampling import few
 
 RESUME_SECONDS = 15
 """The promise of the guide. Other waits of these tests have `SECONDS`."""

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from tests.model.engine_histories import NO_WAIT_FOR_THE_DISK, compare_histories
-from tests.support.etcd_process import StartEtcd
-from tests.support.peers import Peer
+from tests.support.etcd.etcd_process import StartEtcd
+from tests.support.harness.peers import Peer
 
 HISTORIES = 40
 

@@ -29,7 +29,7 @@ from backstay.policy.retention.decide import UNCOMPARED, Kept, decide
 from backstay.policy.retention.points import Point
 from backstay.policy.retention.policy import DAY, Count, Policy
 from backstay.repository.points.source import RecordIndex
-from tests.support.sampling import few
+from tests.support.harness.sampling import few
 
 POLICY = Policy((), all_within=DAY, counts=(Count("daily", 7), Count("weekly", 4)))
 DAYS = 2 * 365

@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 
 from tests.model.handovers import Handover, carry_on, connected, differences, wait_for_compaction
-from tests.support.peers import Peer
-from tests.support.released_program import source_of
-from tests.support.sampling import few
+from tests.support.harness.peers import Peer
+from tests.support.harness.sampling import few
+from tests.support.samples.released_program import source_of
 
 pytestmark = pytest.mark.timeout(900)
 

@@ -10,9 +10,9 @@ import pytest
 
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.points.incremental import BaseRule
-from tests.support.maintained_histories import HISTORIES, maintained_history
-from tests.support.maintained_repository import MaintainedRepository
-from tests.support.sample_repository import Cluster
+from tests.support.backups.maintained_histories import HISTORIES, maintained_history
+from tests.support.backups.maintained_repository import MaintainedRepository
+from tests.support.backups.sample_repository import Cluster
 
 
 @pytest.mark.parametrize("seed", range(HISTORIES))

@@ -12,9 +12,9 @@ import pytest
 from backstay.cli.app import run
 from backstay.runtime.clock import SystemClock
 from backstay.testing import Etcd
-from tests.support.recorded_year import HOURS, record_year
-from tests.support.s3_stand_in import S3StandIn
-from tests.support.sample_repository import SampleRepository, small_history
+from tests.support.backups.recorded_year import HOURS, record_year
+from tests.support.backups.sample_repository import SampleRepository, small_history
+from tests.support.services.s3_stand_in import S3StandIn
 
 NIGHTS, OUTAGE = 94, (40, 41)
 

@@ -12,9 +12,9 @@ from backstay.crypto.object_encryption import ObjectClass
 from backstay.errors import BackstayError
 from backstay.repository import object_names
 from backstay.repository.lineage.catalogue import read_catalogue
-from tests.support.maintained_repository import MaintainedRepository
-from tests.support.repository_histories import HISTORIES, check_history
-from tests.support.sample_repository import Cluster, SampleRepository
+from tests.support.backups.maintained_repository import MaintainedRepository
+from tests.support.backups.repository_histories import HISTORIES, check_history
+from tests.support.backups.sample_repository import Cluster, SampleRepository
 
 
 @pytest.mark.parametrize("seed", range(HISTORIES))

@@ -10,10 +10,10 @@ import pytest
 
 from backstay.formats.requests import Put
 from tests.model.roll_forward_histories import STEPS, STRANGERS, every_purge, overwritten_tail, own_history, strangers
-from tests.support import peers
-from tests.support.etcd_lives import Step, script
-from tests.support.peers import Peer
-from tests.support.sampling import Sample, few
+from tests.support.etcd.etcd_lives import Step, script
+from tests.support.harness import peers
+from tests.support.harness.peers import Peer
+from tests.support.harness.sampling import Sample, few
 
 HISTORIES = 1_000
 RELEASES = len(peers.VERSIONS)

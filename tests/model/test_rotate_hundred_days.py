@@ -17,7 +17,7 @@ from backstay.rotate.cleanup import clean
 from backstay.rotate.destination import Destination, deliver, examine
 from backstay.rotate.file_names import free_time, make_name, record_name
 from backstay.rotate.metadata_file import BackupRecord
-from tests.support.memory_store import MemoryStore
+from tests.support.services.memory_store import MemoryStore
 
 BEGIN = datetime(2026, 7, 24, 2, 0, tzinfo=UTC)
 DAYS = 100

@@ -16,8 +16,8 @@ import pytest
 from backstay.cli.app import run
 from backstay.runtime.clock import SystemClock
 from backstay.testing import Etcd
-from tests.support.alert_servers import web_hook
-from tests.support.sampling import few
+from tests.support.harness.sampling import few
+from tests.support.services.alert_servers import web_hook
 
 READ = "backstay.cli.commands.run.single_run.read_cluster"
 

@@ -16,7 +16,7 @@ import backstay
 from backstay.backup.companions.paths import LAYOUTS
 from backstay.cli.app import run
 from backstay.config import sections
-from tests.support import peers
+from tests.support.harness import peers
 from tools.chart import CHART, pack_chart
 
 ETCD = """

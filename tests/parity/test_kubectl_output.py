@@ -15,8 +15,8 @@ from backstay.kube.printers.columns import Context
 from backstay.kube.printers.objects import without_managed_fields
 from backstay.kube.printers.tables import Options, draw
 from backstay.kube.printers.yaml_text import yaml_of
-from tests.support.kubectl_output import CASES, cluster, printed, without_ages
-from tests.support.kubernetes_cases import ROOT
+from tests.support.kubernetes.kubectl_output import CASES, cluster, printed, without_ages
+from tests.support.samples.kubernetes_cases import ROOT
 
 
 def drawn(name: str, arguments: list[str], now: datetime) -> str:

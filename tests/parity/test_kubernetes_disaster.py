@@ -17,8 +17,8 @@ from backstay.kube.export.lost import Fate, lost
 from backstay.kube.export.warnings import Remark
 from backstay.kube.objects import Objects, open_objects
 from backstay.sources import open_direct
-from tests.support import kubernetes_cases
-from tests.support.kubernetes_cases import ROOT
+from tests.support.samples import kubernetes_cases
+from tests.support.samples.kubernetes_cases import ROOT
 
 DISASTER: dict[str, Any] = json.loads((ROOT / "k1.37.2-disaster/disaster.json").read_bytes())
 BEFORE = DISASTER["before"]["revision"]

@@ -13,8 +13,8 @@ import click
 import pytest
 
 from backstay.cli.app import run
-from tests.support import kubernetes_cases
-from tests.support.kubernetes_cases import differences
+from tests.support.samples import kubernetes_cases
+from tests.support.samples.kubernetes_cases import differences
 
 ENCODED = {"key", "modRevision", "createRevision", "version", "encoding"}
 

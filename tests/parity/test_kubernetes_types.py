@@ -10,8 +10,8 @@ from backstay.kube.decode import ValueDecoder
 from backstay.kube.decode.plan import Plans
 from backstay.kube.release import Release
 from backstay.kube.schema import shipped_table
-from tests.support.kubernetes_cases import differences
-from tests.support.kubernetes_type_samples import files
+from tests.support.samples.kubernetes_cases import differences
+from tests.support.samples.kubernetes_type_samples import files
 
 RELEASES = ("1.32", "1.33", "1.34", "1.35", "1.36", "1.37")
 

@@ -17,8 +17,8 @@ from backstay.kube.search_prefilter import sieve_for
 from backstay.runtime import native
 from backstay.sources import open_direct
 from backstay.sources.selection import Selection
-from tests.support import kubernetes_cases
-from tests.support.native_twins import without_extension
+from tests.support.harness.native_twins import without_extension
+from tests.support.samples import kubernetes_cases
 
 RELEASE = Release(1, 37)
 

@@ -15,8 +15,8 @@ from backstay.sources.offset_tables import NativeLocations
 from backstay.sources.prefilter import Sieve
 from backstay.sources.stored import StoredSource
 from backstay.text.values import Revision
-from tests.support import golden
-from tests.support.native_twins import both, random_records
+from tests.support.harness.native_twins import both, random_records
+from tests.support.samples import golden
 
 pytestmark = pytest.mark.skipif(native.absent is not None, reason=f"there is nothing to compare: {native.absent}")
 

@@ -16,8 +16,8 @@ from backstay.restore.rebuild import rebuild
 from backstay.runtime import native
 from backstay.snapshot.opened import OpenedStore, open_file
 from backstay.telemetry import SilentProgress
-from tests.support.native_twins import both
-from tests.support.sample_repository import Cluster, SampleRepository, entropy_of, small_history
+from tests.support.backups.sample_repository import Cluster, SampleRepository, entropy_of, small_history
+from tests.support.harness.native_twins import both
 
 pytestmark = pytest.mark.skipif(native.absent is not None, reason=f"there is nothing to compare: {native.absent}")
 

@@ -20,8 +20,8 @@ from backstay.snapshot.inspect import Inspection, inspect, inspect_database
 from backstay.snapshot.opened import open_store
 from backstay.text.values import Revision
 from tests.corrupt.small_snapshot import content
-from tests.support import golden
-from tests.support.native_twins import both, random_records
+from tests.support.harness.native_twins import both, random_records
+from tests.support.samples import golden
 
 pytestmark = pytest.mark.skipif(native.absent is not None, reason=f"there is nothing to compare: {native.absent}")
 

@@ -17,8 +17,8 @@ from backstay.cluster.etcd_binary import EtcdProgram
 from backstay.errors import BackstayError
 from backstay.host import LocalHost
 from backstay.recover import RecoverOptions
-from tests.support.faulty_disk import DEAD
-from tests.support.recoveries import plan_on, recovery_on
+from tests.support.faults.faulty_disk import DEAD
+from tests.support.incidents.recoveries import plan_on, recovery_on
 
 
 def main(root: str, snapshot: str, etcd: str, version: str, line: str, late: str = "0") -> int:

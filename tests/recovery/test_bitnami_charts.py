@@ -1,4 +1,7 @@
-"""`recover --statefulset` under the start scripts of Bitnami's images. `tests/support/bitnami_chart.py` says which scripts run."""
+"""`recover --statefulset` under the start scripts of Bitnami's images.
+
+`tests/support/hosts/bitnami_chart.py` says which scripts run.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +15,7 @@ import pytest
 from backstay.cli.app import run
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.wait import wait_until
-from tests.support.bitnami_chart import CHART_10, CHARTS_11_12, MILVUS, NEWEST, PASSWORD, BitnamiChart
+from tests.support.hosts.bitnami_chart import CHART_10, CHARTS_11_12, MILVUS, NEWEST, PASSWORD, BitnamiChart
 
 each_variant = pytest.mark.parametrize("pods", [CHART_10, CHARTS_11_12, NEWEST, MILVUS], indirect=True, ids=str)
 

@@ -12,10 +12,10 @@ from unittest import mock
 import pytest
 
 from backstay.recover.journal_lines import Journal
-from tests.support.kubelet import ControlPlane
-from tests.support.peers import Peer
-from tests.support.sampling import also_in_integration
-from tests.support.supervised_hosts import PREFIX, ContainerHost
+from tests.support.harness.peers import Peer
+from tests.support.harness.sampling import also_in_integration
+from tests.support.hosts.kubelet import ControlPlane
+from tests.support.hosts.supervised_hosts import PREFIX, ContainerHost
 
 STEPS = ("exchange", "stop", "restore", "prove", "etcd")
 ENDS = [(step, way_out) for step in STEPS for way_out in ("--resume", "--rollback")]

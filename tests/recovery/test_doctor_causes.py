@@ -17,15 +17,16 @@ from typing import Any
 
 import pytest
 
-from tests.support import causes_of_one, peers
-from tests.support.causes import CAUSES, Cause
-from tests.support.causes_of_one import OneOfThree, count, stop, write
-from tests.support.peers import Peer
-from tests.support.recoveries import save
-from tests.support.refusing_etcd import LOGS, SKIPPED, Scene, type_on
-from tests.support.sampling import also_in_integration
-from tests.support.three_hosts import Hosts, command
-from tests.support.ways_in import commands_in
+from tests.support.harness import peers
+from tests.support.harness.peers import Peer
+from tests.support.harness.sampling import also_in_integration
+from tests.support.hosts.three_hosts import Hosts, command
+from tests.support.hosts.ways_in import commands_in
+from tests.support.incidents import causes_of_one
+from tests.support.incidents.causes import CAUSES, Cause
+from tests.support.incidents.causes_of_one import OneOfThree, count, stop, write
+from tests.support.incidents.recoveries import save
+from tests.support.incidents.refusing_etcd import LOGS, SKIPPED, Scene, type_on
 
 WORDS_SECONDS = 30.0
 

@@ -18,11 +18,11 @@ from pathlib import Path
 import pytest
 
 import backstay
-from tests.support.followed_advice import DOCTOR, Administrator
-from tests.support.generated_incidents import Incident, closed_urls, generate, staged
-from tests.support.released_program import ROOT, source_of
-from tests.support.sampling import also_in_integration, few
-from tests.support.supervised_hosts import Host, Printed
+from tests.support.harness.sampling import also_in_integration, few
+from tests.support.hosts.supervised_hosts import Host, Printed
+from tests.support.incidents.followed_advice import DOCTOR, Administrator
+from tests.support.incidents.generated_incidents import Incident, closed_urls, generate, staged
+from tests.support.samples.released_program import ROOT, source_of
 
 RESTORE_BESIDE = Incident("pod", 1, "3.5.35", "restore-beside")
 SILENT_MEMBERS = Incident("pod", 3, "3.5.35", "new", ("35-other-token",), "client-port-refused")
@@ -38,7 +38,7 @@ EVERY_DAY = (
 _RELEASED_DOCTOR = """
 import os, sys
 from backstay.cli.main import run
-from tests.support.firewall import firewall
+from tests.support.faults.firewall import firewall
 
 with firewall(sys.argv[1].split()):
     sys.exit(run(sys.argv[2:], dict(os.environ)))
@@ -46,7 +46,7 @@ with firewall(sys.argv[1].split()):
 _DOCTOR_WITH_HANGING_MOUNT = """
 import ctypes, os, pathlib, sys
 from backstay.cli.app import run
-from tests.support.supervised_hosts import with_systemd
+from tests.support.hosts.supervised_hosts import with_systemd
 
 unanswered = os.open("/dev/fuse", os.O_RDWR)
 options = f"fd={unanswered},rootmode=40000,user_id=0,group_id=0"

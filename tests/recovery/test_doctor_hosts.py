@@ -13,11 +13,11 @@ import pytest
 
 from backstay.host.control_plane import API_SERVER, CONTROLLERS
 from backstay.recover.peers import accepts
-from tests.support import peers
-from tests.support.kubelet import PKI, ControlPlane
-from tests.support.laptop import Laptop
-from tests.support.recoveries import fill, save
-from tests.support.three_hosts import Hosts, command, refused
+from tests.support.harness import peers
+from tests.support.hosts.kubelet import PKI, ControlPlane
+from tests.support.hosts.laptop import Laptop
+from tests.support.hosts.three_hosts import Hosts, command, refused
+from tests.support.incidents.recoveries import fill, save
 
 EVERYBODY = ("cp1", "cp2", "cp3")
 SKIPPED = ("--skip", "clock,space,releases,backups")

@@ -14,11 +14,11 @@ import pytest
 
 from backstay.doctor.repairs import executor
 from backstay.doctor.repairs.steps import Compact, Move, Repair, RestartPod, WriteFile
-from tests.support import peers
-from tests.support.recoveries import fill
-from tests.support.refusing_etcd import KEYS, SKIPPED, Scene
-from tests.support.sampling import also_in_integration
-from tests.support.three_hosts import command
+from tests.support.harness import peers
+from tests.support.harness.sampling import also_in_integration
+from tests.support.hosts.three_hosts import command
+from tests.support.incidents.recoveries import fill
+from tests.support.incidents.refusing_etcd import KEYS, SKIPPED, Scene
 
 KILLED = """
 import os, signal, sys

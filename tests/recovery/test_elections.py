@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.elections import elect
-from tests.support.sampling import few
+from tests.support.harness.sampling import few
+from tests.support.incidents.elections import elect
 
 pytestmark = pytest.mark.integration
 

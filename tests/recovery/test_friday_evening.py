@@ -20,8 +20,10 @@ import pytest
 from backstay.errors import BackstayError
 from backstay.etcd.messages.watch import EventType, WatchCompacted
 from backstay.host.api_server_readiness import readiness
-from tests.support import peers
-from tests.support.evenings import (
+from tests.support.harness import peers
+from tests.support.harness.peers import Peer
+from tests.support.hosts.kubelet import ControlPlane
+from tests.support.incidents.full_disk import (
     QUOTA_BYTES,
     backstay,
     begin_a_record,
@@ -30,9 +32,7 @@ from tests.support.evenings import (
     free_space,
     small_disk,
 )
-from tests.support.kubelet import ControlPlane
-from tests.support.peers import Peer
-from tests.support.recoveries import fill, outgrow_the_first_segment
+from tests.support.incidents.recoveries import fill, outgrow_the_first_segment
 
 pytestmark = pytest.mark.integration
 

@@ -9,13 +9,13 @@ from pathlib import Path
 
 import pytest
 
-from tests.support import peers
-from tests.support.kubelet import ControlPlane
-from tests.support.laptop import Laptop
-from tests.support.protected_host import ProtectedHost
-from tests.support.recoveries import break_database, fill, save
-from tests.support.three_hosts import Hosts, killed, recover, refused
-from tests.support.writing_hosts import EVERYBODY, hosts, laptop, missing, writing
+from tests.support.backups.protected_host import ProtectedHost
+from tests.support.harness import peers
+from tests.support.hosts.kubelet import ControlPlane
+from tests.support.hosts.laptop import Laptop
+from tests.support.hosts.three_hosts import Hosts, killed, recover, refused
+from tests.support.hosts.writing_hosts import EVERYBODY, hosts, laptop, missing, writing
+from tests.support.incidents.recoveries import break_database, fill, save
 
 __all__ = ["hosts", "laptop"]
 

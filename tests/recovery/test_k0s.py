@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from backstay.errors import ExitStatus
-from tests.support.k0s_hosts import Controller, add_namespace, k0s_cluster, laptop_for
+from tests.support.hosts.k0s_hosts import Controller, add_namespace, k0s_cluster, laptop_for
 
 pytestmark = [pytest.mark.parametrize("is_real", [False, True], ids=["stand-in", "real"]), pytest.mark.timeout(1800)]
 

@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.kubelet import ControlPlane
-from tests.support.peers import Peer
-from tests.support.supervised_hosts import PREFIX, PodHost
+from tests.support.harness.peers import Peer
+from tests.support.hosts.kubelet import ControlPlane
+from tests.support.hosts.supervised_hosts import PREFIX, PodHost
 
 pytestmark = pytest.mark.integration
 

@@ -11,9 +11,9 @@ import pytest
 
 from backstay.recover import Recovery
 from backstay.runtime.clock import SystemClock
-from tests.support.kubelet import ControlPlane
-from tests.support.peers import Peer
-from tests.support.supervised_hosts import Host, UnitHost
+from tests.support.harness.peers import Peer
+from tests.support.hosts.kubelet import ControlPlane
+from tests.support.hosts.supervised_hosts import Host, UnitHost
 
 LOCK = "/service/shop/leader"
 

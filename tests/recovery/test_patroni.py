@@ -6,10 +6,10 @@ import shutil
 from pathlib import Path
 
 from backstay.testing import Etcd
-from tests.support import peers
-from tests.support.kubelet import PKI, ControlPlane
-from tests.support.patroni import LEADER_KEY, PatroniNode
-from tests.support.supervised_hosts import UnitHost
+from tests.support.harness import peers
+from tests.support.hosts.kubelet import PKI, ControlPlane
+from tests.support.hosts.patroni import LEADER_KEY, PatroniNode
+from tests.support.hosts.supervised_hosts import UnitHost
 
 
 def start_both(first: PatroniNode, second: PatroniNode) -> None:

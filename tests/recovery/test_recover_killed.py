@@ -14,10 +14,19 @@ from backstay import errors
 from backstay.errors import BackstayError
 from backstay.host import LocalHost
 from backstay.recover import RecoverOptions
-from tests.support.broken_control_plane import KEYS, REPOSITORY, BrokenControlPlane, bring, broken, contend, copy, stop
-from tests.support.faulty_disk import DEAD
-from tests.support.recoveries import plan_on, recovery_on
-from tests.support.sampling import also_in_integration
+from tests.support.faults.faulty_disk import DEAD
+from tests.support.harness.sampling import also_in_integration
+from tests.support.incidents.broken_control_plane import (
+    KEYS,
+    REPOSITORY,
+    BrokenControlPlane,
+    bring,
+    broken,
+    contend,
+    copy,
+    stop,
+)
+from tests.support.incidents.recoveries import plan_on, recovery_on
 
 __all__ = ["broken"]
 

@@ -16,10 +16,10 @@ from backstay.recover.host import control_plane
 from backstay.recover.sources import unread_backup
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.wait import wait_until
-from tests.support.kubelet import DATA, MEMBER_NAME, ControlPlane
-from tests.support.peers import Peer
-from tests.support.protected_host import ProtectedHost
-from tests.support.recoveries import fill
+from tests.support.backups.protected_host import ProtectedHost
+from tests.support.harness.peers import Peer
+from tests.support.hosts.kubelet import DATA, MEMBER_NAME, ControlPlane
+from tests.support.incidents.recoveries import fill
 
 CONFIRMED = ("recover", "--yes", "--cluster-name", MEMBER_NAME)
 

@@ -14,12 +14,12 @@ from backstay.errors import BackstayError
 from backstay.host import DiskSpace, LocalHost, UnitState
 from backstay.recover import RecoverOptions, gather_host, plan_stand_by
 from backstay.runtime.clock import SystemClock
-from tests.support import golden
-from tests.support.etcd_process import EtcdProcess, free_ports
-from tests.support.kubelet import DATA, PKI, ControlPlane
-from tests.support.peers import Peer
-from tests.support.recoveries import break_database, fill, plan_on, recover, recovery_on, save
-from tests.support.service_manager import UNIT, Units
+from tests.support.etcd.etcd_process import EtcdProcess, free_ports
+from tests.support.harness.peers import Peer
+from tests.support.hosts.kubelet import DATA, PKI, ControlPlane
+from tests.support.hosts.service_manager import UNIT, Units
+from tests.support.incidents.recoveries import break_database, fill, plan_on, recover, recovery_on, save
+from tests.support.samples import golden
 
 pytestmark = pytest.mark.integration
 

@@ -14,10 +14,10 @@ from backstay import errors
 from backstay.cluster.certificates.generate import is_issued_by
 from backstay.host import LocalHost
 from backstay.recover.journal import RecoveryJournal
-from tests.support.kubelet import MEMBER_NAME, PKI, ControlPlane
-from tests.support.peers import Peer
-from tests.support.protected_host import ProtectedHost
-from tests.support.recoveries import fill
+from tests.support.backups.protected_host import ProtectedHost
+from tests.support.harness.peers import Peer
+from tests.support.hosts.kubelet import MEMBER_NAME, PKI, ControlPlane
+from tests.support.incidents.recoveries import fill
 
 pytestmark = pytest.mark.integration
 

@@ -12,9 +12,9 @@ import pytest
 from backstay.host.control_plane import API_SERVER, CONTROLLERS
 from backstay.recover.step_context import Act, Result, Work
 from backstay.recover.tasks import PROCEDURES
-from tests.support import peers
-from tests.support.recoveries import fill
-from tests.support.three_hosts import Hosts, accepts, command, joining, quickly, recover, refused
+from tests.support.harness import peers
+from tests.support.hosts.three_hosts import Hosts, accepts, command, joining, quickly, recover, refused
+from tests.support.incidents.recoveries import fill
 
 pytestmark = pytest.mark.integration
 

@@ -25,12 +25,12 @@ from backstay.snapshot import roll_forward
 from backstay.snapshot.members import members_of
 from backstay.snapshot.opened import open_file
 from backstay.telemetry import SilentProgress
-from tests.support import peers
-from tests.support.acknowledged import write_entries
-from tests.support.peers import Peer
-from tests.support.recoveries import fill, save
-from tests.support.three_hosts import Hosts, accepts, joining, killed, recover, refused
-from tests.support.ways_in import commands_in
+from tests.support.harness import peers
+from tests.support.harness.peers import Peer
+from tests.support.hosts.three_hosts import Hosts, accepts, joining, killed, recover, refused
+from tests.support.hosts.ways_in import commands_in
+from tests.support.incidents.recoveries import fill, save
+from tests.support.server.acknowledged import write_entries
 
 KEYS = 400
 OF_KUBEADM = [version for version in reversed(peers.VERSIONS) if version not in ("3.5.1", "3.4.23")]

@@ -22,12 +22,12 @@ from backstay.recover.join.facts import JoinOptions, gather_join
 from backstay.recover.join.plan import plan_join
 from backstay.runtime.clock import SystemClock
 from backstay.telemetry import SilentProgress
-from tests.support.etcd_process import EtcdProcess, free_ports
-from tests.support.kubelet import DATA, ControlPlane
-from tests.support.peers import Peer
-from tests.support.recoveries import recovery_on
-from tests.support.service_manager import UNIT, ImpatientUnits
-from tests.support.three_hosts import recover
+from tests.support.etcd.etcd_process import EtcdProcess, free_ports
+from tests.support.harness.peers import Peer
+from tests.support.hosts.kubelet import DATA, ControlPlane
+from tests.support.hosts.service_manager import UNIT, ImpatientUnits
+from tests.support.hosts.three_hosts import recover
+from tests.support.incidents.recoveries import recovery_on
 
 pytestmark = pytest.mark.integration
 

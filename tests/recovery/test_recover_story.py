@@ -16,10 +16,10 @@ from backstay.recover import JoinOptions, RecoverOptions, gather_join
 from backstay.recover.journal import DIRECTORY
 from backstay.runtime.clock import SystemClock
 from backstay.telemetry import SilentProgress
-from tests.support import peers
-from tests.support.kubelet import MEMBER_NAME, ControlPlane
-from tests.support.peers import Peer
-from tests.support.recoveries import break_database, break_log, fill, plan_on, recover, recovery_on, save
+from tests.support.harness import peers
+from tests.support.harness.peers import Peer
+from tests.support.hosts.kubelet import MEMBER_NAME, ControlPlane
+from tests.support.incidents.recoveries import break_database, break_log, fill, plan_on, recover, recovery_on, save
 
 pytestmark = pytest.mark.integration
 

@@ -15,13 +15,13 @@ import pytest
 
 from backstay import errors
 from backstay.recover import parse_survivor
-from tests.support import peers
-from tests.support.kubelet import MEMBER_NAME, ControlPlane
-from tests.support.peers import Peer
-from tests.support.protected_host import ProtectedHost
-from tests.support.recoveries import break_database, fill, outgrow_the_first_segment, save
-from tests.support.repository_cli import forget_daily_keys
-from tests.support.three_hosts import Hosts, recover, refused
+from tests.support.backups.protected_host import ProtectedHost
+from tests.support.commands.repository_cli import forget_daily_keys
+from tests.support.harness import peers
+from tests.support.harness.peers import Peer
+from tests.support.hosts.kubelet import MEMBER_NAME, ControlPlane
+from tests.support.hosts.three_hosts import Hosts, recover, refused
+from tests.support.incidents.recoveries import break_database, fill, outgrow_the_first_segment, save
 
 VERSIONS = [version for version in reversed(peers.VERSIONS) if version != "3.5.1"]
 

@@ -12,13 +12,13 @@ import pytest
 
 from backstay.host import LocalHost
 from backstay.recover.journal import DIRECTORY
-from tests.support.kubelet import ControlPlane
-from tests.support.laptop import Laptop
-from tests.support.peers import Peer
-from tests.support.recoveries import break_database, fill, recovery_on, save
-from tests.support.released_program import RELEASES, ReleasedProgram, source_of
-from tests.support.sampling import also_in_integration
-from tests.support.three_hosts import Hosts, killed, recover
+from tests.support.harness.peers import Peer
+from tests.support.harness.sampling import also_in_integration
+from tests.support.hosts.kubelet import ControlPlane
+from tests.support.hosts.laptop import Laptop
+from tests.support.hosts.three_hosts import Hosts, killed, recover
+from tests.support.incidents.recoveries import break_database, fill, recovery_on, save
+from tests.support.samples.released_program import RELEASES, ReleasedProgram, source_of
 
 WITH_HOSTS = RELEASES[: RELEASES.index("5e986bcf") + 1]
 """The releases that have `--hosts`, and the diagnostic log."""

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.followed_advice import DOCTOR
-from tests.support.generated_incidents import Incident, staged
+from tests.support.incidents.followed_advice import DOCTOR
+from tests.support.incidents.generated_incidents import Incident, staged
 
 pytestmark = pytest.mark.integration
 

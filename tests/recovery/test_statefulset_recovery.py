@@ -23,8 +23,8 @@ from backstay.remote.statefulset.diagnosis import with_removal
 from backstay.remote.statefulset.workload import StatefulSet
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.wait import wait_until
-from tests.support import peers
-from tests.support.simulated_statefulset import SimulatedStatefulSet
+from tests.support.harness import peers
+from tests.support.hosts.simulated_statefulset import SimulatedStatefulSet
 
 KILLS = (
     'etcd-1:steps.stand_by"',

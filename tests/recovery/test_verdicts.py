@@ -24,14 +24,14 @@ from backstay.host.control_plane import API_SERVER, CONTROLLERS
 from backstay.recover.peers import accepts as listens
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.wait import wait_until
-from tests.support import peers
-from tests.support.kubelet import ControlPlane
-from tests.support.laptop import Laptop
-from tests.support.recoveries import break_database, save
-from tests.support.released_program import ROOT
-from tests.support.simulated_statefulset import SimulatedStatefulSet
-from tests.support.three_hosts import Hosts, accepts, killed, quickly
-from tests.support.ways_in import Answer, InPods, Look, OnHost, OverSsh, Way, commands_in
+from tests.support.harness import peers
+from tests.support.hosts.kubelet import ControlPlane
+from tests.support.hosts.laptop import Laptop
+from tests.support.hosts.simulated_statefulset import SimulatedStatefulSet
+from tests.support.hosts.three_hosts import Hosts, accepts, killed, quickly
+from tests.support.hosts.ways_in import Answer, InPods, Look, OnHost, OverSsh, Way, commands_in
+from tests.support.incidents.recoveries import break_database, save
+from tests.support.samples.released_program import ROOT
 
 
 class Empty(NamedTuple):

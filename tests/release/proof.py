@@ -8,7 +8,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.support.etcd_process import EtcdProcess
+from tests.support.etcd.etcd_process import EtcdProcess
 from tools.image.root import ARCHITECTURES, OWN_MACHINE
 
 Run = Callable[..., str]

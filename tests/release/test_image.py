@@ -21,12 +21,13 @@ import yaml
 
 from backstay.runtime import native
 from backstay.testing import Etcd
-from tests.support import golden, peers
-from tests.support.alert_servers import web_hook
-from tests.support.blob_servers import MinioServer
-from tests.support.containers import container_command
-from tests.support.kubelet import PKI, ControlPlane
-from tests.support.peers import NOT_FOUND, Peer
+from tests.support.harness import peers
+from tests.support.harness.peers import NOT_FOUND, Peer
+from tests.support.hosts.containers import container_command
+from tests.support.hosts.kubelet import PKI, ControlPlane
+from tests.support.samples import golden
+from tests.support.services.alert_servers import web_hook
+from tests.support.services.blob_servers import MinioServer
 from tools.image.__main__ import main as build_image
 from tools.image.archive import add_starters
 from tools.image.facts import image_name

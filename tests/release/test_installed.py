@@ -18,10 +18,10 @@ from pathlib import Path
 import pytest
 
 from tests.release.proof import Release, saves_verifies_and_restores
-from tests.support import peers
-from tests.support.bare_host import copied_host
-from tests.support.etcd_process import EtcdProcess
-from tests.support.peers import NOT_FOUND
+from tests.support.etcd.etcd_process import EtcdProcess
+from tests.support.harness import peers
+from tests.support.harness.peers import NOT_FOUND
+from tests.support.hosts.bare_host import copied_host
 from tools.image.layout import unpack_layout
 from tools.image.root import LIBRARIES, OWN_MACHINE, PYTHON
 from tools.peers.sources import Unavailable, download_debian, unpack_debian

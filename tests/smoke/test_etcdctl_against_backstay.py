@@ -13,9 +13,9 @@ import pytest
 import trustme
 
 from tests.compat.etcdctl_script import GROWING, MUTUAL, STEPS
-from tests.support import peers
-from tests.support.etcd_process import Tls
-from tests.support.etcdctl_comparison import RELEASES, compare
+from tests.support.etcd.etcd_process import Tls
+from tests.support.harness import peers
+from tests.support.server.etcdctl_comparison import RELEASES, compare
 
 
 def test_etcdctl_cannot_tell_backstay_from_etcd(tmp_path: Path) -> None:

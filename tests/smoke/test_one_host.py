@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.kubelet import ControlPlane
-from tests.support.peers import Peer
-from tests.support.protected_host import ProtectedHost
-from tests.support.recoveries import break_database, fill
+from tests.support.backups.protected_host import ProtectedHost
+from tests.support.harness.peers import Peer
+from tests.support.hosts.kubelet import ControlPlane
+from tests.support.incidents.recoveries import break_database, fill
 
 KEYS = 40
 

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from tests.support.followed_advice import SKIPPED
-from tests.support.laptop import Laptop
-from tests.support.recoveries import break_database
-from tests.support.three_hosts import Hosts
-from tests.support.writing_hosts import EVERYBODY, hosts, laptop, missing, writing
+from tests.support.hosts.laptop import Laptop
+from tests.support.hosts.three_hosts import Hosts
+from tests.support.hosts.writing_hosts import EVERYBODY, hosts, laptop, missing, writing
+from tests.support.incidents.followed_advice import SKIPPED
+from tests.support.incidents.recoveries import break_database
 
 __all__ = ["hosts", "laptop"]
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from backstay.policy.tiers import BUILT_IN
-from tests.support.automation_promises import check_life, outages_of
-from tests.support.days import DAY, SimulatedClock
+from tests.support.backups.automation_promises import check_life, outages_of
+from tests.support.backups.days import DAY, SimulatedClock
 
 END = 90 * DAY
 

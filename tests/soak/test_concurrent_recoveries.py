@@ -6,7 +6,7 @@ import random
 
 import pytest
 
-from tests.support.broken_control_plane import BrokenControlPlane, broken, contend
+from tests.support.incidents.broken_control_plane import BrokenControlPlane, broken, contend
 
 __all__ = ["broken"]
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.support.contended_commands import NAMES, contended
+from tests.support.faults.contended_commands import NAMES, contended
 
 
 @pytest.mark.parametrize("seed", range(7, 17))

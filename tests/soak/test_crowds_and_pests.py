@@ -13,10 +13,10 @@ import grpc
 import pytest
 
 from backstay.etcd.pb import rpc_pb2 as rpc
-from tests.support import http2_bytes
-from tests.support.etcd_process import EtcdProcess, StartEtcd
-from tests.support.peers import Peer
-from tests.support.process_memory import resident
+from tests.support.etcd.etcd_process import EtcdProcess, StartEtcd
+from tests.support.harness.peers import Peer
+from tests.support.harness.process_memory import resident
+from tests.support.server import http2_bytes
 
 CROWD = 10_000
 PER_CLIENT_BYTES = 8 << 10

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from tests.compat.etcdctl_script import STEPS_WITH_GROWTH, Step
-from tests.support.ctl_comparison import both_tools
+from tests.support.commands.ctl_comparison import both_tools
 
 
 @pytest.mark.parametrize("version", ("3.4.23", "3.5.35", "3.6.16"))

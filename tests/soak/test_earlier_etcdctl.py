@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from tests.compat.etcdctl_script import STEPS
-from tests.support import peers
-from tests.support.etcdctl_comparison import RELEASES, compare
+from tests.support.harness import peers
+from tests.support.server.etcdctl_comparison import RELEASES, compare
 
 
 @pytest.mark.parametrize("release", RELEASES[:-1])

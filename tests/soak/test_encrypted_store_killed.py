@@ -14,7 +14,7 @@ from backstay.formats.requests import Compare, CompareTarget, Message, Operation
 from backstay.store.encryption.key_file import new_key_file
 from backstay.testing import Etcd
 from tests.model import wire
-from tests.support.encrypted_store import MARKER, plain_values
+from tests.support.server.encrypted_store import MARKER, plain_values
 
 WRITES, KILLS, AT_ONCE = 100_000, 20, 32
 LEASE = 7

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from tests.model.histories import run_history
-from tests.support.etcd_process import StartEtcd
-from tests.support.peers import Peer
+from tests.support.etcd.etcd_process import StartEtcd
+from tests.support.harness.peers import Peer
 
 ROUNDS = 20
 

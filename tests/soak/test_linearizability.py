@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from tests.linearizability.clients import problems_of_history
-from tests.support.linearizability_server import server_for
-from tests.support.peers import Peer
+from tests.support.harness.peers import Peer
+from tests.support.server.linearizability_server import server_for
 
 
 @pytest.mark.parametrize("seed", range(1_000, 1_100))

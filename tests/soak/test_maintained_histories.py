@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.maintained_histories import HISTORIES, maintained_history
+from tests.support.backups.maintained_histories import HISTORIES, maintained_history
 
 
 @pytest.mark.parametrize("seed", range(HISTORIES, HISTORIES + 300))

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.adopted_log import cut_the_power
-from tests.support.peers import Peer
+from tests.support.harness.peers import Peer
+from tests.support.server.adopted_log import cut_the_power
 
 
 @pytest.mark.parametrize("number", range(10))

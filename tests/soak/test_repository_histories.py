@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.repository_histories import HISTORIES, check_history
+from tests.support.backups.repository_histories import HISTORIES, check_history
 
 MANY, TOGETHER = 5_000, 100
 

@@ -10,10 +10,10 @@ from pathlib import Path
 import pytest
 
 from backstay.snapshot.restore import Changes
-from tests.support import golden
-from tests.support.etcd_process import StartEtcd
-from tests.support.peers import Peer
-from tests.support.restore_checks import BUMPED, KEPT, check_one_member, check_three_members
+from tests.support.etcd.etcd_process import StartEtcd
+from tests.support.etcd.restore_checks import BUMPED, KEPT, check_one_member, check_three_members
+from tests.support.harness.peers import Peer
+from tests.support.samples import golden
 
 CHANGES = [pytest.param(KEPT, id="kept"), pytest.param(BUMPED, id="bumped")]
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from tests.model.server_histories import OUR_ARGUMENTS, REAL_ARGUMENTS, compare_servers
-from tests.support.etcd_process import StartEtcd
-from tests.support.peers import Peer
+from tests.support.etcd.etcd_process import StartEtcd
+from tests.support.harness.peers import Peer
 
 TOGETHER = 100
 

@@ -11,10 +11,10 @@ import pytest
 
 from backstay.etcd.pb import rpc_pb2 as rpc
 from tests.model import wire
-from tests.support.concurrent_writers import write_until_broken
-from tests.support.etcd_process import EtcdProcess, StartEtcd
-from tests.support.peers import Peer
-from tests.support.process_memory import resident
+from tests.support.etcd.etcd_process import EtcdProcess, StartEtcd
+from tests.support.harness.peers import Peer
+from tests.support.harness.process_memory import resident
+from tests.support.server.concurrent_writers import write_until_broken
 
 WATCHERS = 12
 WRITES = 8_000

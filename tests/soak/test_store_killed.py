@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from tests.support.killed_store import kill_again_and_again
+from tests.support.server.killed_store import kill_again_and_again
 
 
 def test_no_acknowledged_write_is_lost_by_hundreds_of_kills(tmp_path: Path) -> None:

@@ -28,10 +28,10 @@ from backstay.blobs.sftp.store import SftpStore
 from backstay.blobs.wrappers.retry import RetryingStore
 from backstay.runtime.clock import SystemClock
 from backstay.testing import ContractBroken, check_blob_store
-from tests.support import peers
-from tests.support.blob_servers import AzureServer, LockingS3Server, RcloneServer, S3Server, SftpServer
-from tests.support.etcd_process import free_ports
-from tests.support.google_stand_in import GoogleStandIn
+from tests.support.etcd.etcd_process import free_ports
+from tests.support.harness import peers
+from tests.support.services.blob_servers import AzureServer, LockingS3Server, RcloneServer, S3Server, SftpServer
+from tests.support.services.google_stand_in import GoogleStandIn
 
 MEBIBYTE = 1 << 20
 

@@ -18,12 +18,12 @@ import pytest
 from backstay import open_source
 from backstay.blobs import open_store, parse_location
 from backstay.errors import ExitStatus
-from tests.support import peers
-from tests.support.blob_servers import S3Server, SftpServer
-from tests.support.kubelet import ControlPlane
-from tests.support.peers import Peer
-from tests.support.repository_cli import RepositoryCli
-from tests.support.sample_repository import Cluster
+from tests.support.backups.sample_repository import Cluster
+from tests.support.commands.repository_cli import RepositoryCli
+from tests.support.harness import peers
+from tests.support.harness.peers import Peer
+from tests.support.hosts.kubelet import ControlPlane
+from tests.support.services.blob_servers import S3Server, SftpServer
 
 if sys.version_info >= (3, 14):
     from compression import zstd

@@ -20,12 +20,12 @@ from backstay.crypto.key_slots import SlotContext, open_epoch, wrap_epoch
 from backstay.crypto.object_encryption import EpochId, EpochKey
 from backstay.errors import BackstayError
 from backstay.testing import SteppingClock
-from tests.support import peers
-from tests.support.etcd_process import free_ports
-from tests.support.key_service_stand_ins import AwsKmsStandIn, StandbyStandIn, VaultStandIn
-from tests.support.repository_cli import RepositoryCli, forget_daily_keys
-from tests.support.sample_repository import small_history
-from tests.support.transit import TransitServer
+from tests.support.backups.sample_repository import small_history
+from tests.support.commands.repository_cli import RepositoryCli, forget_daily_keys
+from tests.support.etcd.etcd_process import free_ports
+from tests.support.harness import peers
+from tests.support.services.key_service_stand_ins import AwsKmsStandIn, StandbyStandIn, VaultStandIn
+from tests.support.services.transit import TransitServer
 
 KEY = EpochKey(EpochId(20261125, b"12345678"), bytes(range(32)))
 REPOSITORY = "ab" * 16

@@ -10,9 +10,9 @@ import pyrage
 
 from backstay.blobs import open_store, parse_location
 from backstay.deploy.environment import environment_file
-from tests.support import peers
-from tests.support.blob_servers import S3Server
-from tests.support.past_host import Host, host, past, problems
+from tests.support.harness import peers
+from tests.support.hosts.past_host import Host, host, past, problems
+from tests.support.services.blob_servers import S3Server
 
 __all__ = ["host", "past"]
 

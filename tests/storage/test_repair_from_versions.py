@@ -9,11 +9,11 @@ import pytest
 
 from backstay.blobs import open_store
 from backstay.blobs.s3 import versions
-from tests.support import peers
-from tests.support.blob_servers import LockingS3Server
-from tests.support.google_stand_in import GoogleStandIn
-from tests.support.repository_cli import RepositoryCli
-from tests.support.sample_repository import small_history
+from tests.support.backups.sample_repository import small_history
+from tests.support.commands.repository_cli import RepositoryCli
+from tests.support.harness import peers
+from tests.support.services.blob_servers import LockingS3Server
+from tests.support.services.google_stand_in import GoogleStandIn
 
 
 def fill(cli: RepositoryCli, location: str, environment: dict[str, str]) -> Path:

@@ -24,13 +24,13 @@ from backstay.retention.object_lock import extend_locks, lock_point
 from backstay.runtime.clock import SystemClock
 from backstay.snapshot.verify import Level
 from backstay.telemetry import SilentProgress
-from tests.support import peers
-from tests.support.blob_servers import AzureServer, LockingS3Server, S3Server, SftpServer
-from tests.support.google_stand_in import GoogleStandIn
-from tests.support.maintained_repository import MaintainedRepository
-from tests.support.memory_store import MemoryStore
-from tests.support.metered_store import MeteredStore
-from tests.support.sample_repository import SampleRepository, small_history
+from tests.support.backups.maintained_repository import MaintainedRepository
+from tests.support.backups.sample_repository import SampleRepository, small_history
+from tests.support.harness import peers
+from tests.support.services.blob_servers import AzureServer, LockingS3Server, S3Server, SftpServer
+from tests.support.services.google_stand_in import GoogleStandIn
+from tests.support.services.memory_store import MemoryStore
+from tests.support.services.metered_store import MeteredStore
 
 
 @contextmanager

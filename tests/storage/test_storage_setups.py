@@ -21,10 +21,10 @@ from backstay.blobs import open_store
 from backstay.blobs.azure import AZURE
 from backstay.blobs.error_responses import Asked, refusal
 from backstay.testing import Etcd
-from tests.support import peers
-from tests.support.blob_servers import AzureServer, MinioServer
-from tests.support.repository_cli import RepositoryCli
-from tests.support.s3_stand_in import Refusal, S3StandIn
+from tests.support.commands.repository_cli import RepositoryCli
+from tests.support.harness import peers
+from tests.support.services.blob_servers import AzureServer, MinioServer
+from tests.support.services.s3_stand_in import Refusal, S3StandIn
 
 MANUAL = Path(__file__).parents[2] / "docs/reference/storages.md"
 

@@ -27,8 +27,8 @@ from backstay.repository.compression import pack, unpack
 from backstay.retention import reachability
 from backstay.snapshot.opened import compression, open_file, zip_tar
 from backstay.snapshot.opened import unpack as opened_unpack
-from tests.support.maintained_repository import MaintainedRepository
-from tests.support.sample_repository import Cluster
+from tests.support.backups.maintained_repository import MaintainedRepository
+from tests.support.backups.sample_repository import Cluster
 
 
 def refused(act: Callable[[], object]) -> BackstayError:

@@ -1,7 +1,7 @@
 """What is known of the test peers: the wanted releases, their place on this machine, what the last installation said.
 
-`install` writes the cache and the report; `tests/support/peers.py` reads them. Standard library only: `make peers` runs this
-before anything is installed.
+`install` writes the cache and the report; `tests/support/harness/peers.py` reads them. Standard library only: `make peers` runs
+this before anything is installed.
 """
 
 from __future__ import annotations

@@ -5,5 +5,5 @@
 
 `today` reads the product, `command_forms` and `call_forms` say whether one form of a thing does all that another did, and
 `released` is the list and the comparison. `recorded` reads a second account of each release.
-Fields of JSON are compared on real output, by `tests/support/released_session.py`.
+Fields of JSON are compared on real output, by `tests/support/samples/released_session.py`.
 """

@@ -35,7 +35,7 @@ from backstay.remote.links import with_blocked_links
 from backstay.remote.login import Login
 from backstay.remote.recovery.journal import last_progress, unfinished_work
 from backstay.remote.session import Session
-from backstay.resolve.doctor_search import search_for
+from backstay.resolve.recovery.doctor_search import search_for
 from backstay.text.values import hex_id
 from backstay.verdict import verdicts
 from backstay.verdict.description import describe, describe_links

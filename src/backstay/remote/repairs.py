@@ -20,7 +20,7 @@ from backstay.remote.hosts import Hosts
 from backstay.remote.lock import lock_host
 from backstay.remote.login import Login
 from backstay.remote.session import Session
-from backstay.resolve.doctor_search import search_for
+from backstay.resolve.recovery.doctor_search import search_for
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -22,11 +22,11 @@ import pytest
 
 from backstay.etcd.client import Client
 from backstay.etcd.messages.transactions import Operation
-from tests.support import peers
-from tests.support.member_soak import TOGETHER, VALUE_BYTES, VALUES, Report
-from tests.support.peers import Peer
-from tests.support.recoveries import save
-from tests.support.three_hosts import Hosts
+from tests.support.harness import peers
+from tests.support.harness.peers import Peer
+from tests.support.hosts.three_hosts import Hosts
+from tests.support.incidents.recoveries import save
+from tests.support.server.member_soak import TOGETHER, VALUE_BYTES, VALUES, Report
 
 VERSIONS = [version for version in peers.VERSIONS if version not in ("3.5.1", "3.4.23")]
 LOADING_SECONDS = 60.0

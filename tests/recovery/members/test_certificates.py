@@ -8,9 +8,9 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 from backstay.recover.journal import DIRECTORY
-from tests.support.kubelet import ControlPlane
-from tests.support.member_soak import Report
-from tests.support.three_hosts import Hosts, accepts, command, quickly, refused
+from tests.support.hosts.kubelet import ControlPlane
+from tests.support.hosts.three_hosts import Hosts, accepts, command, quickly, refused
+from tests.support.server.member_soak import Report
 
 SECONDS_LEFT = 20.0
 

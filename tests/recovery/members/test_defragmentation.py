@@ -17,10 +17,10 @@ from backstay.errors import BackstayError
 from backstay.etcd.connection_options import Endpoint
 from backstay.etcd.services.maintenance import Maintenance
 from backstay.runtime.clock import SystemClock
-from tests.support.acknowledged import writing
-from tests.support.kubelet import ControlPlane
-from tests.support.member_soak import Report
-from tests.support.three_hosts import Hosts, command
+from tests.support.hosts.kubelet import ControlPlane
+from tests.support.hosts.three_hosts import Hosts, command
+from tests.support.server.acknowledged import writing
+from tests.support.server.member_soak import Report
 
 PATIENCE_SECONDS = 2.0
 

@@ -9,10 +9,10 @@ from pathlib import Path
 from typing import Any
 
 from backstay.errors import BackstayError
-from tests.support.kubelet import ControlPlane
-from tests.support.member_soak import VALUES, Report
-from tests.support.peers import Peer
-from tests.support.three_hosts import Hosts, accepts, joining, quickly, recover, refused, removals
+from tests.support.harness.peers import Peer
+from tests.support.hosts.kubelet import ControlPlane
+from tests.support.hosts.three_hosts import Hosts, accepts, joining, quickly, recover, refused, removals
+from tests.support.server.member_soak import VALUES, Report
 
 OLD = b"written-after-the-backup"
 

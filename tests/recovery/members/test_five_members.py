@@ -7,9 +7,9 @@ import time
 from pathlib import Path
 
 from backstay.recover import parse_survivor
-from tests.support.member_soak import Report
-from tests.support.peers import Peer
-from tests.support.three_hosts import Hosts, accepts, recover, refused
+from tests.support.harness.peers import Peer
+from tests.support.hosts.three_hosts import Hosts, accepts, recover, refused
+from tests.support.server.member_soak import Report
 
 HOSTS = 5
 

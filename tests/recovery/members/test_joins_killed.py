@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import random
 
-from tests.support.member_soak import Report
-from tests.support.three_hosts import Hosts, command, killed
+from tests.support.hosts.three_hosts import Hosts, command, killed
+from tests.support.server.member_soak import Report
 
 KILLS = 20
 STEPS = ("check", "stop", "remove", "add", "write", "exchange", "seal", "etcd", "kube-apiserver", "compare")

@@ -11,9 +11,9 @@ from contextlib import contextmanager
 import pytest
 
 from backstay.recover import parse_survivor
-from tests.support.kubelet import ControlPlane, Ports
-from tests.support.member_soak import Report
-from tests.support.three_hosts import Hosts, accepts, command, lasting_ports, quickly, recover, refused, removals
+from tests.support.hosts.kubelet import ControlPlane, Ports
+from tests.support.hosts.three_hosts import Hosts, accepts, command, lasting_ports, quickly, recover, refused, removals
+from tests.support.server.member_soak import Report
 
 NAMES = ("cp1", "cp2", "cp3")
 

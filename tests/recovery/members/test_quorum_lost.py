@@ -11,10 +11,10 @@ import pytest
 
 from backstay.errors import BackstayError
 from backstay.recover import Survivor, parse_survivor
-from tests.support.acknowledged import writing
-from tests.support.kubelet import ControlPlane
-from tests.support.member_soak import Report
-from tests.support.three_hosts import Hosts, accepts, command, joining, quickly, recover, refused
+from tests.support.hosts.kubelet import ControlPlane
+from tests.support.hosts.three_hosts import Hosts, accepts, command, joining, quickly, recover, refused
+from tests.support.server.acknowledged import writing
+from tests.support.server.member_soak import Report
 
 NAMES = ("cp1", "cp2", "cp3")
 CUTS = 10

@@ -5,9 +5,9 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
-from tests.support.kubelet import ControlPlane
-from tests.support.member_soak import Report
-from tests.support.three_hosts import Hosts, recover, refused
+from tests.support.hosts.kubelet import ControlPlane
+from tests.support.hosts.three_hosts import Hosts, recover, refused
+from tests.support.server.member_soak import Report
 
 
 def test_unsafe_recoveries_are_refused_and_change_nothing(hosts: Hosts, backup: Path, tell: Report) -> None:

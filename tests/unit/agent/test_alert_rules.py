@@ -11,7 +11,7 @@ from typing import Any
 import yaml
 
 from backstay.agent.metrics import METRICS
-from tests.support import peers
+from tests.support.harness import peers
 
 REFERENCE = Path(__file__).parents[3] / "docs" / "reference"
 RULES = REFERENCE / "prometheus-rules.yaml"

@@ -25,7 +25,7 @@ from backstay.agent.problems import Problem, Trouble
 from backstay.durable import LocalDisk
 from backstay.errors import BackstayError
 from backstay.repository.retention.break_holds import suspicion_finding
-from tests.support.alert_servers import web_hook
+from tests.support.services.alert_servers import web_hook
 
 NOW = datetime(2026, 12, 24, 18, 30, tzinfo=UTC)
 FAILS = Trouble.of([Problem(copy="far", code="storage-unreachable", evidence="it is down")])

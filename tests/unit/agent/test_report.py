@@ -12,7 +12,7 @@ from backstay.agent.report_summary import incidents_text, objectives
 from backstay.agent.status import judge
 from backstay.repository.record.entries import Entry, Kind, Promise, RecordedTrouble
 from backstay.repository.record.segments import Record
-from backstay.resolve.repository_status import unconfigured_copy
+from backstay.resolve.status.repository import unconfigured_copy
 
 BEGIN, DAY, RPO = datetime(2026, 9, 1, 2, tzinfo=UTC), timedelta(days=1), timedelta(hours=25)
 PROMISE = Promise(rpo=RPO, rto=timedelta(minutes=15), retention="7d", repositories=(("near", RPO), ("far", RPO)))

@@ -31,9 +31,9 @@ from backstay.runtime.workers import ThreadedWorkers, of_all_clusters
 from backstay.snapshot.opened import open_file
 from backstay.telemetry import SilentProgress
 from backstay.testing.clock import SteppingClock
-from tests.support.fake_member import FakeMember
-from tests.support.snapshot_saves import content_of
-from tests.support.workers import SequentialWorkers
+from tests.support.backups.snapshot_saves import content_of
+from tests.support.backups.workers import SequentialWorkers
+from tests.support.etcd.fake_member import FakeMember
 
 NOW = datetime(2026, 11, 27, 18, 30, tzinfo=UTC)
 MINUTE = timedelta(minutes=1)

@@ -11,7 +11,7 @@ from backstay.formats.hashkv import CURRENT_RULE
 from backstay.runtime import native
 from backstay.snapshot.inspect import inspect
 from backstay.snapshot.opened import open_file
-from tests.support.sample_repository import Cluster, small_history
+from tests.support.backups.sample_repository import Cluster, small_history
 
 
 @pytest.fixture

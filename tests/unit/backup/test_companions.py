@@ -12,9 +12,9 @@ from backstay.backup.companions.gaps import gaps, layout_for
 from backstay.backup.companions.paths import ENCRYPTION, LAYOUTS
 from backstay.errors.findings import Finding, Severity
 from backstay.host.discovery import discover
-from tests.support.distribution_hosts import HOSTS
-from tests.support.host_layouts import pod
-from tests.support.kubespray import write
+from tests.support.hosts.distribution_hosts import HOSTS
+from tests.support.hosts.host_layouts import pod
+from tests.support.hosts.kubespray import write
 
 PLACE = "/etc/kubernetes/enc/config.yaml"
 

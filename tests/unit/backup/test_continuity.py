@@ -13,7 +13,7 @@ from backstay.history.fingerprint import fingerprint_of
 from backstay.history.last_backups import LastBackup
 from backstay.repository.lineage.lineage_ids import lineage_id
 from backstay.snapshot.opened import open_file
-from tests.support.sample_repository import small_history
+from tests.support.backups.sample_repository import small_history
 
 NOW = datetime(2030, 1, 1, tzinfo=UTC)
 

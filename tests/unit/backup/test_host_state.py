@@ -18,9 +18,9 @@ from backstay.repository.lineage.catalogue import facts_of, read_catalogue
 from backstay.repository.repository import open_repository
 from backstay.snapshot.opened import open_file
 from backstay.telemetry import SilentProgress
-from tests.support.memory_store import MemoryStore
-from tests.support.sample_repository import BEGIN, CANARY, SampleRepository, entropy_of, small_history
-from tests.support.signed_documents import resigned, with_trust
+from tests.support.backups.sample_repository import BEGIN, CANARY, SampleRepository, entropy_of, small_history
+from tests.support.backups.signed_documents import resigned, with_trust
+from tests.support.services.memory_store import MemoryStore
 
 
 def state_in(directory: Path, repo: SampleRepository) -> WriterState:

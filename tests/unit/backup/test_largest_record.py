@@ -12,7 +12,7 @@ from backstay.errors import BackstayError
 from backstay.repository import compression
 from backstay.snapshot.opened import open_file
 from backstay.telemetry import SilentProgress
-from tests.support.sample_repository import Cluster
+from tests.support.backups.sample_repository import Cluster
 
 
 def test_a_value_that_no_repository_takes_is_refused_before_the_store_is_read(

@@ -19,7 +19,7 @@ from backstay.retention.plan import make_plan
 from backstay.retention.sweep import ClusterPolicy, plan_sweep
 from backstay.snapshot.verify import Level
 from backstay.telemetry import SilentProgress
-from tests.support.many_points import LargeRepository, growth
+from tests.support.backups.many_points import LargeRepository, growth
 
 POLICY = Policy((Rule.parse("1h:30d"),), timedelta(days=3), 1)
 

@@ -16,9 +16,9 @@ from backstay.runtime.clock import SystemClock
 from backstay.sources import Selection
 from backstay.sources.repository import open_point
 from backstay.testing import check_blob_store
-from tests.support.memory_store import MemoryStore
-from tests.support.metered_store import MeteredStore
-from tests.support.sample_repository import CANARY, SampleRepository, small_history
+from tests.support.backups.sample_repository import CANARY, SampleRepository, small_history
+from tests.support.services.memory_store import MemoryStore
+from tests.support.services.metered_store import MeteredStore
 
 BLOCK = 100
 

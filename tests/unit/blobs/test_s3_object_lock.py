@@ -16,7 +16,7 @@ from backstay.blobs.s3.signed_requests import BucketRequests
 from backstay.errors import BackstayError
 from backstay.https.aws_credentials import AwsCredentials
 from backstay.runtime.clock import SystemClock
-from tests.support.etcd_process import free_ports
+from tests.support.etcd.etcd_process import free_ports
 
 ENABLED = b"<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled></ObjectLockConfiguration>"
 TOMORROW = datetime.now(UTC) + timedelta(days=1)

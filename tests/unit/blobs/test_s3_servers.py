@@ -24,8 +24,8 @@ from backstay.errors import BackstayError, ErrorKind
 from backstay.https.aws_credentials import AwsCredentials, NoCredentials
 from backstay.runtime.clock import SystemClock
 from backstay.testing import SteppingClock
-from tests.support.etcd_process import free_ports
-from tests.support.s3_stand_in import Refusal, S3StandIn
+from tests.support.etcd.etcd_process import free_ports
+from tests.support.services.s3_stand_in import Refusal, S3StandIn
 
 KEYS = {"AWS_ACCESS_KEY_ID": "key", "AWS_SECRET_ACCESS_KEY": "secret"}
 

@@ -12,7 +12,7 @@ from backstay.blobs.error_responses import Asked, ServiceCodes, refusal
 from backstay.blobs.gcs import GCS
 from backstay.blobs.s3.store import AWS, S3
 from backstay.errors import BackstayError, ErrorKind
-from tests.support.s3_stand_in import S3StandIn
+from tests.support.services.s3_stand_in import S3StandIn
 
 ASKED = Asked("cannot write `a`", "s3://b/p", "b", "a", writing=True)
 

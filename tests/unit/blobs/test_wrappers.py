@@ -17,8 +17,8 @@ from backstay.blobs.wrappers.rate_limit import LimitedStore, Rate
 from backstay.blobs.wrappers.read_only import ReadOnlyStore
 from backstay.runtime.clock import SystemClock
 from backstay.testing import SteppingClock
-from tests.support.memory_store import MemoryStore
-from tests.support.metered_store import MeteredStore
+from tests.support.services.memory_store import MemoryStore
+from tests.support.services.metered_store import MeteredStore
 
 
 def test_read_only_lets_reads_through_and_nothing_else() -> None:

@@ -22,7 +22,7 @@ from backstay.formats.times import read_relative, read_time
 from backstay.telemetry.progress import SilentProgress
 from backstay.text.times import age_text, moment_text
 from backstay.text.values import span_text
-from tests.support.terminal import Terminal
+from tests.support.commands.terminal import Terminal
 
 NOTE = Finding("some-note", Severity.NOTE, "the file", "it is old", "")
 WARNING = Finding("some-warning", Severity.WARNING, "page 2", "odd", "look at it", 8192)

@@ -21,7 +21,7 @@ from backstay.runtime.child_processes import program_of
 from backstay.server import sd_notify
 from backstay.server.settings import FLAGS, RENAMED, LogFormat, LogLevel, LogSettings
 from backstay.telemetry.log import fields
-from tests.support.peers import NOT_FOUND
+from tests.support.harness.peers import NOT_FOUND
 
 
 def parsed(*arguments: str) -> dict[str, str]:

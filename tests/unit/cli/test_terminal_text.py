@@ -14,7 +14,7 @@ import pytest
 import yaml
 
 from backstay.cli.output.json_yaml import json_text, yaml_text
-from tests.support.sample_repository import Cluster
+from tests.support.backups.sample_repository import Cluster
 
 HOSTILE = "a\x1b[31mb\x9b2Jc\x7fd\u202ee\u2066f\rg\u2028h\x85i"
 OBEYED = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f\u2028\u2029\u202a-\u202e\u2066-\u2069]|\r(?!\n)")

@@ -19,7 +19,7 @@ from backstay.cluster.certificates.layout import API_SERVER, PEER, SERVER
 from backstay.cluster.certificates.plan import checked_hosts
 from backstay.durable import LocalDisk, is_temporary
 from backstay.errors import BackstayError
-from tests.support.faulty_disk import FailingDisk
+from tests.support.faults.faulty_disk import FailingDisk
 
 NOW = datetime(2026, 11, 24, 18, 30, tzinfo=UTC)
 

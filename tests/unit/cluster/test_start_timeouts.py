@@ -11,7 +11,7 @@ import pytest
 from backstay import errors
 from backstay.cluster.start_timeouts import ELECTION_SECONDS, after_election, newest_write
 from backstay.errors import BackstayError
-from tests.support.snapshot_saves import SteppingClock
+from tests.support.backups.snapshot_saves import SteppingClock
 
 
 def test_a_call_that_needs_quorum_is_retried_while_there_is_no_leader() -> None:

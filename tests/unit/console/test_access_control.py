@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.console_server import ConsoleClient, served, site_of
-from tests.support.sample_repository import Cluster
+from tests.support.backups.sample_repository import Cluster
+from tests.support.console.console_server import ConsoleClient, served, site_of
 
 VALUE = b"value-of-a-key"
 HOSTILE = "<script>alert(1)</script>\x1b[2J\u202e"

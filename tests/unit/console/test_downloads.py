@@ -11,8 +11,8 @@ from pathlib import Path
 import pytest
 
 from backstay.console import server
-from tests.support.console_server import ConsoleClient, served, site_of
-from tests.support.sample_repository import Cluster
+from tests.support.backups.sample_repository import Cluster
+from tests.support.console.console_server import ConsoleClient, served, site_of
 
 
 @pytest.fixture

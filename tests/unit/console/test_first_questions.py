@@ -23,11 +23,11 @@ from backstay.console.text_format import ago, exact
 from backstay.kube.objects.revision_times import Moments
 from backstay.policy.three_two_one import CopyStorage
 from backstay.resolve.repositories import Access
-from backstay.resolve.repository_status import unconfigured_copy
-from tests.support.console_pages import text_of
-from tests.support.console_server import ConsoleClient, served, site_of
-from tests.support.console_sites import NOW, backups, site_with
-from tests.support.sample_repository import Cluster, SampleRepository
+from backstay.resolve.status.repository import unconfigured_copy
+from tests.support.backups.sample_repository import Cluster, SampleRepository
+from tests.support.console.console_pages import text_of
+from tests.support.console.console_server import ConsoleClient, served, site_of
+from tests.support.console.console_sites import NOW, backups, site_with
 
 LEASE = 0x694D81417ACD4754
 

@@ -19,9 +19,9 @@ from backstay.console.backup_summary import verdict
 from backstay.console.pages.backups import contents
 from backstay.console.site import Dataset
 from backstay.policy.three_two_one import CopyStorage
-from tests.support.console_server import served, site_of
-from tests.support.console_sites import NOW, backups, record_of, site_with
-from tests.support.sample_repository import Cluster, SampleRepository
+from tests.support.backups.sample_repository import Cluster, SampleRepository
+from tests.support.console.console_server import served, site_of
+from tests.support.console.console_sites import NOW, backups, record_of, site_with
 
 
 def test_a_thousand_backups_are_a_small_page_with_their_hole(tmp_path: Path) -> None:

@@ -12,11 +12,11 @@ from pathlib import Path
 import pytest
 
 from backstay.cli.app import run
-from tests.support.console_pages import follow, text_of
-from tests.support.console_server import ConsoleClient, served, site_of
-from tests.support.past_cluster import DISASTER, past_cluster, snapshot
-from tests.support.sample_repository import Cluster
-from tests.support.sampling import Sample
+from tests.support.backups.past_cluster import DISASTER, past_cluster, snapshot
+from tests.support.backups.sample_repository import Cluster
+from tests.support.console.console_pages import follow, text_of
+from tests.support.console.console_server import ConsoleClient, served, site_of
+from tests.support.harness.sampling import Sample
 
 NUMBER = r"(\d[\d,]*)"
 LINKED = re.compile(

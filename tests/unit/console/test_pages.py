@@ -17,11 +17,11 @@ import pytest
 from backstay.blobs.local import LocalStore
 from backstay.cli.app import build_root
 from backstay.kube.api_server.kubeconfig import kubeconfig_to_name
-from tests.support.command_parser import backstay_lines, parse
-from tests.support.console_pages import text_of, values_of_secrets
-from tests.support.console_server import ConsoleClient, served, site_of
-from tests.support.past_cluster import past_cluster
-from tests.support.sample_repository import Cluster, SampleRepository
+from tests.support.backups.past_cluster import past_cluster
+from tests.support.backups.sample_repository import Cluster, SampleRepository
+from tests.support.commands.command_parser import backstay_lines, parse
+from tests.support.console.console_pages import text_of, values_of_secrets
+from tests.support.console.console_server import ConsoleClient, served, site_of
 
 BACKUPS = 7
 

@@ -10,9 +10,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.console_pages import follow, text_of
-from tests.support.console_server import ConsoleClient, served, site_of
-from tests.support.sample_repository import Cluster
+from tests.support.backups.sample_repository import Cluster
+from tests.support.console.console_pages import follow, text_of
+from tests.support.console.console_server import ConsoleClient, served, site_of
 
 
 @pytest.fixture(scope="module")

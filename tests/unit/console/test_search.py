@@ -13,9 +13,9 @@ import pytest
 
 from backstay.cli.app import run
 from backstay.console.tables import cell_order
-from tests.support.console_pages import follow, text_of
-from tests.support.console_server import ConsoleClient, served, site_of
-from tests.support.sample_repository import Cluster
+from tests.support.backups.sample_repository import Cluster
+from tests.support.console.console_pages import follow, text_of
+from tests.support.console.console_server import ConsoleClient, served, site_of
 
 MANY = 205
 

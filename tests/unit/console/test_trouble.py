@@ -22,9 +22,9 @@ from backstay.policy.schedule import Run
 from backstay.resolve.connection_options import resolve
 from backstay.resolve.repositories import Access
 from backstay.resolve.sources import NO_CACHE, Sources
-from tests.support.console_pages import follow
-from tests.support.console_server import served
-from tests.support.sample_repository import Cluster, SampleRepository
+from tests.support.backups.sample_repository import Cluster, SampleRepository
+from tests.support.console.console_pages import follow
+from tests.support.console.console_server import served
 
 
 @pytest.fixture

@@ -21,9 +21,9 @@ from backstay.repository.repository import open_repository
 from backstay.repository.retention.holds import put_hold, read_holds
 from backstay.repository.retention.pins import explaining_sweeps
 from backstay.telemetry import SilentProgress
-from tests.support.maintained_repository import MaintainedRepository
-from tests.support.memory_store import MemoryStore
-from tests.support.sample_repository import SampleRepository, small_history
+from tests.support.backups.maintained_repository import MaintainedRepository
+from tests.support.backups.sample_repository import SampleRepository, small_history
+from tests.support.services.memory_store import MemoryStore
 
 
 @pytest.fixture

@@ -21,8 +21,8 @@ from backstay.crypto.key_slots import (
 )
 from backstay.crypto.object_encryption import EpochId, EpochKey
 from backstay.errors import BackstayError
-from tests.support import peers
-from tests.support.crypto_vectors import PUBLIC, SECRET
+from tests.support.harness import peers
+from tests.support.samples.crypto_vectors import PUBLIC, SECRET
 
 KEY = EpochKey(EpochId(20261124, b"12345678"), bytes(range(32)))
 REPOSITORY = "ab" * 16

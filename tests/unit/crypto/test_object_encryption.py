@@ -20,7 +20,7 @@ from backstay.crypto.object_encryption import (
     decode_trailer,
 )
 from backstay.errors import BackstayError
-from tests.support.crypto_vectors import SEALED
+from tests.support.samples.crypto_vectors import SEALED
 
 KEY = EpochKey(EpochId(20261124, b"12345678"), bytes(range(32)))
 REPOSITORY = "ab" * 16

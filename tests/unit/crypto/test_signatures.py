@@ -7,7 +7,7 @@ import pytest
 from backstay import errors
 from backstay.crypto.signatures import SigningKey, read_document, read_signing_key, sign_document
 from backstay.errors import BackstayError
-from tests.support.crypto_vectors import DOCUMENT
+from tests.support.samples.crypto_vectors import DOCUMENT
 
 KEY = SigningKey(bytes(range(32)))
 

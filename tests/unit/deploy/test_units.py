@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from backstay.deploy.systemd import UNIT_ENDINGS, quoted, systemd_units
-from tests.support.peers import NOT_FOUND
+from tests.support.harness.peers import NOT_FOUND
 from tests.unit.deploy.sample_deployment import deployment
 
 CONFIGURATION = PurePosixPath("/etc/backstay/backstay.toml")

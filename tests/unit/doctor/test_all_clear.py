@@ -17,8 +17,8 @@ from backstay.host.discovery import Discovery, InstallationKind
 from backstay.recover.bootstrap.survivors import parse
 from backstay.text.values import MemberId
 from backstay.verdict import verdicts
-from tests.support.doctor_failures import DEAD
-from tests.support.doctor_triggers import TRIGGERS
+from tests.support.incidents.doctor_failures import DEAD
+from tests.support.incidents.doctor_triggers import TRIGGERS
 from tests.unit.doctor.healthy import INSTALLATION, URL, facts, health, live, member, peer
 
 THIRD_URL = "https://10.0.0.3:2379"

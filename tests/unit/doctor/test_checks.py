@@ -18,7 +18,7 @@ from backstay.errors.findings import FindingKind, Severity
 from backstay.errors.unknown import Unknown
 from backstay.host import Listener
 from backstay.host.discovery import InstallationKind
-from tests.support.doctor_triggers import HOUR, OTHER_URL, TRIGGERS, backups, codes
+from tests.support.incidents.doctor_triggers import HOUR, OTHER_URL, TRIGGERS, backups, codes
 from tests.unit.doctor import healthy
 from tests.unit.doctor.healthy import DISK, INSTALLATION, NOW, URL, facts, hashed, health, live
 

@@ -18,9 +18,9 @@ from backstay.etcd.health import EndpointHealth
 from backstay.host.discovery import InstallationKind
 from backstay.host.logs import parse_log
 from backstay.text.values import MemberId
-from tests.support.doctor_k3s import server
-from tests.support.doctor_triggers import DAMAGE, down, own_files
-from tests.support.doctor_units import UNIT, host, repaired
+from tests.support.incidents.doctor_k3s import server
+from tests.support.incidents.doctor_triggers import DAMAGE, down, own_files
+from tests.support.incidents.doctor_units import UNIT, host, repaired
 from tests.unit.doctor.healthy import INSTALLATION, NOW, facts, health, live, log_of, member, peer, status
 
 OTHERS = (peer("cp2", "https://10.0.0.2:2379", True, True, frozenset({2, 3}), 1, 900),)

@@ -17,7 +17,7 @@ from backstay.durable import LocalDisk
 from backstay.host import Listener, LocalHost, Process
 from backstay.host.discovery import discover
 from backstay.runtime.clock import SystemClock
-from tests.support.doctor_units import UNIT, drop_ins, host, repaired, said
+from tests.support.incidents.doctor_units import UNIT, drop_ins, host, repaired, said
 from tests.unit.doctor.healthy import FACTS, log_of, peer
 
 

@@ -19,10 +19,10 @@ from backstay.host.discovery import Discovery, InstallationKind
 from backstay.recover.bootstrap.survivors import parse
 from backstay.text.values import MemberId
 from backstay.verdict.state import HERE, ClusterState, Source, at_revision
-from tests.support.doctor_failures import DAMAGED, DEAD
-from tests.support.doctor_triggers import OTHER_URL, TRIGGERS, no_answer
-from tests.support.doctor_units import repaired, said
-from tests.support.host_layouts import pod
+from tests.support.hosts.host_layouts import pod
+from tests.support.incidents.doctor_failures import DAMAGED, DEAD
+from tests.support.incidents.doctor_triggers import OTHER_URL, TRIGGERS, no_answer
+from tests.support.incidents.doctor_units import repaired, said
 from tests.unit.doctor.healthy import (
     BACKUP,
     DISK,

@@ -22,7 +22,7 @@ from backstay.host import LocalHost
 from backstay.restore import backup_files
 from backstay.rotate.file_names import record_name
 from backstay.text.values import ClusterId, MemberId, Revision
-from tests.support.emptied_disk import authority_of, kubernetes_backup
+from tests.support.incidents.emptied_disk import authority_of, kubernetes_backup
 from tests.unit.doctor.healthy import URL, api_server, facts, health, live
 
 REVISION = 2214

@@ -16,9 +16,9 @@ from backstay.doctor.repairs.executor import Executor
 from backstay.errors.unknown import Unknown
 from backstay.host import Process
 from backstay.telemetry import SilentProgress
-from tests.support.doctor_triggers import TRIGGERS, down
-from tests.support.doctor_units import said
-from tests.support.running_clock import RunningClock
+from tests.support.harness.running_clock import RunningClock
+from tests.support.incidents.doctor_triggers import TRIGGERS, down
+from tests.support.incidents.doctor_units import said
 from tests.unit.doctor.healthy import NOW, api_server, facts, log_of
 
 KUBELET = Process(7, "kubelet", ("kubelet",), 0)

@@ -17,9 +17,9 @@ from backstay.host import LocalHost, Process
 from backstay.host.discovery import InstallationKind
 from backstay.host.images import ImageState, NeededImage
 from backstay.host.member.find import read_log
-from tests.support.doctor_k3s import server
-from tests.support.doctor_triggers import down
-from tests.support.doctor_units import UNIT, drop_ins, host, repaired, said
+from tests.support.incidents.doctor_k3s import server
+from tests.support.incidents.doctor_triggers import down
+from tests.support.incidents.doctor_units import UNIT, drop_ins, host, repaired, said
 from tests.unit.doctor.healthy import DISK, FACTS, INSTALLATION, NOW, log_of
 
 PLAIN = "[Service]\nExecStart=/usr/bin/etcd --data-dir=/data\n"

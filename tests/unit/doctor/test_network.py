@@ -19,9 +19,9 @@ from backstay.errors import DEADLINE_EXCEEDED
 from backstay.host import LocalHost, Process
 from backstay.runtime.clock import SystemClock
 from backstay.text.values import MemberId
-from tests.support.doctor_triggers import codes, own_files
-from tests.support.doctor_units import UNIT, drop_ins, host, repaired, said
-from tests.support.host_layouts import pod
+from tests.support.hosts.host_layouts import pod
+from tests.support.incidents.doctor_triggers import codes, own_files
+from tests.support.incidents.doctor_units import UNIT, drop_ins, host, repaired, said
 from tests.unit.doctor.healthy import ETCD, api_server, facts, health, live, log_of, peer, status
 
 HERE = frozenset({"127.0.0.1", "10.0.0.2"})

@@ -9,8 +9,8 @@ from backstay import errors
 from backstay.doctor.facts import OtherStore
 from backstay.doctor.repairs.steps import RemoveLearner, RestartPod
 from backstay.errors.findings import Severity, worst
-from tests.support.doctor_triggers import OTHER_URL, TRIGGERS, down, own_files
-from tests.support.doctor_units import EMPTY, said
+from tests.support.incidents.doctor_triggers import OTHER_URL, TRIGGERS, down, own_files
+from tests.support.incidents.doctor_units import EMPTY, said
 from tests.unit.doctor.healthy import INSTALLATION, facts, health, live, log_of, member, peer
 
 PEER_URLS = ("https://10.0.0.1:2380", "https://10.0.0.2:2380", "https://10.0.0.3:2380")

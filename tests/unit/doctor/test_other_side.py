@@ -13,7 +13,7 @@ from backstay.doctor.probes.machine import needed_names
 from backstay.doctor.repairs.etcd_start import waits_for_other_host
 from backstay.etcd.connection_options import Endpoint
 from backstay.etcd.health import EndpointHealth
-from tests.support.doctor_units import said
+from tests.support.incidents.doctor_units import said
 from tests.unit.doctor.healthy import INSTALLATION, NOW, SERVER_CERTIFICATE, facts, health, live, log_of, member, peer
 
 OTHER = "https://10.0.0.2:2379"

@@ -16,8 +16,8 @@ from backstay.host import LocalHost
 from backstay.host.discovery import InstallationKind, discover
 from backstay.host.logs import parse_log
 from backstay.runtime.clock import SystemClock
-from tests.support.doctor_triggers import own_files
-from tests.support.doctor_units import host, repaired, said
+from tests.support.incidents.doctor_triggers import own_files
+from tests.support.incidents.doctor_units import host, repaired, said
 from tests.unit.doctor.healthy import ETCD, FACTS, LIVE, SERVER_CERTIFICATE, log_of, member, peer
 
 UNIT = "[Service]\nType=notify\nExecStart=/usr/bin/etcd --name=a --data-dir=/var/lib/etcd"

@@ -18,7 +18,7 @@ from backstay.host import LocalHost, silent_mounts
 from backstay.host.silent_mounts import Mount
 from backstay.restore import backup_files
 from backstay.telemetry import SilentProgress
-from tests.support.doctor_units import said
+from tests.support.incidents.doctor_units import said
 from tests.unit.doctor.healthy import NOW
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="only Linux lists its mounts in /proc")

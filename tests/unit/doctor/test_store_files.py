@@ -18,8 +18,8 @@ from backstay.errors.findings import Severity
 from backstay.formats.raft import EntryType
 from backstay.snapshot.inspect import inspect
 from backstay.telemetry import SilentProgress
-from tests.support import golden
-from tests.support.broken_directories import put_back_older_database
+from tests.support.etcd.broken_directories import put_back_older_database
+from tests.support.samples import golden
 from tests.unit.formats.pages import file_of, leaf_page
 
 OLD_LOG = "0000000000000003-0000000000000029.wal"

@@ -23,7 +23,7 @@ from backstay.errors.suggest import (
     suggest,
 )
 from backstay.runtime.workers import ThreadedWorkers
-from tests.support.typed_commands import arguments_of
+from tests.support.commands.typed_commands import arguments_of
 
 AWKWARD = (
     "two words",

@@ -24,7 +24,7 @@ from backstay.etcd.connection_options import ConnectionOptions, Credentials, End
 from backstay.etcd.transport.client_tls import check
 from backstay.etcd.transport.diagnosis import explain
 from backstay.etcd.transport.handshake import NoGreeting
-from tests.support.sample_repository import SetClock
+from tests.support.backups.sample_repository import SetClock
 
 
 @contextlib.contextmanager

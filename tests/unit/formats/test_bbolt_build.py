@@ -14,7 +14,7 @@ from backstay.errors import FormatError
 from backstay.formats import mvcc, schema
 from backstay.formats.bbolt import Grown, build, check_structure, extend, layout, open_database
 from backstay.formats.bbolt.pages import decode_branch
-from tests.support import golden
+from tests.support.samples import golden
 from tests.unit.formats import databases
 from tests.unit.formats.worked_example import WORKED_EXAMPLE
 

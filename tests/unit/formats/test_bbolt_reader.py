@@ -11,7 +11,7 @@ import pytest
 from backstay.errors import FormatError
 from backstay.formats import mvcc, schema
 from backstay.formats.bbolt import Database, check_structure, layout, open_database
-from tests.support import golden
+from tests.support.samples import golden
 from tests.unit.formats import databases
 from tests.unit.formats.pages import branch_page, bucket_header, file_of, inline_bucket, leaf_page
 from tests.unit.formats.worked_example import WORKED_EXAMPLE

@@ -20,7 +20,7 @@ from backstay.formats.data_directory import (
     check_directory,
     classify,
 )
-from tests.support import golden
+from tests.support.samples import golden
 
 SEGMENT = "0000000000000000-0000000000000000.wal"
 SOUND = Listings(

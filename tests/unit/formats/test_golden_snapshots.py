@@ -16,8 +16,8 @@ from backstay.formats.bbolt import Database, check_structure, open_database
 from backstay.formats.hashkv import RecordPage
 from backstay.formats.record_scan import KeyspaceSurvey
 from backstay.text.values import Revision
-from tests.support import golden
-from tests.support.ranges import range_at
+from tests.support.etcd.ranges import range_at
+from tests.support.samples import golden
 
 
 @cache

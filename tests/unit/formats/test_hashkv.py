@@ -13,8 +13,8 @@ from backstay.formats.bbolt import open_database
 from backstay.formats.crc32c import crc32c, extend
 from backstay.formats.hashkv import CURRENT_RULE, HashRule, check_revision, hash_kv, rule_of
 from backstay.text.values import NO_COMPACTION, Revision
-from tests.support import golden
-from tests.support.mvcc_histories import histories, newest_at, survive
+from tests.support.etcd.mvcc_histories import histories, newest_at, survive
+from tests.support.samples import golden
 from tests.unit.formats import databases
 from tests.unit.formats.worked_example import WORKED_EXAMPLE
 

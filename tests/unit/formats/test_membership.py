@@ -13,8 +13,8 @@ from backstay.formats import membership, schema
 from backstay.formats.bbolt import open_database
 from backstay.formats.membership import ConfState, Member
 from backstay.text.values import MemberId
-from tests.support import golden
-from tests.support.membership_strategies import CONF_STATES, MEMBERS
+from tests.support.etcd.membership_strategies import CONF_STATES, MEMBERS
+from tests.support.samples import golden
 
 
 @pytest.mark.parametrize(

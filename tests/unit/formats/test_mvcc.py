@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 from backstay.errors import FormatError
 from backstay.formats import mvcc
 from backstay.formats.bbolt import open_database
-from tests.support import golden
+from tests.support.samples import golden
 
 REVISIONS = st.builds(
     mvcc.RevisionKey, st.integers(0, mvcc.MAX_REVISION), st.integers(0, mvcc.MAX_REVISION), st.booleans()

@@ -22,7 +22,7 @@ from backstay.formats.raft import (
     LogEntry,
 )
 from backstay.text.values import MemberId
-from tests.support.membership_strategies import CONF_STATES, IDS, MEMBERS
+from tests.support.etcd.membership_strategies import CONF_STATES, IDS, MEMBERS
 
 U64 = st.integers(0, (1 << 64) - 1)
 ENTRIES = st.builds(LogEntry, U64, U64, st.sampled_from(EntryType), st.binary(max_size=40))

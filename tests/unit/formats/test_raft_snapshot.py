@@ -17,8 +17,8 @@ from backstay.formats.membership import ConfState, Member
 from backstay.formats.raft_snapshot import RaftSnapshot, RaftSnapshotName, V2Store
 from backstay.formats.wal import SnapshotRecord, read_log
 from backstay.text.values import MemberId
-from tests.support import golden
-from tests.support.membership_strategies import CONF_STATES, MEMBERS, TEXT
+from tests.support.etcd.membership_strategies import CONF_STATES, MEMBERS, TEXT
+from tests.support.samples import golden
 from tests.unit.formats import logs
 
 U64 = st.integers(0, (1 << 64) - 1)

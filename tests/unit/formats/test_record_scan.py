@@ -14,8 +14,8 @@ from backstay.formats.bbolt import open_database
 from backstay.formats.hashkv import feed_hash, hash_kv
 from backstay.formats.record_scan import MAX_FINDINGS, KeyspaceSurvey, compact_revision_from
 from backstay.text.values import NO_COMPACTION, Revision
-from tests.support import golden
-from tests.support.mvcc_histories import histories, survive
+from tests.support.etcd.mvcc_histories import histories, survive
+from tests.support.samples import golden
 from tests.unit.formats import databases
 
 Item = tuple[bytes, bytes]

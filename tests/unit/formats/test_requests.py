@@ -15,7 +15,7 @@ from backstay.formats import protowire, requests
 from backstay.formats.raft import EntryType
 from backstay.formats.requests import decode_request, encode_request
 from backstay.formats.wal import Segment, read_log
-from tests.support import golden
+from tests.support.samples import golden
 from tools import request_classes
 
 EXAMPLE = bytes.fromhex("22060a0161120131a2060308d209")

@@ -13,7 +13,7 @@ from backstay.errors import FormatError
 from backstay.formats import schema
 from backstay.formats.bbolt import open_database
 from backstay.text.values import LeaseId, MemberId
-from tests.support import golden
+from tests.support.samples import golden
 from tests.unit.formats import databases
 
 NAMES = st.text(st.characters(exclude_categories=["Cs"]), min_size=1, max_size=20)

@@ -28,8 +28,8 @@ from backstay.formats.wal import (
 )
 from backstay.formats.wal import layout as wal_layout
 from backstay.text.values import ClusterId, MemberId
-from tests.support import golden
-from tests.support.membership_strategies import CONF_STATES
+from tests.support.etcd.membership_strategies import CONF_STATES
+from tests.support.samples import golden
 from tests.unit.formats import logs
 from tests.unit.formats.logs import START, codes, frames, indexes, normal, read, segment
 

@@ -6,7 +6,7 @@ from backstay.formats.raft import EntryType, HardState, LogEntry
 from backstay.formats.wal import LogEncoder, Segment, SegmentName, SnapshotRecord, read_log
 from backstay.formats.wal.stretches import Stretches
 from backstay.text.values import ClusterId, MemberId
-from tests.support.sampling import Sample
+from tests.support.harness.sampling import Sample
 
 Written = LogEntry | HardState | SnapshotRecord
 

@@ -24,9 +24,9 @@ from backstay.history.relation import Relation, compare
 from backstay.snapshot.opened import open_file
 from backstay.sources.stored import StoredSource
 from backstay.text.values import MemberId
-from tests.support.repository_histories import step
-from tests.support.sample_repository import Cluster
-from tests.support.sampling import Sample
+from tests.support.backups.repository_histories import step
+from tests.support.backups.sample_repository import Cluster
+from tests.support.harness.sampling import Sample
 
 Take = Callable[[Cluster], Fingerprint]
 GOLDEN = Path(__file__).parents[2] / "data/history"

@@ -10,7 +10,7 @@ import pytest
 from backstay.durable import LocalDisk
 from backstay.host.bootstrap_guard_unit import DROP_IN, guard_unit
 from backstay.host.discovery import HostFiles, discover, etcd_flags, systemd_unit
-from tests.support import kubespray
+from tests.support.hosts import kubespray
 
 UNIT = "etcd.service"
 PLACE = f"etc/systemd/system/{UNIT}"

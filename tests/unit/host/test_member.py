@@ -21,7 +21,7 @@ from backstay.host.member.kubelet import KUBECONFIG, expired_certificate
 from backstay.host.silent_mounts import Mount, is_below
 from backstay.host.systemd import Systemd
 from backstay.recover.host import kubelet_certificate
-from tests.support.running_clock import RunningClock
+from tests.support.harness.running_clock import RunningClock
 
 DATA = "/var/lib/etcd"
 ETCD = Process(7, "etcd", ("etcd", f"--data-dir={DATA}"), 0, working_directory="/")

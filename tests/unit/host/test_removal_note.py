@@ -8,7 +8,7 @@ from backstay.durable import LocalDisk
 from backstay.host.member.data_dir_swap import DirectoryExchange, take_out
 from backstay.host.member.pod import PodMember
 from backstay.host.pod import PodHost, PodRequest
-from tests.support.running_clock import RunningClock
+from tests.support.harness.running_clock import RunningClock
 
 
 def test_new_data_starts_without_the_note_and_a_rollback_brings_it_back(tmp_path: Path) -> None:

@@ -14,7 +14,7 @@ import trustme
 
 from backstay.errors import BackstayError
 from backstay.kube.api_server import ApiServer, Served, read_access
-from tests.support.api_server_client import Reply, serving
+from tests.support.etcd.api_server_client import Reply, serving
 
 
 def kubeconfig(path: Path, port: int, cluster: dict[str, Any] | None = None, **user: Any) -> Path:

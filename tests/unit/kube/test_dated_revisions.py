@@ -9,7 +9,7 @@ from backstay.kube.objects import open_objects
 from backstay.kube.objects.revision_times import moments_around, revision_at
 from backstay.sources import open_direct
 from backstay.text.values import Revision
-from tests.support.past_cluster import snapshot
+from tests.support.backups.past_cluster import snapshot
 
 BETWEEN_LEASES = timedelta(seconds=10)
 

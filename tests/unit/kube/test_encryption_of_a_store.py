@@ -14,7 +14,7 @@ from backstay.errors import BackstayError
 from backstay.kube.encryption import plugin_at, read_configuration
 from backstay.resolve.store_keys import keys_from
 from backstay.server.runner.kms_health import PluginWatch
-from tests.support.kms_plugin import Plugin, running_plugin
+from tests.support.services.kms_plugin import Plugin, running_plugin
 
 SECRET, POD = b"/registry/secrets/default/a", b"/registry/pods/default/a"
 KEY = base64.b64encode(bytes(range(32))).decode()

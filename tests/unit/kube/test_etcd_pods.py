@@ -10,7 +10,7 @@ import pytest
 from backstay.kube.objects import open_objects
 from backstay.resolve.quota import quota_of
 from backstay.sources import open_direct
-from tests.support.sample_repository import Cluster
+from tests.support.backups.sample_repository import Cluster
 
 
 @pytest.mark.parametrize(

@@ -22,7 +22,7 @@ from backstay.kube.redaction import redact
 from backstay.kube.release import Release
 from backstay.kube.schema import shipped_table
 from backstay.kube.values import PROBLEMS, KubernetesObject
-from tests.support.kubernetes_type_samples import files
+from tests.support.samples.kubernetes_type_samples import files
 from tests.unit.kube.kubernetes_values import envelope, metadata, pod
 
 KEY = bytes(32)

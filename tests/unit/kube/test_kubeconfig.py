@@ -20,7 +20,7 @@ import trustme
 from backstay.errors import BackstayError
 from backstay.kube.api_server import ApiServer, read_access
 from backstay.resolve.decryption_keys import decryption_of
-from tests.support.api_server_client import serving
+from tests.support.etcd.api_server_client import serving
 
 NAME = "api.invalid"
 """Only the test's proxy knows this name."""

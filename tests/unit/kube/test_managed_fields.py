@@ -11,7 +11,7 @@ from backstay.cli.app import run
 from backstay.kube.history.managed_fields import line_writers
 from backstay.kube.printers.objects import without_managed_fields
 from backstay.kube.printers.yaml_text import yaml_of
-from tests.support.past_cluster import snapshot
+from tests.support.backups.past_cluster import snapshot
 
 OBJECT = {
     "apiVersion": "apps/v1",

@@ -22,7 +22,7 @@ from backstay.kube.objects import Choice, Objects, Settings, open_objects
 from backstay.kube.release import Release
 from backstay.sources import open_direct
 from backstay.text.values import Revision
-from tests.support.sample_repository import Cluster
+from tests.support.backups.sample_repository import Cluster
 from tests.unit.kube.kubernetes_values import envelope, metadata, pod, write_store
 
 CRD = {

@@ -28,7 +28,7 @@ from backstay.kube.printers.tabwriter import aligned, one_line
 from backstay.kube.printers.yaml_text import yaml_of
 from backstay.kube.resources import BUILT_IN
 from backstay.kube.search import for_field, for_jsonpath, for_label, for_text
-from tests.support.kubectl_output import cluster
+from tests.support.kubernetes.kubectl_output import cluster
 
 NOW = datetime(2026, 11, 25, tzinfo=UTC)
 WRONG: tuple[Any, ...] = (

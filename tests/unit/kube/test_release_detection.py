@@ -7,7 +7,7 @@ from backstay.formats.protowire import bytes_field
 from backstay.kube.objects.release_detection import Evidence, release_of
 from backstay.kube.release import OLDEST, Release
 from backstay.kube.schema import shipped_table
-from tests.support.kubernetes_type_samples import files
+from tests.support.samples.kubernetes_type_samples import files
 from tests.unit.kube.kubernetes_values import envelope
 
 

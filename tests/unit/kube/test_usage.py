@@ -12,7 +12,7 @@ from backstay.kube.objects import Settings, open_objects
 from backstay.kube.objects.usage import Share, usage_of
 from backstay.sources import Selection, open_direct
 from backstay.text.values import Revision
-from tests.support import golden
+from tests.support.samples import golden
 
 
 @pytest.mark.parametrize("name", [golden.VERSIONS[-1], *golden.KILLED[:2]])

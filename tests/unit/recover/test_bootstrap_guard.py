@@ -13,7 +13,7 @@ from backstay.host.bootstrap_guard_manifest import guarded_manifest
 from backstay.host.bootstrap_guard_unit import DROP_IN
 from backstay.host.control_plane import ETCD, Component, Supervisor
 from backstay.recover.host.bootstrap_guard import install_guard, remove_guard, update_guard
-from tests.support import kubespray
+from tests.support.hosts import kubespray
 
 KUBEADM = """\
 apiVersion: v1

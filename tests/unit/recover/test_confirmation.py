@@ -22,7 +22,7 @@ from backstay.recover.sources.choice import NO_OTHER_HOSTS
 from backstay.recover.votes import votes_of
 from backstay.text.values import MemberId, Revision
 from backstay.verdict.state import HERE, EntryId, MemberState, Source, Status
-from tests.support.cluster_model import FULL, History, fingerprint
+from tests.support.incidents.cluster_model import FULL, History, fingerprint
 from tests.unit.doctor.healthy import INSTALLATION
 
 NOW = 1_800_000_000

@@ -17,13 +17,13 @@ from backstay.host.discovery import discover
 from backstay.recover import RecoverOptions, gather_host, journal
 from backstay.recover.earlier_recoveries import earlier_recoveries
 from backstay.recover.lock import exclusive
-from backstay.resolve.own_backups import possible_clusters
+from backstay.resolve.recovery.own_backups import possible_clusters
 from backstay.resolve.repositories import Access
 from backstay.runtime.clock import SystemClock
-from tests.support import golden
-from tests.support.kubelet import PKI, ControlPlane
-from tests.support.peers import Peer
-from tests.support.recoveries import plan_on
+from tests.support.harness.peers import Peer
+from tests.support.hosts.kubelet import PKI, ControlPlane
+from tests.support.incidents.recoveries import plan_on
+from tests.support.samples import golden
 
 APPLICATION = "http://127.0.0.1:1"
 

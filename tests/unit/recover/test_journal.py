@@ -22,10 +22,10 @@ from backstay.recover.lock import ADMINISTRATOR, exclusive
 from backstay.recover.states import Event, Task
 from backstay.runtime.clock import SystemClock
 from backstay.text.typed_json import from_json, to_json
-from tests.support import golden
-from tests.support.kubelet import ControlPlane
-from tests.support.peers import Peer
-from tests.support.recoveries import plan_on, recovery_on
+from tests.support.harness.peers import Peer
+from tests.support.hosts.kubelet import ControlPlane
+from tests.support.incidents.recoveries import plan_on, recovery_on
+from tests.support.samples import golden
 
 DISK, CLOCK = LocalDisk(), SystemClock()
 

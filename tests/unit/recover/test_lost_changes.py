@@ -10,8 +10,8 @@ import pytest
 from backstay.formats import schema
 from backstay.formats.recovery_record import RecoveryRecord, encode_recoveries
 from backstay.recover.bootstrap.lost_changes import Loss, find_loss
-from tests.support.repository_histories import step
-from tests.support.sample_repository import Cluster
+from tests.support.backups.repository_histories import step
+from tests.support.backups.sample_repository import Cluster
 
 SEEDS = range(20)
 

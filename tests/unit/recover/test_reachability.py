@@ -15,8 +15,8 @@ from backstay.host import LocalHost
 from backstay.host.discovery import discover
 from backstay.recover.host.reachability import PeerSettings, find_obstacles, read_peer_settings, refuse_unreachable
 from backstay.text.typed_json import from_json, to_json
-from tests.support.kubelet import PKI, ControlPlane
-from tests.support.peers import Peer
+from tests.support.harness.peers import Peer
+from tests.support.hosts.kubelet import PKI, ControlPlane
 
 NOW = datetime.now(UTC)
 DAY = timedelta(days=1)

@@ -14,7 +14,7 @@ from backstay.host import api_server_readiness
 from backstay.host.api_server_readiness import CLOSED_SECONDS, LOOPBACK
 from backstay.recover.host import control_plane
 from backstay.telemetry import SilentProgress
-from tests.support.running_clock import RunningClock
+from tests.support.harness.running_clock import RunningClock
 
 
 def start(monkeypatch: pytest.MonkeyPatch, answers: Iterable[int | None]) -> tuple[Any, float]:

@@ -23,10 +23,10 @@ from backstay.recover.bootstrap.old_cluster import present_store, who_runs
 from backstay.telemetry import SilentProgress
 from backstay.text.values import MemberId
 from backstay.verdict.state import MemberState, Status
-from tests.support import golden
-from tests.support.kubelet import ControlPlane
-from tests.support.peers import Peer
-from tests.support.snapshot_saves import SteppingClock
+from tests.support.backups.snapshot_saves import SteppingClock
+from tests.support.harness.peers import Peer
+from tests.support.hosts.kubelet import ControlPlane
+from tests.support.samples import golden
 from tests.unit.doctor.healthy import INSTALLATION, health
 
 NOBODY_LISTENS = "http://127.0.0.1:1"

@@ -16,7 +16,7 @@ from backstay.recover.sources.candidate import LocalSource, MemberFiles
 from backstay.snapshot import restore as restoring
 from backstay.snapshot.restore import Target
 from backstay.telemetry import SilentProgress
-from tests.support.changed_files import replace, snapshot_of
+from tests.support.faults.changed_files import replace, snapshot_of
 
 
 def test_a_snapshot_that_was_replaced_since_the_plan_was_made_is_not_restored(tmp_path: Path) -> None:

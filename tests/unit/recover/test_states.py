@@ -24,10 +24,10 @@ from backstay.recover.bootstrap.verify import RecoveryProof
 from backstay.recover.host import control_plane
 from backstay.recover.step_context import Act, Result, Work
 from backstay.runtime.clock import SystemClock
-from tests.support import golden
-from tests.support.kubelet import DATA, PKI, ControlPlane
-from tests.support.peers import Peer
-from tests.support.recoveries import plan_on, recovery_on
+from tests.support.harness.peers import Peer
+from tests.support.hosts.kubelet import DATA, PKI, ControlPlane
+from tests.support.incidents.recoveries import plan_on, recovery_on
+from tests.support.samples import golden
 
 STEPS = ("check", "restore", "prove", "stop", "exchange", "etcd", "kube-apiserver", "controllers")
 

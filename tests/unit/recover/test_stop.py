@@ -13,11 +13,11 @@ from backstay.errors import BackstayError
 from backstay.host import Container, LocalHost, Process
 from backstay.recover import RecoverOptions, Recovery, RecoveryTools, journal
 from backstay.telemetry import SilentProgress
-from tests.support import golden
-from tests.support.kubelet import ControlPlane
-from tests.support.peers import Peer
-from tests.support.recoveries import plan_on, recovery_on
-from tests.support.running_clock import RunningClock
+from tests.support.harness.peers import Peer
+from tests.support.harness.running_clock import RunningClock
+from tests.support.hosts.kubelet import ControlPlane
+from tests.support.incidents.recoveries import plan_on, recovery_on
+from tests.support.samples import golden
 
 
 class Containers:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from backstay.errors.unknown import Unknown
 from backstay.remote import diagnosis
-from tests.support.doctor_triggers import facts
+from tests.support.incidents.doctor_triggers import facts
 
 
 def test_a_host_whose_checks_did_not_finish_is_not_called_down() -> None:

@@ -15,8 +15,8 @@ from backstay.repository.archive.moments import open_chosen
 from backstay.repository.points.incremental import BaseRule
 from backstay.repository.points.selection import choose
 from backstay.repository.records import StoredRecord
-from tests.support.followed_cluster import BatchWriter
-from tests.support.sample_repository import BEGIN, Cluster, SampleRepository, small_history
+from tests.support.backups.followed_cluster import BatchWriter
+from tests.support.backups.sample_repository import BEGIN, Cluster, SampleRepository, small_history
 
 SECOND = int(BEGIN.timestamp())
 

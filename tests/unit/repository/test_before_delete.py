@@ -14,9 +14,9 @@ from backstay.formats.deletion_timestamp import is_terminating
 from backstay.formats.mvcc import KeyValue
 from backstay.repository.archive.timeline import State
 from backstay.repository.points.selection import choose, choose_point
-from tests.support.followed_cluster import BatchWriter
-from tests.support.sample_repository import Cluster, SampleRepository
-from tests.support.sampling import few
+from tests.support.backups.followed_cluster import BatchWriter
+from tests.support.backups.sample_repository import Cluster, SampleRepository
+from tests.support.harness.sampling import few
 
 NAMESPACE, POD = "/registry/namespaces/shop", "/registry/pods/shop/web"
 ENCRYPTED = b"k8s:enc:aescbc:v1:key1:..."

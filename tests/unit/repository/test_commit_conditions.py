@@ -26,9 +26,9 @@ from backstay.repository.lineage.commit import (
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.repository import Repository
 from backstay.repository.trust.documents import TrustedRecipient
-from tests.support.commit_races import OvertakingStore
-from tests.support.memory_store import MemoryStore
-from tests.support.sample_repository import Cluster, SampleRepository
+from tests.support.backups.sample_repository import Cluster, SampleRepository
+from tests.support.faults.commit_races import OvertakingStore
+from tests.support.services.memory_store import MemoryStore
 
 
 @pytest.fixture

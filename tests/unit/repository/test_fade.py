@@ -24,9 +24,9 @@ from backstay.retention.mark import commit_change, undelete
 from backstay.retention.sweep import ClusterPolicy, sweep
 from backstay.snapshot.verify import Level
 from backstay.telemetry import SilentProgress
-from tests.support.forged_commits import Forger
-from tests.support.maintained_repository import MaintainedRepository
-from tests.support.sample_repository import Cluster
+from tests.support.backups.forged_commits import Forger
+from tests.support.backups.maintained_repository import MaintainedRepository
+from tests.support.backups.sample_repository import Cluster
 
 HOUR = timedelta(hours=1)
 POINTS = 4

@@ -24,9 +24,9 @@ from backstay.repository.run.reader import WINDOW_BYTES, RunReader
 from backstay.repository.trust.documents import TrustedRecipient
 from backstay.retention.policy_check import stored_runs
 from backstay.text.values import Revision
-from tests.support.commit_races import OvertakingStore
-from tests.support.maintained_repository import MaintainedRepository
-from tests.support.sample_repository import Cluster, SampleRepository, small_history
+from tests.support.backups.maintained_repository import MaintainedRepository
+from tests.support.backups.sample_repository import Cluster, SampleRepository, small_history
+from tests.support.faults.commit_races import OvertakingStore
 
 
 @pytest.fixture

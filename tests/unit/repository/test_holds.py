@@ -12,7 +12,7 @@ from backstay.crypto.signatures import SigningKey
 from backstay.errors import BackstayError
 from backstay.repository.retention.holds import PREFIX, Hold, put_hold, read_holds, release_hold
 from backstay.repository.trust.update import put_trust
-from tests.support.sample_repository import BEGIN, SampleRepository, small_history
+from tests.support.backups.sample_repository import BEGIN, SampleRepository, small_history
 
 DAY = timedelta(days=1)
 

@@ -10,8 +10,8 @@ from backstay import errors
 from backstay.repository.archive.timeline import State, Timeline
 from backstay.repository.notes.tags import put_tag
 from backstay.repository.points.selection import choose, choose_newest
-from tests.support.followed_cluster import BatchWriter
-from tests.support.sample_repository import BEGIN, Cluster, SampleRepository
+from tests.support.backups.followed_cluster import BatchWriter
+from tests.support.backups.sample_repository import BEGIN, Cluster, SampleRepository
 
 
 class Nights:

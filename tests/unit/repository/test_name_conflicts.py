@@ -8,7 +8,7 @@ import pytest
 
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.points.name_conflicts import conflicting_clusters
-from tests.support.sample_repository import SampleRepository, small_history
+from tests.support.backups.sample_repository import SampleRepository, small_history
 
 
 def told(clusters: str, *, pause: timedelta = timedelta(0), readable: bool = True) -> str:

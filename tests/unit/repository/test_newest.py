@@ -12,9 +12,9 @@ from backstay.repository.points.candidates import read_candidates
 from backstay.repository.points.selection import choose
 from backstay.repository.repository import open_repository
 from backstay.runtime.clock import SystemClock
-from tests.support.memory_store import MemoryStore
-from tests.support.metered_store import MeteredStore
-from tests.support.sample_repository import Cluster, SampleRepository
+from tests.support.backups.sample_repository import Cluster, SampleRepository
+from tests.support.services.memory_store import MemoryStore
+from tests.support.services.metered_store import MeteredStore
 
 MOST = 4
 

@@ -16,9 +16,9 @@ from backstay.repository.trust.documents import encode_trust
 from backstay.restore.verify import verify
 from backstay.snapshot.verify import Level
 from backstay.telemetry import SilentProgress
-from tests.support.maintained_repository import MaintainedRepository
-from tests.support.memory_store import MemoryStore
-from tests.support.sample_repository import SampleRepository, small_history
+from tests.support.backups.maintained_repository import MaintainedRepository
+from tests.support.backups.sample_repository import SampleRepository, small_history
+from tests.support.services.memory_store import MemoryStore
 
 
 def test_files_of_others_hinder_nothing_and_stay(tmp_path: Path) -> None:

@@ -17,9 +17,9 @@ from backstay.repository.repository import new_epoch
 from backstay.repository.retention.maintenance_lock import TTL, break_lease, lease_state, maintaining
 from backstay.repository.retention.pins import RENEWED_AFTER, Pin, pinned, pinned_points, remove_stale_pins
 from backstay.retention.sweep import sweep
-from tests.support.maintained_repository import MaintainedRepository
-from tests.support.memory_store import MemoryStore
-from tests.support.sample_repository import SetClock, entropy_of, small_history
+from tests.support.backups.maintained_repository import MaintainedRepository
+from tests.support.backups.sample_repository import SetClock, entropy_of, small_history
+from tests.support.services.memory_store import MemoryStore
 
 
 def two_points(directory: Path) -> MaintainedRepository:
@@ -50,8 +50,8 @@ def test_a_running_restore_finishes_although_everything_expires(tmp_path: Path) 
 
 def test_a_pin_that_comes_between_a_sweep_and_its_deletions_is_respected_or_refused(tmp_path: Path) -> None:
     """Whoever pins looks for sweeps, whoever sweeps looks for pins: at every call of the sweep one of the two gives way."""
-    from tests.support.maintained_repository import copied
-    from tests.support.maintenance_events import StoreWithEvents, nothing
+    from tests.support.backups.maintained_repository import copied
+    from tests.support.backups.maintenance_events import StoreWithEvents, nothing
 
     repo, cluster = MaintainedRepository(spill=tmp_path), small_history()
     repo.back_up(cluster)

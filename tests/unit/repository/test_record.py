@@ -16,9 +16,9 @@ from backstay.repository.repository import open_repository
 from backstay.repository.trust.documents import TrustedWriter
 from backstay.repository.trust.update import plan_revocation, put_trust
 from backstay.telemetry import SilentProgress
-from tests.support.memory_store import MemoryStore
-from tests.support.metered_store import MeteredStore
-from tests.support.sample_repository import BEGIN, SampleRepository, small_history
+from tests.support.backups.sample_repository import BEGIN, SampleRepository, small_history
+from tests.support.services.memory_store import MemoryStore
+from tests.support.services.metered_store import MeteredStore
 
 SECOND = SigningKey(b"\7" * 32)
 

@@ -8,9 +8,9 @@ from backstay import errors
 from backstay.blobs.interface import Content, pieces
 from backstay.errors import BackstayError
 from backstay.repository.retention.reserved_space import PIECE_BYTES, PIECES, keep_room, with_room
-from tests.support.maintained_repository import GRACE, MaintainedRepository
-from tests.support.memory_store import MemoryStore
-from tests.support.sample_repository import Cluster
+from tests.support.backups.maintained_repository import GRACE, MaintainedRepository
+from tests.support.backups.sample_repository import Cluster
+from tests.support.services.memory_store import MemoryStore
 
 
 class QuotaStore(MemoryStore):

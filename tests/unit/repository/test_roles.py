@@ -27,9 +27,9 @@ from backstay.repository.trust.documents import TrustedWriter
 from backstay.repository.trust.update import put_trust, with_maintainers
 from backstay.retention.sweep import sweep
 from backstay.telemetry import SilentProgress
-from tests.support.forged_commits import FORGERIES, Forger
-from tests.support.maintained_repository import MaintainedRepository
-from tests.support.sample_repository import Cluster, small_history
+from tests.support.backups.forged_commits import FORGERIES, Forger
+from tests.support.backups.maintained_repository import MaintainedRepository
+from tests.support.backups.sample_repository import Cluster, small_history
 
 MAINTAINER = SigningKey(b"\3" * 32)
 POINTS = 6

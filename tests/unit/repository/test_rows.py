@@ -16,7 +16,7 @@ from backstay.repository.compression import LARGEST_CONTENT
 from backstay.repository.points import writer
 from backstay.repository.records import BucketElement, StoredRecord, digest_of, record_digest, record_of
 from backstay.repository.run.rows import decode_entries, decode_rows, encode_entries, encode_rows
-from tests.support.sample_repository import Cluster, SampleRepository
+from tests.support.backups.sample_repository import Cluster, SampleRepository
 
 PUT = record_of(*encode_record(Record(RevisionKey(2, 0), KeyValue(b"a", 2, 2, 1, b"1"))))
 DELETION = record_of(*encode_record(Record(RevisionKey(5, 0, True), KeyValue(b"a"))))

@@ -10,7 +10,7 @@ from backstay.crypto.object_encryption import ObjectClass
 from backstay.repository.lineage.maintenance_changes import Row
 from backstay.repository.lineage.manifest import BACKUP, Manifest, RunReference
 from backstay.repository.lineage.point_states import MergedRow, as_stored, replaced_by, resolve, rows_by_first_run
-from tests.support.sample_repository import BEGIN
+from tests.support.backups.sample_repository import BEGIN
 
 
 def run(name: str) -> RunReference:

@@ -11,7 +11,7 @@ from backstay import errors
 from backstay.errors import BackstayError
 from backstay.repository.notes.tags import put_tag
 from backstay.repository.points.selection import choose, choose_point
-from tests.support.sample_repository import BEGIN, Cluster, SampleRepository
+from tests.support.backups.sample_repository import BEGIN, Cluster, SampleRepository
 
 
 @pytest.fixture(scope="module")

@@ -11,7 +11,7 @@ from backstay import errors
 from backstay.errors import BackstayError
 from backstay.repository.archive.timeline import State
 from backstay.repository.points.selection import choose
-from tests.support.sample_repository import BEGIN, Cluster, SampleRepository
+from tests.support.backups.sample_repository import BEGIN, Cluster, SampleRepository
 
 
 def at(repo: SampleRepository, wanted: str) -> State:

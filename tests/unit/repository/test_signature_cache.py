@@ -11,7 +11,7 @@ from backstay.crypto import signatures
 from backstay.repository.lineage import signature_cache
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.repository import Repository
-from tests.support.sample_repository import SampleRepository, small_history
+from tests.support.backups.sample_repository import SampleRepository, small_history
 
 
 @pytest.fixture

@@ -9,7 +9,7 @@ from backstay.crypto.signatures import SigningKey
 from backstay.errors import BackstayError
 from backstay.repository.notes.tags import put_tag, read_tags, require_tag
 from backstay.repository.points.selection import choose
-from tests.support.sample_repository import Cluster, SampleRepository
+from tests.support.backups.sample_repository import Cluster, SampleRepository
 
 
 @pytest.fixture

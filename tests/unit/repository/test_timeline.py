@@ -22,11 +22,11 @@ from backstay.restore.verify_archive import archive_findings
 from backstay.retention.plan import lost_archive
 from backstay.retention.sweep import sweep
 from backstay.telemetry import SilentProgress
-from tests.support.followed_cluster import BatchWriter
-from tests.support.forged_commits import Forger
-from tests.support.maintained_repository import MaintainedRepository
-from tests.support.memory_store import MemoryStore
-from tests.support.sample_repository import BEGIN, Cluster, SampleRepository, small_history
+from tests.support.backups.followed_cluster import BatchWriter
+from tests.support.backups.forged_commits import Forger
+from tests.support.backups.maintained_repository import MaintainedRepository
+from tests.support.backups.sample_repository import BEGIN, Cluster, SampleRepository, small_history
+from tests.support.services.memory_store import MemoryStore
 
 SECOND = int(BEGIN.timestamp())
 

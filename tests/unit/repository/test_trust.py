@@ -21,9 +21,9 @@ from backstay.repository.lineage.catalogue import facts_of, read_catalogue
 from backstay.repository.repository import Founding, create, open_repository
 from backstay.repository.trust.documents import TrustedRecipient, TrustedWriter
 from backstay.repository.trust.rewrap import plan_rewrap
-from tests.support.memory_store import MemoryStore
-from tests.support.sample_repository import BEGIN, SampleRepository, entropy_of, small_history
-from tests.support.signed_documents import resigned, with_trust
+from tests.support.backups.sample_repository import BEGIN, SampleRepository, entropy_of, small_history
+from tests.support.backups.signed_documents import resigned, with_trust
+from tests.support.services.memory_store import MemoryStore
 
 
 def kind_of(call: Callable[[], object]) -> errors.ErrorKind:

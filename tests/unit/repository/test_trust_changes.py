@@ -20,7 +20,7 @@ from backstay.repository.trust.update import plan_revocation, put_trust
 from backstay.restore.verify import verify
 from backstay.snapshot.verify import Level
 from backstay.telemetry import SilentProgress
-from tests.support.sample_repository import SampleRepository, small_history
+from tests.support.backups.sample_repository import SampleRepository, small_history
 
 NEW = identity_of(b"\5" * 32)
 AUDITOR = TrustedRecipient(NEW.public, "auditor")

@@ -10,8 +10,8 @@ from backstay import errors
 from backstay.cli.app import run
 from backstay.resolve.clusters import host_root, reach
 from backstay.resolve.connection_options import ConnectionSettings, resolve
-from tests.support import golden
-from tests.support.discovery_host import HEALTHCHECK, PKI, Host
+from tests.support.hosts.discovery_host import HEALTHCHECK, PKI, Host
+from tests.support.samples import golden
 
 
 @pytest.fixture

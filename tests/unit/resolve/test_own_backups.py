@@ -10,7 +10,7 @@ from backstay.formats.membership import Member
 from backstay.formats.recovery_record import RecoveryRecord
 from backstay.history.fingerprint import Fingerprint
 from backstay.history.last_backups import LastBackup
-from backstay.resolve.own_backups import former_members
+from backstay.resolve.recovery.own_backups import former_members
 from backstay.text.values import MemberId
 
 RECOVERY = RecoveryRecord(member="a", source_revision=5, raised_to=1005)

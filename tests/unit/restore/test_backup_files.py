@@ -9,7 +9,7 @@ import pytest
 
 from backstay.host import LocalHost
 from backstay.restore import backup_files
-from tests.support import golden
+from tests.support.samples import golden
 
 SNAPSHOTS = "var/lib/rancher/k3s/server/db/snapshots"
 

@@ -15,9 +15,9 @@ from backstay.runtime import native
 from backstay.runtime.clock import SystemClock
 from backstay.snapshot.opened import open_file
 from backstay.telemetry import SilentProgress
-from tests.support.followed_cluster import BatchWriter
-from tests.support.sample_repository import Cluster, SampleRepository, small_history
-from tests.support.sampling import few
+from tests.support.backups.followed_cluster import BatchWriter
+from tests.support.backups.sample_repository import Cluster, SampleRepository, small_history
+from tests.support.harness.sampling import few
 
 
 def restored(repo: SampleRepository, revision: int, target: Path) -> Path:

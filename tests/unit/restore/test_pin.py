@@ -13,9 +13,9 @@ from backstay.restore.verify import RepositoryVerification, verify
 from backstay.snapshot.verify import Level
 from backstay.telemetry import SilentProgress
 from backstay.testing.clock import SteppingClock
-from tests.support.maintained_repository import MaintainedRepository, copied
-from tests.support.maintenance_events import StoreWithEvents, nothing, ready
-from tests.support.sample_repository import SampleRepository, small_history
+from tests.support.backups.maintained_repository import MaintainedRepository, copied
+from tests.support.backups.maintenance_events import StoreWithEvents, nothing, ready
+from tests.support.backups.sample_repository import SampleRepository, small_history
 
 
 def test_a_pin_is_there_while_a_point_is_read_and_renewed_by_its_progress() -> None:

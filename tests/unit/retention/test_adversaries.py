@@ -18,10 +18,10 @@ from backstay.policy.three_two_one import CopyStorage
 from backstay.repository.lineage.catalogue import facts_of, read_catalogue
 from backstay.repository.repository import open_repository
 from backstay.retention.policy_check import disputed_points
-from tests.support.forged_commits import Forger
-from tests.support.maintained_repository import MaintainedRepository
-from tests.support.memory_store import MemoryStore
-from tests.support.sample_repository import CANARY, SampleRepository, small_history
+from tests.support.backups.forged_commits import Forger
+from tests.support.backups.maintained_repository import MaintainedRepository
+from tests.support.backups.sample_repository import CANARY, SampleRepository, small_history
+from tests.support.services.memory_store import MemoryStore
 
 MONTH = Policy((Rule.parse("15m:30d"),), timedelta(days=30))
 

@@ -18,10 +18,10 @@ from backstay.restore.verify_archive import ARCHIVE_DAMAGED, archive_findings
 from backstay.retention.sweep import plan_sweep, sweep
 from backstay.snapshot.verify import Level
 from backstay.telemetry import SilentProgress
-from tests.support.followed_cluster import BatchWriter
-from tests.support.maintained_repository import MaintainedRepository
-from tests.support.memory_store import MemoryStore
-from tests.support.sample_repository import Cluster, SampleRepository, small_history
+from tests.support.backups.followed_cluster import BatchWriter
+from tests.support.backups.maintained_repository import MaintainedRepository
+from tests.support.backups.sample_repository import Cluster, SampleRepository, small_history
+from tests.support.services.memory_store import MemoryStore
 
 LONG = timedelta(days=5)
 

@@ -29,10 +29,10 @@ from backstay.repository.trust.update import plan_revocation, put_trust
 from backstay.retention.policy_check import notice
 from backstay.retention.sweep import ClusterPolicy, SweepResult, sweep
 from backstay.telemetry import SilentProgress
-from tests.support.forged_commits import FORGERIES, Forger
-from tests.support.maintained_repository import MaintainedRepository, SetClock, copied
-from tests.support.memory_store import MemoryStore
-from tests.support.sample_repository import BEGIN, Cluster
+from tests.support.backups.forged_commits import FORGERIES, Forger
+from tests.support.backups.maintained_repository import MaintainedRepository, SetClock, copied
+from tests.support.backups.sample_repository import BEGIN, Cluster
+from tests.support.services.memory_store import MemoryStore
 
 POINTS = 8
 ALL = Policy((Rule.parse("15m:30d"),), timedelta(days=30))

@@ -22,8 +22,8 @@ from backstay.repository.retention.holds import put_hold, read_holds
 from backstay.retention.mark import apply, undelete
 from backstay.retention.plan import Plan, make_plan
 from backstay.retention.sweep import ClusterPolicy, sweep
-from tests.support.maintained_repository import MaintainedRepository
-from tests.support.sample_repository import Cluster
+from tests.support.backups.maintained_repository import MaintainedRepository
+from tests.support.backups.sample_repository import Cluster
 
 LENGTHS = {"m": 60, "h": 3600, "d": 86400, "w": 604800, "mo": 31 * 86400, "y": 366 * 86400}
 

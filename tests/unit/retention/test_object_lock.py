@@ -14,9 +14,9 @@ from backstay.errors import BackstayError
 from backstay.policy.retention.policy import Policy, Rule
 from backstay.repository.points.incremental import BaseRule
 from backstay.retention.object_lock import extend_locks, lock_point
-from tests.support.maintained_repository import MaintainedRepository
-from tests.support.memory_store import MemoryStore
-from tests.support.sample_repository import small_history
+from tests.support.backups.maintained_repository import MaintainedRepository
+from tests.support.backups.sample_repository import small_history
+from tests.support.services.memory_store import MemoryStore
 
 POLICY = Policy((Rule.parse("1d:30d"),), timedelta(days=3), 1)
 LATER = datetime.now(UTC) + timedelta(days=2)

@@ -10,8 +10,8 @@ import pytest
 from backstay.agent.repository_state import copy_state_of
 from backstay.repository.notes.verification_results import LEVELS, Fact, PointFact, put_fact, read_facts
 from backstay.retention.sweep import sweep
-from tests.support.maintained_repository import MaintainedRepository
-from tests.support.sample_repository import small_history
+from tests.support.backups.maintained_repository import MaintainedRepository
+from tests.support.backups.sample_repository import small_history
 
 
 @pytest.mark.parametrize("seed", range(8))

@@ -24,8 +24,8 @@ from backstay.restore.verify import verify
 from backstay.retention.plan import Plan, make_plan
 from backstay.snapshot.verify import Level
 from backstay.telemetry import SilentProgress
-from tests.support.memory_store import MemoryStore
-from tests.support.sample_repository import BEGIN, Cluster, SampleRepository, small_history
+from tests.support.backups.sample_repository import BEGIN, Cluster, SampleRepository, small_history
+from tests.support.services.memory_store import MemoryStore
 
 HOUR, DAY = timedelta(hours=1), timedelta(days=1)
 DAILY = Policy((Rule.parse("1d:2d"),), all_within=6 * HOUR, minimum_points=1)

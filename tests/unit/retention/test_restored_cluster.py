@@ -11,9 +11,9 @@ from backstay.repository.notes.verification_results import Fact, PointFact
 from backstay.retention.mark import apply
 from backstay.retention.plan import make_plan
 from backstay.retention.sweep import ClusterPolicy, sweep
-from tests.support.maintained_repository import MaintainedRepository
-from tests.support.metered_store import MeteredStore
-from tests.support.sample_repository import small_history
+from tests.support.backups.maintained_repository import MaintainedRepository
+from tests.support.backups.sample_repository import small_history
+from tests.support.services.metered_store import MeteredStore
 
 POLICY = Policy((), all_within=DAY, lineage_grace=3 * DAY, counts=(Count("daily", 3), Count("weekly", 4)))
 

@@ -19,9 +19,9 @@ from backstay.repository.retention.pins import Pin
 from backstay.repository.retention.reserved_space import PIECES
 from backstay.retention.sweep import sweep
 from backstay.telemetry import SilentProgress
-from tests.support.commit_races import OvertakingStore
-from tests.support.maintained_repository import MaintainedRepository, copied
-from tests.support.sample_repository import Cluster, SetClock, small_history
+from tests.support.backups.maintained_repository import MaintainedRepository, copied
+from tests.support.backups.sample_repository import Cluster, SetClock, small_history
+from tests.support.faults.commit_races import OvertakingStore
 
 
 def ready(directory: Path) -> tuple[MaintainedRepository, Cluster, OvertakingStore]:

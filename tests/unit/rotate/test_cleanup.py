@@ -21,8 +21,8 @@ from backstay.rotate.cleanup import clean
 from backstay.rotate.compress_encrypt import Sealing
 from backstay.rotate.destination import Destination, examine
 from backstay.rotate.file_names import make_name, record_name
-from tests.support import golden
-from tests.support.memory_store import MemoryStore
+from tests.support.samples import golden
+from tests.support.services.memory_store import MemoryStore
 
 NOW = datetime(2026, 11, 24, 2, 0, tzinfo=UTC)
 RETENTION = Retention(timedelta(days=30), keep_last=1)

@@ -20,7 +20,7 @@ from backstay.rotate.metadata_file import BackupRecord, decode_record, encode_re
 from backstay.rotate.origin import Origin
 from backstay.telemetry import SilentProgress
 from backstay.text.values import hex_id
-from tests.support.snapshot_saves import content_of, save_content
+from tests.support.backups.snapshot_saves import content_of, save_content
 
 if sys.version_info >= (3, 14):
     from compression import zstd

@@ -22,8 +22,8 @@ from backstay.rotate.file_names import record_name
 from backstay.rotate.run import RotateOptions, Rotation, rotate
 from backstay.telemetry import SilentProgress
 from backstay.text.values import ClusterId, MemberId
-from tests.support.memory_store import MemoryStore
-from tests.support.snapshot_saves import OTHER_ID, OWN_ID, SteppingClock, answering, content_of, source_of
+from tests.support.backups.snapshot_saves import OTHER_ID, OWN_ID, SteppingClock, answering, content_of, source_of
+from tests.support.services.memory_store import MemoryStore
 
 WISH = RotateOptions(Retention(timedelta(days=30)), Sealing())
 

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given, strategies
 
 from backstay.runtime.wait import poll, wait_until
-from tests.support.running_clock import RunningClock
+from tests.support.harness.running_clock import RunningClock
 
 
 @given(timeout=strategies.integers(0, 50), interval=strategies.integers(1, 70))

@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from backstay.server.grpcio.http2_guard import Http2Guard, is_clean
-from tests.support.http2_bytes import PREFACE, coded, frame, headers, literal, named
+from tests.support.server.http2_bytes import PREFACE, coded, frame, headers, literal, named
 
 GOOD_PATH = b"/etcdserverpb.KV/Range"
 BAD = b"/\xff\xfe"

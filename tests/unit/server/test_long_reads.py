@@ -20,7 +20,7 @@ from backstay.store import key_index, range_slices
 from backstay.store.responses import RangeAnswer, TxnAnswer
 from backstay.store.watch import hub
 from backstay.text.values import LeaseId
-from tests.support.sampling import few
+from tests.support.harness.sampling import few
 from tests.unit.server.served import CONN, HandlerWithStore, grant_everything_to_root, log_in
 
 CALL = CallId(5)

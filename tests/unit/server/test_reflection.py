@@ -11,7 +11,7 @@ from google.protobuf.message import DecodeError
 from backstay.formats import protowire
 from backstay.server.calls.methods import CLIENT_STREAMS, PATHS, STREAMS, Op
 from backstay.server.calls.reflection import PATH_OF_OLD_CLIENTS, answer
-from tests.support.store_servers import on_a_loop, serving
+from tests.support.server.store_servers import on_a_loop, serving
 
 FILE, SYMBOL, SERVICES = 3, 4, 7
 

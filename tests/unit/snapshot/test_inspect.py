@@ -13,7 +13,7 @@ from backstay.formats.hashkv import CURRENT_RULE, EMPTY_HASH
 from backstay.snapshot.hash import BackgroundDigest
 from backstay.snapshot.inspect import Inspection, Trailer, inspect, inspect_database
 from backstay.snapshot.opened import open_file
-from tests.support import golden
+from tests.support.samples import golden
 from tests.unit.formats.databases import build_bytes
 
 

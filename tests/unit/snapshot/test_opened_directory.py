@@ -22,8 +22,8 @@ from backstay.formats.raft import EntryType, LogEntry
 from backstay.snapshot.log_members import members_in_log
 from backstay.snapshot.opened import OpenedStore, open_directory
 from backstay.text.values import Revision
-from tests.support import golden
-from tests.support.ranges import range_at
+from tests.support.etcd.ranges import range_at
+from tests.support.samples import golden
 
 DIRECTORIES = golden.KILLED + golden.COMPACTING
 

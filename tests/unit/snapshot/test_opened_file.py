@@ -14,7 +14,7 @@ from backstay.errors import BackstayError
 from backstay.formats import hashkv, schema
 from backstay.snapshot.opened import OpenedStore, open_file
 from backstay.text.values import Revision
-from tests.support import golden
+from tests.support.samples import golden
 
 
 @pytest.fixture(params=golden.VERSIONS)

@@ -36,9 +36,9 @@ from backstay.snapshot.restore.source_check import _refuse_damaged, find_kuberne
 from backstay.snapshot.restore.wal import LOG_NAME, new_log
 from backstay.telemetry import SilentProgress
 from backstay.text.values import NO_COMPACTION, Revision
-from tests.support import golden
-from tests.support.restores import WITHOUT_BUMP, golden_snapshot, restore_all, restore_one
-from tests.support.sample_repository import Cluster
+from tests.support.backups.sample_repository import Cluster
+from tests.support.etcd.restores import WITHOUT_BUMP, golden_snapshot, restore_all, restore_one
+from tests.support.samples import golden
 
 THREE = "a=http://127.0.0.1:1,b=http://127.0.0.1:2,c=http://127.0.0.1:3"
 

@@ -14,9 +14,9 @@ from backstay.snapshot.inspect import Trailer
 from backstay.snapshot.restore import SourceDigest, examine, open_source
 from backstay.snapshot.restore.source_check import _refuse_damaged, data_directory_of
 from backstay.telemetry import SilentProgress
-from tests.support import golden
-from tests.support.restores import golden_snapshot
-from tests.support.sample_repository import Cluster
+from tests.support.backups.sample_repository import Cluster
+from tests.support.etcd.restores import golden_snapshot
+from tests.support.samples import golden
 
 
 @pytest.fixture

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from backstay.durable import Buffers, LocalDisk
-from tests.support.restores import golden_snapshot, restore_all, restore_one
+from tests.support.etcd.restores import golden_snapshot, restore_all, restore_one
 
 
 class CheckedDisk(LocalDisk):

@@ -30,7 +30,7 @@ from backstay.snapshot.opened import open_directory, open_file
 from backstay.snapshot.roll_forward import Ending, RollForward
 from backstay.store.durable.open import check_store
 from backstay.text.values import Revision
-from tests.support.small_member import SmallMember
+from tests.support.etcd.small_member import SmallMember
 
 PURGED = 5
 """A log that begins with this entry does not have the whole history."""

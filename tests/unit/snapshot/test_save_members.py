@@ -16,7 +16,7 @@ from backstay.snapshot.inspect import inspect_database
 from backstay.snapshot.save import HashSource, SaveReport, Verdict, save
 from backstay.snapshot.save.hash_check import answers_only_of
 from backstay.text.values import Revision
-from tests.support.snapshot_saves import OTHER_ID, SteppingClock, answering, content_of, source_of
+from tests.support.backups.snapshot_saves import OTHER_ID, SteppingClock, answering, content_of, source_of
 
 CONTENT = content_of("3.7.3")
 INSPECTION = inspect_database(open_database(CONTENT))

@@ -13,8 +13,8 @@ from backstay.durable import LocalDisk
 from backstay.durable.temporary import hold_file
 from backstay.errors import BackstayError
 from backstay.snapshot.save import check_target, resolve_target
-from tests.support import golden
-from tests.support.snapshot_saves import SteppingClock
+from tests.support.backups.snapshot_saves import SteppingClock
+from tests.support.samples import golden
 
 
 def test_a_directory_gets_a_name_with_date_and_local_time(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -15,7 +15,7 @@ from backstay.snapshot.opened import open_file
 from backstay.snapshot.verify import Level, Verification, verify
 from backstay.text.values import LeaseId, MemberId
 from tests.corrupt.small_snapshot import with_trailer
-from tests.support import golden
+from tests.support.samples import golden
 from tests.unit.formats.databases import build_bytes
 
 FIRST = MemberId(0x8E9E05C52164694D)

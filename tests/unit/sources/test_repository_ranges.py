@@ -23,12 +23,12 @@ from backstay.sources.repository import open_point
 from backstay.sources.repository.open import open_state
 from backstay.sources.selection import seek_among
 from backstay.sources.source import NEWEST
-from tests.support.followed_cluster import BatchWriter
-from tests.support.maintained_repository import MaintainedRepository
-from tests.support.metered_store import MeteredStore
-from tests.support.ranged_reads import assert_ranges_equal_the_whole
-from tests.support.sample_repository import Cluster, SampleRepository
-from tests.support.sampling import few
+from tests.support.backups.followed_cluster import BatchWriter
+from tests.support.backups.maintained_repository import MaintainedRepository
+from tests.support.backups.ranged_reads import assert_ranges_equal_the_whole
+from tests.support.backups.sample_repository import Cluster, SampleRepository
+from tests.support.harness.sampling import few
+from tests.support.services.metered_store import MeteredStore
 
 KEYS = [b"/%d/%d" % (folder, name) for folder in range(5) for name in range(8)]
 

@@ -17,9 +17,9 @@ from backstay.sources import Selection
 from backstay.sources.repository import RepositorySource, open_point
 from backstay.sources.source import NEWEST
 from backstay.text.values import Revision
-from tests.support.maintained_repository import copied
-from tests.support.maintenance_events import StoreWithEvents, nothing, ready
-from tests.support.sample_repository import Cluster, SampleRepository
+from tests.support.backups.maintained_repository import copied
+from tests.support.backups.maintenance_events import StoreWithEvents, nothing, ready
+from tests.support.backups.sample_repository import Cluster, SampleRepository
 
 ALL = Selection.parse("")
 KEYS = [b"/registry/pods/a", b"/registry/pods/b", b"/registry/podsx", b"/registry/secrets/s", b"a", b"\xff\xff", b"z"]

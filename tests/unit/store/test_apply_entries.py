@@ -21,7 +21,7 @@ from backstay.store.request_errors import Refusal
 from backstay.store.state import StoreState
 from backstay.store.touched_keys import Interest
 from backstay.text.values import MemberId
-from tests.support import golden
+from tests.support.samples import golden
 from tests.unit.store.sample_states import database, do, empty, observable, refusal_of
 
 ONE, TWO, THREE = (Member(MemberId(number), (f"http://{number}:2380",)) for number in (1, 2, 3))

@@ -19,7 +19,7 @@ from backstay.store.range_request import read_range
 from backstay.store.sorted_keys import SortedKeys
 from backstay.store.state import StoreState
 from backstay.text.values import Revision
-from tests.support.surviving_records import surviving_records
+from tests.support.etcd.surviving_records import surviving_records
 from tests.unit.store.sample_states import database, do
 
 HISTORY = (RevisionKey(2, 0), RevisionKey(4, 0), RevisionKey(5, 0, True), RevisionKey(7, 3))

@@ -11,7 +11,7 @@ from tools.changed_tests import unit_tests_of
 TESTS = {
     "host/test_a.py": "from backstay.host.procfs import sockets",
     "host/test_b.py": "from backstay.host import (\n    local,\n    procfs,\n)",
-    "host/test_c.py": "from tests.support.kubelet import ControlPlane",
+    "host/test_c.py": "from tests.support.hosts.kubelet import ControlPlane",
     "store/test_d.py": "from backstay.store import limits",
 }
 
@@ -21,7 +21,7 @@ TESTS = {
     [
         ("src/backstay/host/procfs.py", "ab"),
         ("src/backstay/host/cri.py", "abc"),
-        ("tests/support/kubelet.py", "c"),
+        ("tests/support/hosts/kubelet.py", "c"),
         ("tests/unit/store/test_d.py", "d"),
         ("tests/unit/store/test_deleted.py", ""),
         ("README.md", ""),

@@ -39,7 +39,7 @@ def test_a_module_without_docstring_is_found(tmp_path: Path) -> None:
 @pytest.mark.parametrize("line", ["from tests.a.test_b import c", "from tests.a import test_b", "import tests.test_b"])
 def test_an_import_of_a_test_file_is_found(tmp_path: Path, line: str) -> None:
     assert "imports a test file" in breaches(tmp_path, "tests/test_a.py", f'"""A."""\n{line}\n')[0]
-    assert not breaches(tmp_path, "tests/test_a.py", '"""A."""\nfrom tests.support import golden\n')
+    assert not breaches(tmp_path, "tests/test_a.py", '"""A."""\nfrom tests.support.samples import golden\n')
 
 
 def test_a_generated_file_may_be_long(tmp_path: Path) -> None:

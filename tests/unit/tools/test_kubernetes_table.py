@@ -10,7 +10,7 @@ import pytest
 
 from backstay.kube.release import Release
 from backstay.kube.schema import Table, shipped_table
-from tests.support.peers import NOT_FOUND
+from tests.support.harness.peers import NOT_FOUND
 from tools.kubernetes_table.__main__ import disagreements, main
 from tools.kubernetes_table.facts import table_text
 from tools.kubernetes_table.merging import merge

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 import backstay
-from tests.support.peers import NOT_FOUND
+from tests.support.harness.peers import NOT_FOUND
 from tools import chart
 from tools.release.names import ROOT
 from tools.release.packages import make_tree, write_deb

@@ -17,7 +17,7 @@ ROOT = Path(__file__).parents[3]
 CONTRIBUTING = (ROOT / "CONTRIBUTING.md").read_text(encoding="utf-8")
 CONFIGURATION = """\
 [pytest]
-addopts = -p tests.support.suite_selection -p no:backstay -p no:cacheprovider --import-mode=importlib
+addopts = -p tests.support.harness.suite_selection -p no:backstay -p no:cacheprovider --import-mode=importlib
 """
 TWENTY_CASES = """
 import pytest
@@ -99,7 +99,7 @@ def test_the_soak_starts_no_test_after_its_time(tmp_path: Path) -> None:
         ("tests/unit/test_it.py", "import pytest\n@pytest.mark.timeout(0)\ndef test_it(): pass", "has no time limit"),
         (
             "tests/unit/test_it.py",
-            "from tests.support import peers\ndef test_it(): peers.tool('minio')",
+            "from tests.support.harness import peers\ndef test_it(): peers.tool('minio')",
             "does not install minio",
         ),
     ],

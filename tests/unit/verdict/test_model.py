@@ -20,7 +20,8 @@ from backstay.verdict.guard import members_to_confirm
 from backstay.verdict.source_options import SourceOptions
 from backstay.verdict.state import ClusterState, Data, MemberState, Source
 from backstay.verdict.table import Request, decide
-from tests.support.cluster_model import (
+from tests.support.harness.statement_coverage import StatementCoverage
+from tests.support.incidents.cluster_model import (
     BEHIND_A_FIREWALL,
     COMMON,
     CONNECTED,
@@ -40,7 +41,6 @@ from tests.support.cluster_model import (
     seen_from,
     seen_with_votes,
 )
-from tests.support.statement_coverage import StatementCoverage
 
 MOST_STEPS = 8
 SAMPLE_OF_FIVE = 150

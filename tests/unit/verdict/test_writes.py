@@ -19,7 +19,7 @@ from backstay.verdict.sources import best_sources
 from backstay.verdict.state import ClusterState, EntryId, RaftLog, Source
 from backstay.verdict.table import Request, decide
 from backstay.verdict.writes import why_loss_unknown
-from tests.support.cluster_model import (
+from tests.support.incidents.cluster_model import (
     DELETION,
     FULL,
     Backup,

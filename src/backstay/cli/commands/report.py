@@ -22,7 +22,7 @@ from backstay.cli.output.times import time_plain
 from backstay.durable import LocalDisk, write_durable
 from backstay.policy.retention.periods import Period
 from backstay.repository.record.entries import Entry, Promise
-from backstay.resolve.reports import ReportPeriod, configured_reports, repository_reports
+from backstay.resolve.status.reports import ReportPeriod, configured_reports, repository_reports
 
 
 @repository_command(

@@ -68,7 +68,7 @@ def command(call: RepositoryCall, *, cluster: str, scale: float, html: Path | No
     if call.location:
         statuses = repository_statuses(call.location, cluster, call.access, call.reporting)
     else:
-        from backstay.resolve.configured_status import configured_statuses
+        from backstay.resolve.status.configured import configured_statuses
 
         statuses = configured_statuses(chosen_files(call.access.config), cluster, scale, call.access, call.reporting)
     if html is not None:

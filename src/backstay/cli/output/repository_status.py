@@ -10,8 +10,8 @@ from backstay.cli.output.backups import say_other_clusters
 from backstay.cli.output.reporter import Reporting
 from backstay.errors.suggest import advice
 from backstay.resolve.repositories import Access
-from backstay.resolve.repository_status import read_status
 from backstay.resolve.retention_policy import with_entry_of
+from backstay.resolve.status.repository import read_status
 from backstay.runtime.workers import outcome
 from backstay.telemetry import SilentReporter
 
@@ -24,7 +24,7 @@ def repository_statuses(location: str, cluster: str, access: Access, reporting: 
     try:
         status = read_status(location, cluster, access, reporting)
     except errors.RepositoryMissing:
-        from backstay.resolve.plain_status import read_plain_status
+        from backstay.resolve.status.plain import read_plain_status
 
         plain = outcome(lambda: read_plain_status(location, cluster, access))
         if not plain or isinstance(plain, errors.BackstayError):
@@ -46,7 +46,7 @@ def _with_promises(statuses: list[ClusterStatus], location: str, cluster: str, a
     access = with_entry_of(location, access)
     if (named := access.named) is None:
         return statuses
-    from backstay.resolve.configured_status import configured_statuses
+    from backstay.resolve.status.configured import configured_statuses
 
     verdicts = {found.cluster: found for found in statuses}
     for configured in named.configuration.clusters_of(named.entry.name):

@@ -13,8 +13,8 @@ from backstay.recover.sources.choice import NO_OTHER_HOSTS, OtherHostSources
 from backstay.remote.login import Login
 from backstay.remote.recovery.plan import BEST_SOURCE
 from backstay.remote.session import Session
-from backstay.resolve.recovery_choice import SourceRequest
-from backstay.resolve.recovery_host import RecoveryHost
+from backstay.resolve.recovery.choice import SourceRequest
+from backstay.resolve.recovery.host import RecoveryHost
 from backstay.resolve.repositories import Access
 from backstay.resolve.sources import Sources
 from backstay.telemetry.redaction import register_variables

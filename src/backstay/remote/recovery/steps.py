@@ -34,7 +34,7 @@ from backstay.remote.recovery.tunnels import tunnels_to
 from backstay.remote.session import Session
 from backstay.repository.points.companions import CompanionFile
 from backstay.repository.record.entries import JOINED, OK, Entry, Kind
-from backstay.resolve.recovery_backup import RecoveryBackup, back_up_recovered, record_recovery
+from backstay.resolve.recovery.backup import RecoveryBackup, back_up_recovered, record_recovery
 from backstay.text.typed_json import from_json
 from backstay.verdict.membership import name_of
 

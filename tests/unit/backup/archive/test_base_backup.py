@@ -12,7 +12,7 @@ import pytest
 from backstay import errors
 from backstay.backup.archive.root_backup import forget_roots_before, newest_root, put_root, read_roots
 from backstay.durable import LocalDisk
-from tests.support.archive_host import Host
+from tests.support.backups.archive_host import Host
 
 
 @pytest.fixture

@@ -13,8 +13,8 @@ from backstay.backup.archive import service
 from backstay.backup.archive.follower import Pace
 from backstay.etcd.connection_options import ConnectionOptions
 from backstay.runtime.clock import SystemClock
-from tests.support.followed_cluster import CLUSTER, state_of
-from tests.support.sample_repository import SampleRepository
+from tests.support.backups.followed_cluster import CLUSTER, state_of
+from tests.support.backups.sample_repository import SampleRepository
 
 SECONDS = 30.0
 

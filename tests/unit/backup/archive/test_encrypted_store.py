@@ -18,8 +18,8 @@ from backstay.restore.temporary_snapshot import open_private
 from backstay.store.encryption.key_file import label_for, new_key_file, read_keys
 from backstay.telemetry import SilentProgress
 from backstay.testing import Etcd
-from tests.support.encrypted_store import CHANGED, MARKER, change_key, hearing_hangups, until_logged
-from tests.support.followed_cluster import followed, hash_of, local_place, state_of
+from tests.support.backups.followed_cluster import followed, hash_of, local_place, state_of
+from tests.support.server.encrypted_store import CHANGED, MARKER, change_key, hearing_hangups, until_logged
 
 
 def test_any_moment_of_an_encrypted_store_comes_back_as_it_was_stored_also_after_a_key_change(tmp_path: Path) -> None:

@@ -12,7 +12,7 @@ from backstay.backup.archive.root_backup import Root, newest_root, put_root
 from backstay.backup.archive.store_keys import KeyCheck, lacks_keys
 from backstay.durable import LocalDisk
 from backstay.repository.records import StoredRecord, record_of
-from tests.support.sample_repository import Cluster, small_history
+from tests.support.backups.sample_repository import Cluster, small_history
 
 OLD, NEW = "store-0000000a", "store-0000000b"
 LINEAGE = "0" * 16

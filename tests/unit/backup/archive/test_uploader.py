@@ -17,8 +17,8 @@ from backstay.crypto.signatures import SigningKey
 from backstay.repository import object_names
 from backstay.repository.trust.documents import TrustedRecipient, TrustedWriter
 from backstay.repository.trust.update import plan_revocation, put_trust
-from tests.support.archive_host import Host
-from tests.support.sample_repository import identity_of
+from tests.support.backups.archive_host import Host
+from tests.support.backups.sample_repository import identity_of
 
 
 @pytest.fixture

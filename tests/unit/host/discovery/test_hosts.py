@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from backstay.host.discovery import InstallationKind, discover
-from tests.support import distribution_hosts
-from tests.support.discovery_host import MANIFEST, MANIFEST_PATH, UNIT, Host
+from tests.support.hosts import distribution_hosts
+from tests.support.hosts.discovery_host import MANIFEST, MANIFEST_PATH, UNIT, Host
 
 K3S = "var/lib/rancher/k3s/server"
 OPENSHIFT_POD = """\

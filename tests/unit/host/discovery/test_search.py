@@ -10,7 +10,15 @@ from backstay import errors
 from backstay.errors.findings import Severity
 from backstay.host.discovery import HostFiles, InstallationKind, discover, etcd_flags
 from backstay.host.discovery.host_files import Presence
-from tests.support.discovery_host import HEALTHCHECK, KUBEADM_CERTIFICATES, MANIFEST, MANIFEST_PATH, PKI, UNIT, Host
+from tests.support.hosts.discovery_host import (
+    HEALTHCHECK,
+    KUBEADM_CERTIFICATES,
+    MANIFEST,
+    MANIFEST_PATH,
+    PKI,
+    UNIT,
+    Host,
+)
 
 
 @pytest.fixture

@@ -18,8 +18,8 @@ from backstay.store.durable import checkpoint, open_store, snapshot_file
 from backstay.store.durable.checkpoint import ChildBuilder
 from backstay.store.durable.disk import LocalStoreDisk
 from backstay.store.durable.wal_replay import map_file, unmap
-from tests.support import golden
-from tests.support.durable_stores import SMALL, do, keys_of, put
+from tests.support.samples import golden
+from tests.support.server.durable_stores import SMALL, do, keys_of, put
 
 
 def test_a_checkpoint_in_a_child_keeps_everything_and_shortens_the_log(tmp_path: Path) -> None:

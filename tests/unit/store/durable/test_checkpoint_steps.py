@@ -22,7 +22,7 @@ from backstay.store.durable.checkpoint import _old_segments, adopt, plan_checkpo
 from backstay.store.durable.checkpoint_child import build_database
 from backstay.store.durable.disk import StoreDisk
 from backstay.text.values import MemberId
-from tests.support.durable_stores import SMALL, do, ignore, keys_of, put
+from tests.support.server.durable_stores import SMALL, do, ignore, keys_of, put
 
 
 @pytest.fixture

@@ -13,7 +13,7 @@ import pytest
 from backstay.errors import BackstayError
 from backstay.formats import requests
 from backstay.store.durable import LocalStoreDisk, open_store
-from tests.support.durable_stores import SMALL, do, keys_of, put
+from tests.support.server.durable_stores import SMALL, do, keys_of, put
 
 pytestmark = pytest.mark.usefixtures("implementation")
 

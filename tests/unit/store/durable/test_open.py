@@ -8,9 +8,9 @@ import pytest
 
 from backstay.errors import BackstayError
 from backstay.store.durable import Founder, StoreOptions, open_store
-from tests.support import golden
-from tests.support.durable_stores import SMALL, keys_of, put
-from tests.support.restores import golden_snapshot, restore_all
+from tests.support.etcd.restores import golden_snapshot, restore_all
+from tests.support.samples import golden
+from tests.support.server.durable_stores import SMALL, keys_of, put
 
 SINGLE = golden.KILLED + golden.COMPACTING
 REPAIRED = [

@@ -45,7 +45,7 @@ from backstay.store.durable.wal_replay import (
     read_segments,
     replay,
 )
-from tests.support.durable_stores import SMALL, put
+from tests.support.server.durable_stores import SMALL, put
 from tests.unit.store.sample_states import database, do, empty, observable
 
 

@@ -20,9 +20,9 @@ from backstay.store.durable.reencryption import seal_at_start
 from backstay.store.encryption import Sealing
 from backstay.store.key_ranges import key_range
 from backstay.store.request_errors import Refused
-from tests.support.durable_stores import SMALL, do, put
-from tests.support.power_loss import OPTIONS, RecordedDisk, images
-from tests.support.sampling import Sample
+from tests.support.faults.power_loss import OPTIONS, RecordedDisk, images
+from tests.support.harness.sampling import Sample
+from tests.support.server.durable_stores import SMALL, do, put
 from tests.unit.store.encryption.sealed_engines import SECRET, keys
 
 OTHER = b"2" * 32

@@ -19,7 +19,7 @@ from backstay.store.request_errors import Refused
 from backstay.store.state import StoreState
 from backstay.store.watch import WatchSpec
 from tests.model.random_requests import random_request
-from tests.support.sampling import few
+from tests.support.harness.sampling import few
 from tests.unit.store.encryption.sealed_engines import engine, keys
 from tests.unit.store.engine.engines import refusal
 from tests.unit.store.sample_states import empty

@@ -90,12 +90,12 @@ def _status_of(source: str, access: Access, reporting: Reporting) -> Status:
 
     def status(dataset: Dataset) -> ClusterStatus | None:
         if not source:
-            from backstay.resolve.configured_status import configured_statuses
+            from backstay.resolve.status.configured import configured_statuses
 
             own = replace(access, config=dataset.config)
             return next(iter(configured_statuses(chosen_files(own.config), dataset.cluster, 1.0, own, reporting)), None)
         from backstay.cli.output.repository_status import repository_statuses
-        from backstay.resolve.repository_status import unconfigured_copy
+        from backstay.resolve.status.repository import unconfigured_copy
 
         found = find_repository(source, access)
         if found is None:

@@ -34,8 +34,8 @@ from backstay.recover.host.new_host import is_new
 from backstay.recover.lock import refuse_other_administrator
 from backstay.recover.votes import Answers
 from backstay.resolve.clusters import host_root
-from backstay.resolve.recovery_choice import SourceRequest
-from backstay.resolve.recovery_host import RecoveryHost
+from backstay.resolve.recovery.choice import SourceRequest
+from backstay.resolve.recovery.host import RecoveryHost
 from backstay.resolve.repositories import SYSTEM_STATE
 from backstay.resolve.sources import Sources
 

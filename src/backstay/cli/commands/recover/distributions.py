@@ -23,7 +23,7 @@ from backstay.recover.host.eligibility import why_k0s_needs_steps
 from backstay.recover.host.plan import ID_FORMAT
 from backstay.recover.join.decision import printed_join_warnings
 from backstay.repository.points.companions import CompanionFile
-from backstay.resolve.recovery_host import RecoveryHost
+from backstay.resolve.recovery.host import RecoveryHost
 from backstay.telemetry import Progress
 
 SEVERAL = "this cluster has several controllers of k0s, and one of them cannot recover it alone"

@@ -33,7 +33,7 @@ from backstay.remote.recovery.request import Request
 from backstay.remote.statefulset.connection import Target, connect
 from backstay.remote.statefulset.driver import StatefulSetDriver
 from backstay.resolve.identities import given_identities
-from backstay.resolve.recovery_choice import SourceRequest
+from backstay.resolve.recovery.choice import SourceRequest
 from backstay.sources.open import LIVE
 from backstay.telemetry import Progress
 from backstay.verdict.source_options import SourceOptions

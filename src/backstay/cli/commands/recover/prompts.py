@@ -54,10 +54,10 @@ from backstay.recover.states import Task
 from backstay.recover.votes import NO_ANSWERS, Answers
 from backstay.recover.watch import watch_recovery
 from backstay.repository.record.entries import JOINED, OK, ROLLED_BACK, Entry, Kind
-from backstay.resolve.own_backups import own_backups, remembered_members
-from backstay.resolve.recovery_backup import back_up_recovered, record_recovery
-from backstay.resolve.recovery_choice import SourceRequest
-from backstay.resolve.recovery_host import RecoveryHost
+from backstay.resolve.recovery.backup import back_up_recovered, record_recovery
+from backstay.resolve.recovery.choice import SourceRequest
+from backstay.resolve.recovery.host import RecoveryHost
+from backstay.resolve.recovery.own_backups import own_backups, remembered_members
 from backstay.telemetry import Progress
 from backstay.telemetry.background_task import BackgroundTask
 from backstay.text.typed_json import from_json

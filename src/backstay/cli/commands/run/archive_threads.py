@@ -25,7 +25,7 @@ from backstay.etcd.connection_options import ConnectionOptions
 from backstay.resolve.clusters import host_root, reach
 from backstay.resolve.connection_options import ConnectionSettings
 from backstay.resolve.destinations import ConfiguredCopy
-from backstay.resolve.login import with_saved_password
+from backstay.resolve.recovery.login import with_saved_password
 from backstay.resolve.repositories import Access
 from backstay.resolve.repository_names import connection_to
 from backstay.runtime.clock import Clock

@@ -34,8 +34,8 @@ from backstay.backup.archive.status_files import read_reports
 from backstay.cli.commands.run.alerts import Alerts
 from backstay.config.model import Cluster
 from backstay.durable import LocalDisk
-from backstay.resolve.configured_status import cluster_status, problems_of_host
 from backstay.resolve.destinations import Wiring, recorded_promise
+from backstay.resolve.status.configured import cluster_status, problems_of_host
 from backstay.runtime.workers import ThreadedWorkers
 from backstay.telemetry import SilentReporter
 

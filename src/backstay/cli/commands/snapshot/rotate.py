@@ -31,9 +31,9 @@ from backstay.policy.plain_retention import DEFAULT_KEEP_LAST, Reason, Retention
 from backstay.policy.retention.periods import Period
 from backstay.resolve.breaks import warn_of
 from backstay.resolve.clusters import host_root, reach
-from backstay.resolve.configured_backups import configured_key_loss
 from backstay.resolve.connection_options import ConnectionSettings, duration_seconds
 from backstay.resolve.identities import with_recipient_files
+from backstay.resolve.recovery.configured_backups import configured_key_loss
 from backstay.resolve.repositories import Access
 from backstay.rotate.cleanup import Cleanup, clean
 from backstay.rotate.compress_encrypt import Sealing

@@ -1,0 +1,123 @@
+"""Ends a recovery with a backup. The new log continues no older backup, so a second accident would lose all later writes."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from functools import partial
+from pathlib import Path
+
+from backstay import errors
+from backstay.agent.record_spool import send_entries
+from backstay.agent.repository_destination import RepositoryCopy
+from backstay.backup.live_snapshot import CompanionOptions, ReadCluster, read_cluster
+from backstay.config.model import Cluster
+from backstay.durable import LocalDisk
+from backstay.host import Host
+from backstay.host.discovery import discover
+from backstay.repository.record.entries import Entry
+from backstay.resolve.clusters import reach
+from backstay.resolve.destinations import ConfiguredCopy, Wiring, promised_to, usual_tools
+from backstay.resolve.recovery.configured_backups import (
+    clusters_at,
+    host_configuration,
+    silent_repositories,
+    with_saved_variables,
+)
+from backstay.resolve.recovery.own_backups import possible_clusters
+from backstay.resolve.repositories import Access
+from backstay.resolve.repository_names import connection_to
+from backstay.resolve.sources import Sources
+from backstay.runtime.workers import ThreadedWorkers, outcome
+from backstay.telemetry import Reporter, SilentReporter
+
+_LEAST_SECONDS = 60.0
+_SLOW_BYTES_PER_SECOND = 2e6
+_RECORDING_SECONDS = 5.0
+
+
+@dataclass(frozen=True, slots=True)
+class RecoveryBackup:
+    """The new backups, each as REPO@BACKUP, and a line for each one that failed."""
+
+    saved: tuple[str, ...] = ()
+    problems: tuple[str, ...] = ()
+
+
+def back_up_recovered(sources: Sources, host: Host, reporter: Reporter, data_dir: Path | None = None) -> RecoveryBackup:
+    """Save this host's etcd to each repository that backstay.toml has for it. Raises nothing: the cluster is recovered anyway."""
+    result = outcome(partial(_back_up, sources, host, reporter, data_dir))
+    return RecoveryBackup(problems=(str(result),)) if isinstance(result, errors.BackstayError) else result
+
+
+def record_recovery(sources: Sources, host: Host, entry: Entry, data_dir: Path | None = None) -> None:
+    """Add `entry` to the record in each repository that backstay.toml has for this host's etcd. Raises nothing."""
+
+    def send() -> None:
+        access, clusters = _configured(sources, host, data_dir)
+        wiring = Wiring(access, SilentReporter(), usual_tools(access, SilentReporter()))
+        for cluster in clusters:
+            silent = silent_repositories(cluster, host)
+            jobs = {
+                copy.name: partial(send_entries, copy, [entry])
+                for copy in wiring.copies(cluster, promised_to(cluster))
+                if isinstance(copy, RepositoryCopy) and copy.name not in silent
+            }
+            ThreadedWorkers().work(jobs, _RECORDING_SECONDS)
+
+    outcome(send)
+
+
+def _back_up(sources: Sources, host: Host, reporter: Reporter, data_dir: Path | None) -> RecoveryBackup:
+    access, clusters = _configured(sources, host, data_dir)
+    results = [_back_up_cluster(cluster, sources, access, host, reporter) for cluster in clusters]
+    return RecoveryBackup(
+        saved=tuple(name for result in results for name in result.saved),
+        problems=tuple(line for result in results for line in result.problems),
+    )
+
+
+def _configured(sources: Sources, host: Host, data_dir: Path | None) -> tuple[Access, Sequence[Cluster]]:
+    """The clusters that backstay.toml has for this host's etcd, and the access for writing to their repositories."""
+    access = replace(sources.access, environment=with_saved_variables(sources.access.environment, host))
+    located = host_configuration(access.config, access.environment, host)
+    if located is None:
+        return access, ()
+    _, configuration = located
+    etcd = discover(host.root, data_dir=data_dir).chosen
+    urls = (*etcd.client_urls, etcd.lasting_url) if etcd is not None else ()
+    is_only = len(configuration.clusters) == 1
+    clusters = possible_clusters(configuration, urls, host, access) if is_only else clusters_at(configuration, urls)
+    # A backup needs no identity, and the user's may have come through a pipe.
+    return replace(access.of(configuration), identity_files=(), passphrase=""), clusters
+
+
+def _back_up_cluster(
+    cluster: Cluster, sources: Sources, access: Access, host: Host, reporter: Reporter
+) -> RecoveryBackup:
+    tools = usual_tools(access, reporter)
+    copies = Wiring(access, reporter, tools).copies(cluster, promised_to(cluster))
+    options = reach(sources.complete(connection_to(cluster, sources.connection)), root=host.root).options
+    companions = CompanionOptions(host.root, cluster.companions, cluster.companion_recipients)
+    silent = silent_repositories(cluster, host)
+    taken = tools.clock.now()
+
+    def store(copy: ConfiguredCopy, source: ReadCluster) -> str:
+        if copy.name in silent:
+            raise errors.STORAGE_UNREACHABLE.error("the server of its file system does not answer")
+        with copy.open() as opened:
+            return opened.store(source, taken).point
+
+    try:
+        with read_cluster(
+            options, tools.spill, disk=LocalDisk(), clock=tools.clock, progress=tools.progress, companions=companions
+        ) as source:
+            tools.progress.begin("backing up the recovered cluster", None)
+            patience = _LEAST_SECONDS + source.saved.size / _SLOW_BYTES_PER_SECOND
+            results = ThreadedWorkers().work({copy.name: partial(store, copy, source) for copy in copies}, patience)
+    finally:
+        tools.progress.finish()
+    return RecoveryBackup(
+        saved=tuple(f"{name}@{result}" for name, result in results.items() if isinstance(result, str)),
+        problems=tuple(f"{name}: {result}" for name, result in results.items() if not isinstance(result, str)),
+    )

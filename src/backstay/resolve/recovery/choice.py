@@ -1,0 +1,301 @@
+"""Turns the options of `backstay recover` into the source of its plan: on any host, on a new host, or for a distribution."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import tempfile
+from collections.abc import Callable, Sequence
+from contextlib import ExitStack
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+from backstay import errors
+from backstay.durable import LocalDisk, scratch_directory
+from backstay.durable.rename import move
+from backstay.host import Host
+from backstay.host.control_plane import is_locked
+from backstay.host.discovery import EtcdHost, HostFiles, Installation, InstallationKind, discover
+from backstay.host.member import hold_file
+from backstay.recover import RecoverOptions, gather_host
+from backstay.recover.bootstrap.facts import refuse_in_use
+from backstay.recover.bootstrap.old_cluster import answers_at_once
+from backstay.recover.earlier_recoveries import earlier_recoveries, expected_to_join
+from backstay.recover.host import new_host
+from backstay.recover.host.eligibility import refuse_unwritable
+from backstay.recover.host.facts import HostFacts, files_of
+from backstay.recover.host.new_host import FilesOfNewHost
+from backstay.recover.host.plan import HostPlan
+from backstay.recover.sources.candidate import Candidate, Kind
+from backstay.recover.sources.choice import (
+    NO_OTHER_HOSTS,
+    Ask,
+    CommandFor,
+    OtherHostSources,
+    SourceChoice,
+    choose,
+    command_on_this_host,
+    find_best,
+)
+from backstay.recover.sources.comparison import SourceComparison
+from backstay.recover.sources.directories import find_directories
+from backstay.recover.sources.member import LocalMember, local_member
+from backstay.recover.sources.reader import Reader, Reading
+from backstay.repository.points.companions import CompanionFile
+from backstay.repository.points.selection import LATEST
+from backstay.resolve.recovery.own_backups import former_members, remembered_members
+from backstay.resolve.recovery.sources import Found, RecoverySources
+from backstay.resolve.sources import Sources
+from backstay.restore.drill_times import recall_times
+from backstay.restore.drilled_files import was_drilled
+from backstay.runtime.clock import Clock
+from backstay.runtime.closeable import Closing
+from backstay.telemetry import Progress, Reporter
+
+
+@dataclass(frozen=True, slots=True)
+class SourceRequest:
+    """The source that the user wants: `text` is the value of --from, empty for the best source. `sources` has --at and the keys."""
+
+    text: str
+    sources: Sources
+    rolls_forward: bool = False
+    ask: Ask = lambda sources: None
+    command_for: CommandFor = command_on_this_host
+    elsewhere: OtherHostSources = NO_OTHER_HOSTS
+    defers: bool = False
+    """Whether the choice may be an `UnreadBackup`."""
+
+
+class SourceChooser(Closing):
+    """Chooses the source for one recovery. Whatever was fetched is removed by `close`, unless the recovery has taken it over."""
+
+    def __init__(
+        self, request: SourceRequest, host: Host, clock: Clock, reporter: Reporter, progress: Progress
+    ) -> None:
+        self._request, self._host, self._clock, self._progress = request, host, clock, progress
+        self._cleanup = ExitStack()
+        self._search = self._cleanup.enter_context(RecoverySources(request.sources, host, clock, reporter, progress))
+        self._named: Found | None = None
+
+    def close(self) -> None:
+        """Close the sources, and remove the temporary files."""
+        self._cleanup.close()
+
+    def for_host(self, options: RecoverOptions, stopped: HostPlan | None) -> RecoverOptions:
+        """`options` with the facts of this host and the chosen source. Raises as `gather_host` and `find_best` do."""
+        host, options = self._host, replace(options, unpacking=self._search.unpacking)
+        files = files_of(host, stopped)
+        found = discover(host.root, files=files)
+        staged = self.stage(self.saved_files()) if new_host.is_new(found) else None
+        if staged is not None:
+            files, found = staged, discover(host.root, files=staged)
+        facts = gather_host(
+            options.data_dir,
+            host,
+            self._clock,
+            stopped,
+            skip_preflight=options.skip_preflight,
+            new_files=staged,
+            credentials=options.credentials,
+        )
+        member = local_member(facts.etcd, found, files)
+        assert member.files is not None
+        reader, choice = self._choose(
+            found, member, facts.etcd, _beside(facts), options, refuse_running=lambda: refuse_in_use(facts, self._clock)
+        )
+        options = replace(
+            options,
+            remembered_members=remembered_members(self._search.own_backups),
+            former_members=former_members(self._search.own_backups) - expected_to_join(host, facts.etcd),
+            drill_times=recall_times(self._search.state_directory, choice.facts.file_size),
+            is_drilled=was_drilled(self._search.state_directory, choice.facts.sha256, options.program),
+        )
+        fetched = choice.local.fetched
+        reader.release(kept=fetched)
+        if staged is not None:
+            if fetched is None:
+                fetched = reader.new_directory()
+                choice = replace(choice, local=replace(choice.local, fetched=fetched))
+            move(staged.staged.root, fetched / new_host.FILES)
+            staged = FilesOfNewHost(host.root, fetched / new_host.FILES, staged.relocation)
+        facts = replace(facts, disk=host.disk(facts.data_directory))
+        return replace(options, snapshot=choice.local.path, choice=choice, host_facts=facts, new_files=staged)
+
+    def compare(self, facts: HostFacts, stopped: HostPlan | None) -> SourceComparison:
+        """All sources of this host, for a choice among several hosts."""
+        files = files_of(self._host, stopped)
+        found = discover(self._host.root, files=files)
+        return self._gather(found, local_member(facts.etcd, found, files), facts.etcd, _beside(facts))
+
+    def for_distribution(self, options: RecoverOptions) -> RecoverOptions:
+        """`options` with a file or a data directory that a distribution's restore can be prepared from."""
+        host, unpacking = self._host, self._search.unpacking
+        options = replace(options, unpacking=unpacking)
+        found = discover(host.root)
+        member = local_member(found.chosen, found, HostFiles(host.root))
+        _, choice = self._choose(found, member, found.chosen, self._request.sources.access.scratch(), options)
+        local = choice.local
+        if member.files is not None and local.is_within(member.files) and is_locked(member.files.database):
+            raise errors.DIRECTORY_IN_USE.error(
+                "etcd still runs on this host, and may change files that the recovery needs",
+                where=str(member.files.directory),
+                why=f"the best source for the recovery uses files of this etcd: {choice.name}",
+                next_step="if the cluster works, there is nothing to recover; if not, stop etcd, then run the same command again",
+            )
+        return replace(
+            options,
+            snapshot=choice.rolled_file or local.path,
+            skip_hash_check=local.skip_hash_check,
+            unpacking=replace(unpacking, log_of=lambda _: local.log),
+            choice=choice,
+        )
+
+    def _choose(
+        self,
+        found: EtcdHost,
+        member: LocalMember,
+        etcd: Installation | None,
+        beside: Path,
+        options: RecoverOptions,
+        refuse_running: Callable[[], None] = lambda: None,
+    ) -> tuple[Reader, SourceChoice]:
+        """All sources are gathered; --from and --at only narrow the choice. `refuse_running` guards the member's own files."""
+        comparison = self._gather(found, member, etcd, beside, skip_hash_check=options.skip_hash_check)
+        reader, named = comparison.reader, self._named
+        if named is None:
+            reading = comparison.open(
+                find_best(comparison, reader.candidates, self._request.ask, self._request.command_for)
+            )
+        else:
+            is_own = member.files is not None and options.snapshot.resolve().is_relative_to(member.files.directory)
+            if is_own and self._is_plain_path() and not options.is_stopped_first:
+                refuse_running()
+            reading = self._read_named(comparison, named)
+        return reader, choose(comparison, reading, is_named=named is not None, elsewhere=self._request.elsewhere)
+
+    def _gather(
+        self,
+        found: EtcdHost,
+        member: LocalMember,
+        etcd: Installation | None,
+        beside: Path,
+        *,
+        skip_hash_check: bool = False,
+    ) -> SourceComparison:
+        search = self._search
+        urls = etcd.client_urls if etcd is not None else ()
+        search.recall(etcd)
+        if member.members:  # after an emptied disk, only the backups may name the other hosts
+            former = former_members(search.own_backups)
+            others = (other for other in remembered_members(search.own_backups) if other.name not in former)
+            member = replace(member, members=(*member.members, *others))
+        named = self._found(urls, skip_hash_check=skip_hash_check)
+        directories = find_directories(member.files, search.silent) if member.files is not None else ()
+        wanted = (*named.candidates, *named.others) if named is not None else ()
+        candidates = _once_each([*wanted, *directories, *search.known(found, urls, member.files)], named)
+        search.attach_fingerprints(candidates)
+        for directory in candidates:
+            if etcd is not None and member.files is not None and directory.files == member.files:
+                directory.is_served = is_locked(member.files.database) and answers_at_once(etcd, self._clock)
+        reader = self._reader([*candidates, *search.vanished(candidates)], beside)
+        return SourceComparison(
+            reader, member, earlier_recoveries(self._host, etcd), search.max_key_loss, defers=self._request.defers
+        )
+
+    def _read_named(self, comparison: SourceComparison, named: Found) -> Reading:
+        """Raises the errors of reading the source, and `ROLL_FORWARD_UNPROVEN`."""
+        reader, request, candidate = comparison.reader, self._request, named.candidates[0]
+        if not named.is_exact:
+            candidate = self._best_in_repository(comparison, named.candidates)
+        if named.revision is not None:
+            candidate = reader.rewind(candidate, named.revision)
+        if candidate.kind is Kind.DIRECTORY:
+            if not request.rolls_forward:
+                reader.read_whole(candidate)
+            comparison.add(other for other in reader.candidates if not other.is_last_resort)
+            comparison.repair_values()
+        elif request.rolls_forward:
+            if request.sources.at not in ("", LATEST) and candidate.backup is not None:
+                raise errors.USAGE.error(
+                    "--at and --roll-forward contradict each other: --at chooses an earlier moment, but --roll-forward adds "
+                    "all later writes",
+                    next_step="remove one of the two",
+                )
+            return reader.roll(candidate.backup or candidate)
+        return comparison.open(candidate)
+
+    def _best_in_repository(self, comparison: SourceComparison, candidates: Sequence[Candidate]) -> Candidate:
+        """The user has named the repository, so it counts even if it is of another cluster, or has only an empty one."""
+        as_on_new_host = SourceComparison(comparison.reader, LocalMember(), (), comparison.max_key_loss)
+        for attempt in (comparison, as_on_new_host):
+            with contextlib.suppress(errors.SourceNotFound):
+                return find_best(attempt, candidates, self._request.ask, self._request.command_for)
+        return next(candidate for candidate in candidates if candidate.kind is not Kind.LOCATION)
+
+    def _is_plain_path(self) -> bool:
+        """Whether --from names a file or directory of this host, to be taken as it is."""
+        request = self._request
+        return (
+            bool(request.text)
+            and not (request.rolls_forward or request.sources.at)
+            and self._search.is_local(request.text)
+        )
+
+    def _found(self, urls: Sequence[str], *, skip_hash_check: bool) -> Found | None:
+        """What --from and --at name; None without them."""
+        if self._named is None and self._request.text:
+            self._named = self._search.named(self._request.text, skip_hash_check=skip_hash_check)
+        elif self._named is None and self._request.sources.at:
+            self._named = self._search.at_time(urls)
+        return self._named
+
+    def _reader(self, candidates: Sequence[Candidate], beside: Path) -> Reader:
+        return self._cleanup.enter_context(
+            Reader(candidates, beside, self._search.unpacking, self._clock, self._progress)
+        )
+
+    def saved_files(self) -> Sequence[CompanionFile] | None:
+        """The certificates and manifests in the backup; None if the source is not a repository."""
+        if self._request.text and not self._search.is_repository(self._request.text):
+            return None
+        named = self._found((), skip_hash_check=False)
+        candidates = named.candidates if named is not None else self._search.known(discover(self._host.root), (), None)
+        backups = [candidate for candidate in candidates if candidate.kind is Kind.BACKUP or named is not None]
+        backups.sort(key=lambda backup: backup.is_last_resort)
+        return next(filter(None, (backup.companions() for backup in backups)), ()) if backups else None
+
+    def stage(self, companions: Sequence[CompanionFile] | None) -> FilesOfNewHost | None:
+        """The files that this new host gets. A recovery may take over the directory above them."""
+        if companions is None:
+            return None
+        beside = _existing(self._host.path("/var/lib"))
+        refuse_unwritable(beside)
+        scratch = self._cleanup.enter_context(scratch_directory(beside, in_clear=True)) / "new-host"
+        scratch.mkdir(mode=0o700)
+        return new_host.stage(companions, scratch, self._host, LocalDisk(), self._clock.now())
+
+
+def _once_each(candidates: Sequence[Candidate], named: Found | None) -> list[Candidate]:
+    """`candidates` without those that the user has named too. The named one gets what the search has found out about it."""
+    if named is None:
+        return list(candidates)
+    first: dict[object, Candidate] = {}
+    for candidate in candidates:
+        identity = (
+            (candidate.id, candidate.kind, candidate.revision) if candidate.lineage else os.path.abspath(candidate.name)
+        )
+        twin = first.setdefault(identity, candidate)
+        twin.id = twin.id or candidate.id
+        twin.is_held |= candidate.is_held
+    return list(first.values())
+
+
+def _beside(facts: HostFacts) -> Path:
+    if facts.etcd.kind is InstallationKind.STATEFULSET and not hold_file.is_held(facts.data_directory):
+        return Path(tempfile.gettempdir())  # a claim has little room to spare, and its etcd may be serving
+    return facts.data_directory if facts.is_mount_point else _existing(facts.data_directory.parent)
+
+
+def _existing(directory: Path) -> Path:
+    return next(path for path in (directory, *directory.parents) if path.is_dir())

@@ -1,0 +1,195 @@
+"""Where `doctor` looks: at the given files, or at the etcd of this host and the backups that backstay.toml names for it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from datetime import datetime
+from functools import partial
+from operator import methodcaller
+from pathlib import Path
+from typing import TypeVar
+
+from backstay import errors
+from backstay.backup.host_state import furthest_point
+from backstay.config.model import Cluster
+from backstay.doctor.probes.gather import Search
+from backstay.errors.findings import Finding
+from backstay.errors.suggest import advice
+from backstay.etcd.connection_options import ConnectionOptions, Endpoint
+from backstay.history.fingerprint import Fingerprint
+from backstay.history.key_loss import KeyCount
+from backstay.history.last_backups import LastBackup
+from backstay.host import Host
+from backstay.host.discovery import Installation, discover
+from backstay.policy.key_loss import MAX_KEY_LOSS
+from backstay.repository.retention.break_holds import Suspicion
+from backstay.resolve.clusters import reach
+from backstay.resolve.connection_options import ConnectionSettings
+from backstay.resolve.recovery.configured_backups import (
+    ConfiguredBackups,
+    find_configured_backups,
+    silent_repositories,
+    with_saved_variables,
+)
+from backstay.resolve.recovery.login import with_configured_login
+from backstay.resolve.recovery.own_backups import former_members, own_backups, remembered_members
+from backstay.resolve.repositories import Access
+from backstay.runtime.workers import ThreadedWorkers
+from backstay.telemetry import SilentReporter
+
+_BREAKS_SECONDS = 6.0
+T = TypeVar("T")
+
+
+def search_for(
+    connection: ConnectionSettings,
+    data_dir: Path | None,
+    snapshot: Path | None,
+    backups: tuple[Path, ...],
+    host: Host,
+    environment: Mapping[str, str],
+    *,
+    selects: bool = False,
+) -> Search:
+    """Where to search; `looked_at` explains the choice.
+
+    On a host with several etcds, and always if it `selects`, `data_dir` selects one of them. Otherwise only its files are examined.
+    """
+    if data_dir is not None and snapshot is not None:
+        raise errors.USAGE.error(
+            "--data-dir and --snapshot cannot be used together", next_step="run the command once for each of them"
+        )
+    if snapshot is not None:
+        return Search(snapshot=_existing(snapshot))
+    discovery = discover(host.root, data_dir=data_dir, endpoints=connection.endpoints or ())
+    if data_dir is not None and not (discovery.is_selected and (selects or discovery.selector)):
+        if selects:
+            raise errors.INSTALLATION_UNCLEAR.error(f"`{data_dir}` is not a data directory of an etcd on this host")
+        if data_dir.name == "member" and not (_existing(data_dir) / "member").exists():
+            data_dir = data_dir.parent
+        beside = find_configured_backups((), environment, host)
+        return Search(data_dir=_existing(data_dir), repositories=beside.repositories)
+    own_urls = discovery.chosen.client_urls if discovery.chosen is not None and not connection.names_etcd else ()
+    connection = with_configured_login(connection, own_urls, environment)
+    options: ConnectionOptions | None = None
+    notes: tuple[str, ...] = discovery.reasons
+    try:
+        reached = reach(connection, root=host.root, data_dir=data_dir)
+        options, notes = reached.options, reached.reasons
+    except errors.Usage:
+        raise
+    except errors.NoEtcdFound:
+        pass
+    except errors.BackstayError as problem:
+        notes = (*notes, f"the members were not asked: {problem}")
+    places = ConfiguredBackups()
+    if discovery.chosen is not None:
+        places = find_configured_backups(discovery.chosen.client_urls, environment, host)
+    elif connection.endpoints:  # an etcd on another host, whose backups this one may make
+        places = find_configured_backups(connection.endpoints, environment, host)
+    if places.repositories:
+        notes = (
+            *notes,
+            advice(
+                "according to backstay.toml, the backups are in {}; `backstay status` checks them",
+                ", ".join(places.repositories),
+            ),
+        )
+    access = Access.from_arguments((), with_saved_variables(environment, host))
+    if places.configuration is not None:
+        access = access.of(places.configuration)
+    cluster = places.cluster
+    remembered = own_backups(discovery.chosen, access, host, cluster.name if cluster else "")
+    last_backups = tuple(backups[-1] for backups in remembered) or _before_upgrade(cluster, access)
+    if connection.names_etcd and not _reaches(options, discovery.chosen):
+        last_backups = ()  # the user has named another etcd
+    return Search(
+        discovery,
+        options=options,
+        looked_at=notes,
+        backup_directories=tuple(places.folders),
+        named_backups=backups,
+        repositories=places.repositories,
+        last_backups=last_backups,
+        remembered_members=remembered_members(remembered),
+        former_members=former_members(remembered),
+        max_key_loss=cluster.max_key_loss if cluster else MAX_KEY_LOSS,
+        read_breaks=partial(_proven_breaks, cluster, access, host) if cluster else tuple,
+        read_released=partial(_ask_copies, cluster, access, host, methodcaller("released")) if cluster else tuple,
+        counts_since=partial(_counts_since, cluster, access, host),
+        read_troubles=partial(_read_troubles, places, last_backups, access, host),
+    )
+
+
+def _existing(path: Path) -> Path:
+    if not path.exists():
+        raise errors.SOURCE_NOT_FOUND.error(f"`{path}` does not exist", where=str(path))
+    return path
+
+
+def _reaches(options: ConnectionOptions | None, etcd: Installation | None) -> bool:
+    return options is not None and etcd is not None and options.endpoints[0] in map(Endpoint.parse, etcd.client_urls)
+
+
+def _proven_breaks(cluster: Cluster, access: Access, host: Host) -> tuple[Finding, ...]:
+    breaks: tuple[Finding, ...] = _ask_copies(cluster, access, host, methodcaller("breaks"))
+    return tuple(finding for finding in breaks if not isinstance(finding, Suspicion))
+
+
+def _counts_since(cluster: Cluster | None, access: Access, host: Host, time: datetime) -> Iterator[KeyCount]:
+    if cluster is not None:
+        yield from _ask_copies(cluster, access, host, methodcaller("key_counts", time))
+
+
+def _read_troubles(
+    places: ConfiguredBackups, last_backups: Iterable[LastBackup], access: Access, host: Host
+) -> tuple[Finding, ...]:
+    """With a configuration, a place that it no longer names was given up."""
+    if (cluster := places.cluster) is None:
+        from backstay.resolve.status.remembered import remembered_troubles
+
+        return remembered_troubles(last_backups, access, host)
+    from backstay.resolve.destinations import Wiring, promised_to, usual_tools
+    from backstay.resolve.status.configured import cluster_status
+
+    clusters = places.configuration.clusters if places.configuration is not None else None
+    wiring = Wiring(
+        access, SilentReporter(), usual_tools(access, SilentReporter()), reads_only_new=True, clusters=clusters
+    )
+    silence = errors.STORAGE_UNREACHABLE.error("the server of its file system does not answer")
+    silent = dict.fromkeys(silent_repositories(cluster, host), silence)
+    return cluster_status(cluster, promised_to(cluster), wiring, unreachable=silent).troubles
+
+
+def _before_upgrade(cluster: Cluster | None, access: Access) -> tuple[LastBackup, ...]:
+    """Up to backstay 0.3.0, a host remembered no fingerprint."""
+    point = furthest_point(access.state_directory, cluster.name) if cluster else None
+    if cluster is None or point is None:
+        return ()
+    last = LastBackup(
+        id="",
+        name=f"the backup of {point.time:%Y-%m-%d}",
+        cluster=cluster.name,
+        location=cluster.repositories[0].name,
+        time=point.time,
+        members=(),
+        state=Fingerprint(revision=point.revision),
+    )
+    return (last,)
+
+
+def _ask_copies(cluster: Cluster, access: Access, host: Host, ask: Callable[[object], Iterable[T]]) -> tuple[T, ...]:
+    """What `ask` finds in the repositories that answer soon. `backstay status` reports the others."""
+    from backstay.resolve.destinations import ConfiguredCopy, Wiring, promised_to, usual_tools
+
+    def read(copy: ConfiguredCopy) -> tuple[T, ...]:
+        with copy.open() as opened:
+            return tuple(ask(opened))
+
+    copies = Wiring(access, SilentReporter(), usual_tools(access, SilentReporter())).copies(
+        cluster, promised_to(cluster)
+    )
+    silent = silent_repositories(cluster, host)
+    copies = [copy for copy in copies if copy.name not in silent]
+    answers = ThreadedWorkers().work({copy.name: partial(read, copy) for copy in copies}, _BREAKS_SECONDS)
+    return tuple(found for answer in answers.values() if isinstance(answer, tuple) for found in answer)

@@ -1,0 +1,226 @@
+"""Prepares the recovery of one host, in the same way for a person at that host and for a command with --hosts."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import NamedTuple, Self
+
+from backstay import errors
+from backstay.cluster.etcd_search import find_etcd_on
+from backstay.cluster.start_timeouts import ELECTION_SECONDS
+from backstay.errors.suggest import advice
+from backstay.host.discovery import EtcdHost, HostFiles, discover
+from backstay.host.discovery.k0s_snap import find_controller, is_of_k0s
+from backstay.recover import (
+    HostFacts,
+    JoinFacts,
+    JoinOptions,
+    JoinPlan,
+    RecoverFacts,
+    RecoverOptions,
+    RecoverPlan,
+    Recovery,
+    RecoveryTools,
+    gather_facts,
+    gather_host,
+    gather_join,
+    make_plan,
+    plan_join,
+)
+from backstay.recover.distributions.k0s import refuse_new_authorities
+from backstay.recover.host.facts import files_of
+from backstay.recover.host.new_host import FilesOfNewHost
+from backstay.recover.join.decision import decide_join
+from backstay.recover.observation import observe_cluster, with_hashes
+from backstay.recover.standby import later_than
+from backstay.repository.points.companions import CompanionFile
+from backstay.resolve.clusters import given_credentials
+from backstay.resolve.recovery.choice import SourceChooser, SourceRequest
+from backstay.resolve.recovery.login import with_configured_login
+from backstay.resolve.recovery.own_backups import former_members, own_backups, remembered_members
+from backstay.resolve.sources import Sources
+from backstay.runtime.wait import poll
+from backstay.telemetry import Reporter
+from backstay.verdict.description import names_of
+from backstay.verdict.membership import serving_without
+from backstay.verdict.state import ClusterState
+from backstay.verdict.table import decide
+from backstay.verdict.verdicts import Healthy, Refusing, Verdict
+
+
+class PlannedBootstrap(NamedTuple):
+    """A plan, and what it was made from."""
+
+    plan: RecoverPlan
+    facts: RecoverFacts
+    options: RecoverOptions
+
+
+@dataclass(frozen=True, slots=True)
+class RecoveryHost:
+    """`tools` and `sources` have the login for the etcd that is recovered."""
+
+    tools: RecoveryTools
+    sources: Sources
+    reporter: Reporter
+
+    @classmethod
+    def open(cls, tools: RecoveryTools, sources: Sources, reporter: Reporter) -> Self:
+        """Find the login for etcd, and ask for its password if `sources` does that."""
+        etcd, access = cls(tools, sources, reporter).discover().chosen, sources.access
+        urls = etcd.client_urls if etcd is not None else ()
+        connection = sources.complete(
+            with_configured_login(sources.connection, urls, access.environment, config=access.config)
+        )
+        unpacking = access.unpacking(tools.progress, adopt_log=sources.adopt_log, source_wal_dir=sources.source_wal_dir)
+        tools = replace(tools, credentials=given_credentials(connection), unpacking=unpacking)
+        return cls(tools, replace(sources, connection=connection), reporter)
+
+    @property
+    def recovery(self) -> Recovery:
+        """Carries the plans out."""
+        return Recovery(self.tools)
+
+    def discover(self) -> EtcdHost:
+        """What is installed, even if a recovery has stopped it."""
+        host = self.tools.host
+        return discover(host.root, files=files_of(host, self.recovery.stopped()), data_dir=self.tools.data_dir)
+
+    def facts(self, *, shall_start: bool = False, new_files: FilesOfNewHost | None = None) -> HostFacts:
+        """Raises as `gather_host` does."""
+        tools = self.tools
+        return gather_host(
+            tools.data_dir,
+            tools.host,
+            tools.clock,
+            self.recovery.stopped(),
+            shall_start=shall_start,
+            skip_preflight=tools.skip_preflight,
+            new_files=new_files,
+            credentials=tools.credentials,
+        )
+
+    def observe(self, *, is_recovered: bool = False) -> ClusterState | None:
+        """The cluster as this host sees it; None if it has no member.
+
+        Its last backups name members too, and the members are compared, unless it `is_recovered`: a join has just done that.
+        """
+        if (etcd := self.discover().chosen) is None or etcd.data_dir is None:
+            return None
+        etcd = replace(etcd, credentials=self.tools.credentials.with_defaults(etcd.credentials))
+        if is_recovered:
+            return observe_cluster(etcd, self.tools.clock)
+        backups = own_backups(etcd, self.sources.access, self.tools.host)
+        remembered = [one for one in remembered_members(backups) if one.name not in former_members(backups)]
+        state = observe_cluster(etcd, self.tools.clock, remembered, [series[-1] for series in backups])
+        return with_hashes(state, etcd, self.tools.clock)
+
+    def url_to_join(self, *, prints_steps: bool) -> str | None:
+        """The address of the other members, if the verdict is that this host joins them. Raises as `decide_join` does."""
+        if (state := self.observe()) is None:
+            return None
+        decision = decide_join(state, prints_steps=prints_steps)
+        if decision.warning:
+            self.reporter.warn(decision.warning)
+        return decision.url
+
+    def next_verdict(self) -> Verdict:
+        """The verdict after a recovery. A member that has just been restarted gets the time of an election."""
+        verdict: Verdict = Healthy()
+        recovered = replace(self, tools=replace(self.tools, data_dir=self.recovery.data_directory()))
+        for _ in poll(self.tools.clock, timeout=ELECTION_SECONDS):
+            state = recovered.observe(is_recovered=True)
+            assert state is not None
+            if isinstance(verdict := decide(state), Healthy | Refusing):
+                break
+        return verdict
+
+    def chooser(self, request: SourceRequest) -> SourceChooser:
+        """The caller closes it."""
+        tools = self.tools
+        return SourceChooser(request, tools.host, tools.clock, self.reporter, tools.progress)
+
+    def options(self, asked: RecoverOptions) -> RecoverOptions:
+        """`asked`, with the settings that all plans of this host share."""
+        tools = self.tools
+        return replace(
+            asked,
+            data_dir=tools.data_dir,
+            unpacking=tools.unpacking,
+            skip_preflight=tools.skip_preflight,
+            credentials=tools.credentials,
+        )
+
+    @contextmanager
+    def plan_bootstrap(
+        self, request: SourceRequest, asked: RecoverOptions, program: Path | None = None
+    ) -> Iterator[PlannedBootstrap]:
+        """The plan to create a cluster here, proven by the etcd `program`. The fetched source lasts as long as the `with` block."""
+        tools, recovery = self.tools, self.recovery
+        found = find_etcd_on(tools.host, program, self.sources.access.environment.get("PATH", ""))
+        # The time is taken first, so that any later recovery makes this plan invalid.
+        began = later_than(asked.seen, recovery.moment())
+        with self.chooser(request) as chooser:
+            with recovery.planning(ignores_join=tools.has_driver), self._naming_other_cluster():
+                stopped = recovery.stopped()
+                options = chooser.for_host(replace(self.options(asked), program=found), stopped)
+                facts = gather_facts(options, tools.host, tools.clock, tools.progress, stopped)
+                facts = replace(facts, warnings=(*facts.warnings, *self._check_k0s(facts)))
+                plan = make_plan(facts, options, began, tools.host.root)
+            yield PlannedBootstrap(plan, facts, options)
+
+    @contextmanager
+    def plan_join(
+        self, request: SourceRequest, asked: JoinOptions, files: Sequence[CompanionFile] = ()
+    ) -> Iterator[tuple[JoinPlan, JoinFacts]]:
+        """The plan to join. A new host gets `files`, or those in the source of `request`; they last as long as the `with` block."""
+        tools, recovery = self.tools, self.recovery
+        began = recovery.moment()
+        with self.chooser(request) as chooser:
+            with recovery.planning(ignores_join=tools.has_driver):
+                facts = self.join_facts(asked, chooser.stage(chooser.saved_files() if request.text else files or None))
+                plan = plan_join(facts, began, tools.host.root)
+            yield plan, facts
+
+    def join_facts(self, asked: JoinOptions, new_files: FilesOfNewHost | None) -> JoinFacts:
+        """This host and the cluster that it joins, as they are now. Raises as `gather_join` does."""
+        tools = self.tools
+        options = replace(
+            asked,
+            data_dir=tools.data_dir,
+            skip_preflight=tools.skip_preflight,
+            credentials=tools.credentials,
+            new_files=new_files,
+        )
+        return gather_join(options, tools.host, tools.clock, tools.progress, self.recovery.stopped())
+
+    def _check_k0s(self, facts: RecoverFacts) -> tuple[str, ...]:
+        """Raises as `refuse_new_authorities` does, and returns its warnings. The keys of a host belong to its own data."""
+        files = HostFiles(self.tools.host.root)
+        controller = find_controller(files) if is_of_k0s(facts.etcd) else None
+        if controller is None or facts.is_source_in_use:
+            return ()
+        return refuse_new_authorities(facts.choice, controller, files)
+
+    @contextmanager
+    def _naming_other_cluster(self) -> Iterator[None]:
+        """This host may serve the wanted data already. That is no healthy cluster while other members serve without it."""
+        try:
+            yield
+        except errors.ClusterHealthy as problem:
+            state = None if self.tools.has_driver else self.observe()
+            if (
+                state is not None
+                and (own := state.members[0]).serves
+                and (apart := serving_without(own, state.members))
+            ):
+                problem.what = f"{own.name} serves this data already, but etcd on {names_of(apart)} serves other data"
+                problem.next_step = advice(
+                    "to give that other data up, run `sudo backstay recover --join {}` on each of those hosts. Or {}",
+                    self.facts().join_url,
+                    problem.next_step,
+                )
+            raise

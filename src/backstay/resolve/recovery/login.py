@@ -1,0 +1,55 @@
+"""The user and the password for the etcd of this host: the given ones, or else those with which this host makes its backups.
+
+`sudo` passes on no variables, and in an outage nobody should have to search for a password that the host already has.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Iterable, Mapping
+from dataclasses import replace
+from pathlib import Path
+
+from backstay import errors
+from backstay.config.model import Cluster
+from backstay.config.parser import load
+from backstay.config.search_path import SYSTEM, find
+from backstay.deploy.deployment import deployment_name
+from backstay.host.discovery import HostFiles, systemd_syntax
+from backstay.resolve.clusters import host_root
+from backstay.resolve.connection_options import ConnectionSettings
+from backstay.resolve.recovery.configured_backups import clusters_at
+
+_log = logging.getLogger(__name__)
+
+
+def with_configured_login(
+    connection: ConnectionSettings, urls: Iterable[str], environment: Mapping[str, str], *, config: str = ""
+) -> ConnectionSettings:
+    """`connection`, completed by the login of the cluster in backstay.toml that has one of `urls`, if its password is known."""
+    if connection.auth_jwt_token:
+        return connection
+    try:
+        clusters = clusters_at(load(find(config, environment, Path())), urls)
+    except (errors.BackstayError, OSError):
+        return connection  # a mistake in backstay.toml must not stop `doctor` or `recover`
+    if len(clusters) != 1 or not clusters[0].user:
+        return connection
+    with_user = replace(connection, user=connection.user or clusters[0].user)
+    completed = with_saved_password(with_user, clusters[0], environment)
+    return connection if completed.needs_password else completed
+
+
+def with_saved_password(
+    connection: ConnectionSettings, cluster: Cluster, environment: Mapping[str, str]
+) -> ConnectionSettings:
+    """`connection` with the password that `deploy systemd` has saved, if it lacks the password of the user of `cluster`."""
+    if not connection.needs_password or connection.user != cluster.user:
+        return connection
+    file = f"{SYSTEM.parent}/{deployment_name(cluster.name)}.env"
+    try:
+        variables = systemd_syntax.variables(HostFiles(host_root(environment)).read_bytes(file))
+    except (OSError, ValueError):  # only root can read it
+        return connection
+    _log.info("looking for the password of %s in %s", cluster.user, file)
+    return replace(connection, password=variables.get("BACKSTAY_PASSWORD") or None)

@@ -1,0 +1,35 @@
+"""The state of the clusters in a place with plain files, without their promises."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from backstay.agent.plain_state import plain_state
+from backstay.agent.status import ClusterStatus, judge
+from backstay.durable import LocalDisk
+from backstay.history.last_backups import LastBackups
+from backstay.resolve.repositories import Access, opened_store
+from backstay.resolve.status.repository import unconfigured_copy
+from backstay.rotate.destination import Destination, examine
+from backstay.rotate.origin import Origin
+from backstay.runtime.clock import SystemClock
+
+
+def read_plain_status(location: str, cluster: str, access: Access) -> list[ClusterStatus]:
+    """The verdict on `cluster`, or on each cluster of which backstay has saved files there. Raises the errors of the storage.
+
+    `snapshot rotate` knows no names, so its clusters are called by their ids.
+    """
+    now, found = SystemClock().now(), []
+    with opened_store(location, access, None, read_only=True) as store:
+        destination = Destination(store)
+        holdings = examine(destination)
+        recorded = (backup.origin for backup in holdings.backups)
+        origins = {
+            one.name or one.cluster: Origin(name=one.name) if one.name else Origin(one.cluster) for one in recorded
+        }
+        for name in sorted(name for name in origins if name and cluster in ("", name)):
+            host = LastBackups(access.state_directory, name, store.location, LocalDisk())
+            state = plain_state(destination, holdings, location, origins[name], host, now)
+            found.append(judge(name, None, [replace(unconfigured_copy(location, state), form="plain")], now))
+    return found

@@ -1,0 +1,1 @@
+"""Repositories, archives and the agent, with their histories."""

@@ -1,0 +1,91 @@
+"""A host with an archive and a model cluster: the cutter, the spool and the sender without an etcd."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable
+from pathlib import Path
+
+from backstay.backup.archive.batch_writer import Cutter, Tail
+from backstay.backup.archive.root_backup import archive_directory, put_root
+from backstay.backup.archive.spool import Spool
+from backstay.backup.archive.uploader import Sender
+from backstay.durable import LocalDisk
+from backstay.repository.archive.moments import open_chosen
+from backstay.repository.points.selection import choose
+from backstay.repository.records import StoredRecord, record_of
+from backstay.runtime.closeable import Closing
+from tests.support.backups.followed_cluster import CLUSTER, REACH_SECONDS, state_of
+from tests.support.backups.sample_repository import Cluster, SampleRepository, small_history
+
+
+class Host(Closing):
+    """Its follower reads the changes of `cluster`. A batch is full with about ten changes."""
+
+    def __init__(self, directory: Path) -> None:
+        self.place, self.cluster = SampleRepository(spill=directory), small_history()
+        self.state = state_of(self.place, directory / "state")
+        self.directory = archive_directory(self.state.directory, CLUSTER)
+        self.directory.mkdir()
+        self.back_up(self.cluster)
+        self.start()
+
+    def start(self) -> None:
+        """Do what a new process does."""
+        repository = self.place.repository()
+        self.spool = Spool(self.directory, repository)
+        self.sender = Sender(repository, self.spool, retry_seconds=0.02, check_seconds=0.02)
+        self.cutter = Cutter(
+            repository, self.state, self.spool, self.sender,
+            clock=self.place.clock, entropy=self.place.entropy, spill=self.place.spill, cut_bytes=400,
+        )  # fmt: skip
+        tail = self.cutter.last()
+        assert tail is not None
+        self.tail: Tail = tail
+
+    def close(self) -> None:
+        """End the sender. Later batches stay in the spool until `start`."""
+        self.sender.close()
+
+    def back_up(self, cluster: Cluster, *keys: str) -> None:
+        """Make a backup, from which the archive goes on. `keys` are the names of the keys that encrypt the store."""
+        made, revision = self.place.back_up(cluster).manifest, cluster.revision
+        put_root(LocalDisk(), self.directory, made.lineage, made.sequence, revision, above(cluster, revision - 1), keys)
+        self.backed_up = revision
+
+    def read(self, changes: int) -> None:
+        """Change etcd, and read the changes."""
+        for _ in range(changes):
+            self.cluster.put(b"key", b"%d" % self.cluster.revision)
+        note = (int(self.place.now.timestamp()), self.cluster.revision)
+        self.tail.add(above(self.cluster, self.tail.end.revision), [note], lambda _: {})
+
+    def follow(self, changes: int) -> None:
+        """Change etcd, read the changes, and go on from the newest backup."""
+        self.read(changes)
+        self.tail = self.cutter.rebased(self.tail)
+
+    def cut(self) -> None:
+        """Write a batch, and wait until the repository has all batches."""
+        self.cutter.cut(self.tail)
+        self.until(lambda: not self.sender.waiting())
+
+    def until(self, is_reached: Callable[[], bool]) -> None:
+        """Wait for the sender."""
+        deadline = time.monotonic() + REACH_SECONDS
+        while not is_reached():
+            assert time.monotonic() < deadline, self.sender.problem
+            self.cutter.follow_trust(self.tail)
+            time.sleep(0.005)
+
+    def lost(self) -> list[int]:
+        """The revisions after the last backup that a restore of the newest revision lacks."""
+        repository, newest = self.place.repository(), self.cluster.revision
+        chosen = choose(repository, self.place.catalogue().points, str(newest))
+        there = {record.main for record in open_chosen(repository, chosen).everything()}
+        return sorted({*range(self.backed_up + 1, newest + 1)} - there)
+
+
+def above(cluster: Cluster, revision: int) -> list[StoredRecord]:
+    """The records after `revision`."""
+    return [record for record in (record_of(*element) for element in cluster.elements()) if record.main > revision]

@@ -1,0 +1,228 @@
+"""A cluster that is followed while a test writes to it, and the moments that come back.
+
+with followed(repository, state, etcd.endpoint, tmp_path) as following:
+    client.kv.put(b"a", b"1")
+    following.reach(client)                       until the repository has everything up to now
+"""
+
+from __future__ import annotations
+
+import os
+import random
+import threading
+import time
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from pathlib import Path
+
+from backstay.backup.archive.base_backup import make_base
+from backstay.backup.archive.follower import Follower, FollowerStatus, Pace
+from backstay.backup.archive.service import opened_follower
+from backstay.backup.archive.spool import MOST_BYTES
+from backstay.backup.host_state import WriterState
+from backstay.blobs.local import LocalStore
+from backstay.crypto.object_encryption import SALT_SIZE
+from backstay.crypto.signatures import SigningKey
+from backstay.durable import LocalDisk
+from backstay.etcd import Client, ConnectionOptions
+from backstay.formats.hashkv import rule_of
+from backstay.repository import object_names
+from backstay.repository.archive.batches import Sealing, open_batch, write_batch
+from backstay.repository.archive.history import Archived
+from backstay.repository.archive.moments import open_chosen
+from backstay.repository.archive.notes import Notes
+from backstay.repository.archive.timeline import Timeline
+from backstay.repository.lineage.catalogue import read_catalogue
+from backstay.repository.points.draft import CommittedPoint
+from backstay.repository.points.selection import choose
+from backstay.repository.points.writer_state import WriterMemory
+from backstay.repository.records import record_of
+from backstay.repository.repository import Repository
+from backstay.repository.trust.documents import TrustedWriter
+from backstay.repository.trust.update import put_trust
+from backstay.restore.temporary_snapshot import open_private
+from backstay.runtime.clock import SystemClock
+from backstay.snapshot.hash import hash_kv_at
+from backstay.telemetry import SilentProgress
+from backstay.text.values import Revision
+from tests.support.backups.sample_repository import Cluster, SampleRepository
+
+CLUSTER = "prod"
+QUICK = Pace(ask=0.1, look=0.1, cut=0.4, retry=0.1, back_up=0.0)
+REACH_SECONDS = 60.0
+
+
+def local_place(directory: Path) -> SampleRepository:
+    """A repository on the disk, whose clock is that of this machine, as is that of the follower."""
+    (directory / "place").mkdir()
+    return SampleRepository(LocalStore(directory / "place"), spill=directory)
+
+
+def state_of(repo: SampleRepository, directory: Path, key: SigningKey | None = None) -> WriterState:
+    """The state directory of a host that may write to the repository of `place`, with a key of its own if one is given."""
+    if key is not None:
+        writers = (*repo.repository().trust.writers, TrustedWriter(key.public, directory.name))
+        put_trust(repo.repository(), repo.root, now=repo.now, writers=writers)
+    state = WriterState(directory, repo.repository().id, LocalDisk())
+    state.found(key or repo.writer, (repo.root.public,))
+    return state
+
+
+class FollowerThread:
+    """A follower in a thread."""
+
+    def __init__(self, follower: Follower, state: WriterState) -> None:
+        self.follower, self.state = follower, state
+        self.is_over = threading.Event()
+        self.statuses: list[FollowerStatus] = []
+        self._thread = threading.Thread(target=self._run, name="following", daemon=True)
+        self._failure: BaseException | None = None
+        self._thread.start()
+
+    def reach(self, client: Client, *, more: int = 0) -> int:
+        """Wait until the repository has everything up to now; returns the revision."""
+        wanted = int(client.kv.range(b"nobody").header.revision) + more
+        self.until(lambda status: status.stored >= wanted)
+        return wanted
+
+    def until(self, is_reached: Callable[[FollowerStatus], bool]) -> FollowerStatus:
+        """Wait for a status."""
+        deadline = time.monotonic() + REACH_SECONDS
+        seen = len(self.statuses)
+        while time.monotonic() < deadline:
+            if self._failure is not None:
+                raise self._failure
+            for status in self.statuses[seen:]:
+                seen += 1
+                if is_reached(status):
+                    return status
+            time.sleep(0.02)
+        raise AssertionError(f"the follower did not get there: {self.statuses[-1:]}")
+
+    def stop(self) -> None:
+        """End it in order."""
+        self.is_over.set()
+        self._thread.join()
+        if self._failure is not None:
+            raise self._failure
+
+    def _run(self) -> None:
+        try:
+            self.follower.run(self.is_over.is_set, self.statuses.append)
+        except BaseException as problem:
+            self._failure = problem
+
+
+@contextmanager
+def followed(
+    repository: Repository,
+    state: WriterState,
+    endpoints: str,
+    spill: Path,
+    *,
+    most_bytes: int = MOST_BYTES,
+    pace: Pace = QUICK,
+) -> Iterator[FollowerThread]:
+    """Follow the etcd at `endpoints` while the block runs."""
+    options, clock = ConnectionOptions.of(endpoints.split(",")), SystemClock()
+
+    def back_up(differs: str) -> None:
+        make_base(repository, state, CLUSTER, options, clock=clock, entropy=os.urandom, scratch=spill, differs=differs)
+
+    with opened_follower(
+        repository,
+        state,
+        CLUSTER,
+        options,
+        back_up,
+        clock=clock,
+        entropy=os.urandom,
+        spill=spill,
+        pace=pace,
+        most_bytes=most_bytes,
+    ) as follower:
+        following = FollowerThread(follower, state)
+        try:
+            yield following
+        finally:
+            following.stop()
+
+
+def hash_of(repository: Repository, at: str, revision: int, compact: int, version: str, spill: Path) -> int:
+    """HashKV of the moment `at`, as a server of `version` would answer it after a compaction at `compact`."""
+    chosen = choose(repository, read_catalogue(repository).points, at)
+    opened = open_private(
+        open_chosen(repository, chosen), spill, entropy=os.urandom, progress=SilentProgress(), revision=chosen.revision
+    )
+    with opened.store as store:
+        assert store.revision == revision
+        return hash_kv_at(store, Revision(revision), Revision(compact), rule_of(version)).hash
+
+
+def archived(repository: Repository) -> int:
+    """The newest revision that can be restored; 0 without any."""
+    points = read_catalogue(repository).points
+    return max((window.end for window in Timeline(repository, points).windows), default=0)
+
+
+@contextmanager
+def written(endpoint: str) -> Iterator[None]:
+    """Somebody writes to etcd while the block runs, about two hundred times a second."""
+    is_over = threading.Event()
+
+    def write() -> None:
+        source = random.Random(1)
+        with Client(ConnectionOptions.of([endpoint])) as client:
+            while not is_over.wait(0.004):
+                client.kv.put(b"/registry/pods/%d" % source.randrange(50), source.randbytes(100))
+
+    thread = threading.Thread(target=write)
+    thread.start()
+    try:
+        yield
+    finally:
+        is_over.set()
+        thread.join()
+
+
+class BatchWriter:
+    """Writes batches of a model cluster, as a follower does, without an etcd."""
+
+    def __init__(self, repo: SampleRepository, point: CommittedPoint) -> None:
+        self._place, self._point = repo, point
+        self.end, self.before = point.facts.revision, ""
+        self.names: list[str] = []
+        repo.archived = self._archived
+
+    def cut(self, cluster: Cluster, *, key: SigningKey | None = None, seconds: Sequence[tuple[int, int]] = ()) -> str:
+        """Store a batch with everything since the last one; returns its name."""
+        place, manifest = self._place, self._point.manifest
+        records = sorted(
+            each for each in map(record_of, *zip(*cluster.elements(), strict=True)) if each.main > self.end
+        )
+        notes = Notes(
+            manifest.lineage,
+            self.end,
+            cluster.revision,
+            self.before,
+            manifest.sequence,
+            len(records),
+            tuple(seconds),
+            {},
+        )
+        sealing = Sealing(place.repository().id, place.epoch, key or place.writer)
+        salt = place.entropy(SALT_SIZE)
+        with write_batch(records, notes, sealing, salt=salt, spill=place.spill) as written:
+            name = notes.batch_name(len(self.names) + 1, written.sha256)
+            place.store.put(name, written.content)
+            self.end, self.before = cluster.revision, written.sha256
+        self.names.append(name)
+        return name
+
+    def _archived(self, memory: WriterMemory, revision: int) -> Archived | None:
+        if self.end < revision:
+            return None
+        repository = self._place.repository()
+        sizes = {blob.name: blob.size for blob in self._place.store.list(object_names.RUNS)}
+        batches = [open_batch(repository, name, sizes[name]) for name in self.names]
+        return Archived(batches)

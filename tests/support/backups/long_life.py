@@ -1,0 +1,326 @@
+"""The life of an `Installation`, day by day: what goes wrong, and what must be true each noon.
+
+A day begins after the check at noon, by the clocks of Berlin. The backups that must be kept are computed here from a calendar,
+without the code of `backstay.policy`.
+"""
+
+from __future__ import annotations
+
+import json
+import shutil
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass, field, replace
+from datetime import UTC, datetime, timedelta
+from zoneinfo import ZoneInfo
+
+from backstay.deploy.environment import environment_file
+from backstay.sources import Selection
+from backstay.sources.open import open_direct
+from tests.support.backups.installation import KEYS, PLACES, VALUE_BYTES, Backup, History, Installation
+from tests.support.samples.released_program import ReleasedProgram
+
+BERLIN, DAY = ZoneInfo("Europe/Berlin"), timedelta(days=1)
+BEGIN = datetime(2022, 3, 23, 12, tzinfo=BERLIN)
+"""Summer time begins four days later, and leaves out the hour from 02:00."""
+_FORMS = {"daily": "%Y-%m-%d", "weekly": "%G-%V", "monthly": "%Y-%m"}
+_SET_CLOCK = """
+import datetime, time, types
+from backstay.blobs.s3 import store as s3
+from backstay.clock import SystemClock
+ahead = {} - time.time()
+SystemClock.now = lambda _: datetime.datetime.fromtimestamp(time.time() + ahead, datetime.UTC)
+s3.SystemClock = lambda: types.SimpleNamespace(now=lambda: datetime.datetime.now(datetime.UTC))
+"""
+_FAILS, _WORKS = "Backups of etcd fail", "Backups of etcd work again"
+_BREAK, _BREAK_ENDS = "The etcd of etcd has lost data", "No backup of etcd waits for your decision any more"
+
+
+@dataclass(frozen=True)
+class Setup:
+    """The options of `config init`. Without `counts`, it is a built-in tier, which keeps backups for `days`."""
+
+    counts: Mapping[str, int] = field(default_factory=dict)
+    archive_days: int = 0
+    tier: str = "production"
+    days: int = 30
+
+    @property
+    def options(self) -> list[str]:
+        counts = [f"--keep-{word}={number}" for word, number in self.counts.items()]
+        return [
+            f"--tier={self.tier}",
+            *(["--schedule=0 2 * * *"] if counts else []),
+            *counts,
+            *([f"--archive={self.archive_days}d"] * bool(self.archive_days)),
+        ]
+
+    def kept(self, backups: Sequence[Backup]) -> set[str]:
+        """The backups that stay, by docs/guide/retention.md."""
+        newest = backups[-1].time
+        all_since = newest - DAY * (max(self.archive_days, 1) if self.counts else 7)
+        kept = [*backups[-3:], *(backup for backup in backups if backup.time >= all_since)]
+        kept += [backup for backup in backups if backup.time < all_since][-1:]
+        kept += [backup for backup in _last_of(backups, lambda _: "") if backup.time > newest - 30 * DAY]
+        if not self.counts:
+            kept += _last_of(
+                [backup for backup in backups if backup.time > newest - self.days * DAY], lambda time: f"{time:%F %H}"
+            )
+            return {
+                backup.id for backup in (*kept, *([backups[0]] if backups[0].time > newest - self.days * DAY else []))
+            }
+        periods = list[str]()
+        for word, number in self.counts.items():
+
+            def period(time: datetime, form: str = _FORMS[word]) -> str:
+                return f"{time.astimezone(BERLIN):{form}}"
+
+            periods = sorted({period(backup.time) for backup in backups})
+            kept += [backup for backup in _last_of(backups, period) if period(backup.time) in periods[-number:]]
+        is_filling = len(periods) < list(self.counts.values())[-1]
+        return {backup.id for backup in (*kept, *(backups[:1] if is_filling else ()))}
+
+
+def _last_of(backups: Sequence[Backup], period: Callable[[datetime], str]) -> list[Backup]:
+    """The last backup of each period, in each history of the cluster."""
+    return list({(backup.id.partition("-")[0], period(backup.time)): backup for backup in backups}.values())
+
+
+HOURLY, NIGHTLY = Setup(), Setup({"daily": 7, "weekly": 4, "monthly": 6})
+ARCHIVED = Setup(NIGHTLY.counts, archive_days=3)
+
+
+@dataclass
+class Life:
+    """`troubles` has the day on which each trouble begins: the name of a method below."""
+
+    setup: Setup
+    troubles: Mapping[int, str]
+    history: History = field(default_factory=lambda: History(BEGIN.astimezone(UTC), BEGIN.astimezone(UTC)))
+    day: int = 0
+    sizes: dict[int, int] = field(default_factory=dict)
+    """The bytes of both repositories on each good day."""
+    settled_on: int = 0
+    """After many backups expired at once, they go in several steps."""
+
+    def install(self, host: Installation) -> None:
+        """README's two commands."""
+        host.must(*host.init_words(), *self.setup.options)
+        host.must("deploy", "systemd", "--start")
+        assert self._news() == ["A test of the alerts about etcd"]
+        assert self.history.drills == len(PLACES)
+
+    def install_release(self, host: Installation, release: str, days: int) -> None:
+        """README's commands with an earlier release, which then makes the backups for some `days`."""
+        with ReleasedProgram(release, host.root / "release", host.shell) as old:
+            old.execute(_SET_CLOCK.format(host.now().timestamp()))
+            old(*host.init_words(), *self.setup.options, "--keys", host.root, host.root / "backstay.toml")
+            old("deploy", "systemd", "--program", "/usr/bin/backstay", "--to", host.root / "etc/systemd/system")
+            (host.root / "etc/backstay").mkdir()
+            (host.root / "etc/backstay/backstay-etcd.env").write_text(environment_file(host.s3.environment))
+            self.day = days
+            while self.history.next_run < self._noon:
+                host.jump_to(self.history.next_run + timedelta(seconds=1))
+                host.write()
+                old.execute(_SET_CLOCK.format(host.now().timestamp()))
+                host.note(json.loads(old("run", "--once", "-o", "json")))
+        self.history.alerts.clear()
+
+    def upgrade(self, host: Installation) -> None:
+        """The new release deletes nothing, until the line that `status` names is added."""
+        before = {path for top in host.folders for path in top.glob("runs/**/*")}
+        self.day += 3
+        host.live_until(self._noon)
+        assert all(path.exists() for path in before)
+        status, (said,) = host.type("status")
+        remedies = {found["code"]: found["remedy"] for found in said["findings"] if found["severity"] == "warning"}
+        assert (status, remedies.keys()) == (3, {"deletion-overdue", "rto-unmeasured"})
+        assert all("`maintain = true` below [clusters.etcd]" in remedy for remedy in remedies.values())
+        with (host.root / "backstay.toml").open("a") as file:
+            file.write("maintain = true\n")
+        self._good_day(host, [])
+        assert not all(path.exists() for path in before)
+
+    def go_on(self, host: Installation) -> None:
+        """Live through the next day, or through the trouble that begins on it."""
+        if self.day in self.troubles:
+            getattr(self, self.troubles[self.day])(host)
+        else:
+            self._good_day(host, [])
+
+    # --- troubles ---
+
+    def host_is_off(self, host: Installation) -> None:
+        host.stop_archive()
+        for _ in range(7):
+            self.day += 1
+            host.jump_to(self._noon)
+            assert host.type("status")[0] == 5
+        before = len(self.history.backups["near"])
+        host.live_until(self._noon + timedelta(minutes=30))
+        assert len(self.history.backups["near"]) == before + 1, "the missed runs are made up once"
+        self.settled_on = self.day + 2
+        self._good_day(host, ["Backups of etcd were missed, and work again"])
+
+    def storage_is_down(self, host: Installation) -> None:
+        with self._bad_days(host, 3, "copy-unreachable"):
+            host.s3.stop()
+        host.s3.start_on(host.s3.port)
+        self._good_day(host, [_WORKS])
+
+    def repository_is_full(self, host: Installation) -> None:
+        with self._bad_days(host, 1, "copy-behind"):
+            host.is_full = True
+        host.is_full = False
+        self._good_day(host, [_WORKS])
+
+    def certificates_are_renewed(self, host: Installation) -> None:
+        with self._bad_days(host, 1, "rpo-breached"):
+            host.renew_server()
+        host.renew_client()
+        self._good_day(host, [_WORKS])
+
+    def cluster_is_restored(self, host: Installation) -> None:
+        """The only break of a life: it lasts until a person accepts it."""
+        host.stop_archive()
+        before = self.history.backups["near"][-3]
+        host.restore_cluster(before)
+        self.day += 1
+        host.live_until(self._noon)
+        assert host.type("status")[0] == 3
+        assert self._news() == [_BREAK]
+        for place in PLACES:
+            (hold,) = host.must("hold", "list", place)
+            host.must("hold", "remove", place, hold["id"], "--reason", "the restore was intended")
+        self.settled_on = self.day + 2
+        self._good_day(host, [_BREAK_ENDS])
+        assert self.history.backups["near"][-1].id.partition("-")[0] != before.id.partition("-")[0]
+
+    def state_is_lost(self, host: Installation) -> None:
+        with self._bad_days(host, 1, "rpo-breached"):
+            shutil.rmtree(host.root / "state")
+        for place in PLACES:
+            host.must("admit", place, "--writer", "again", "--root-key", f"recovery-{place}.txt")
+        self._good_day(host, [_WORKS])
+
+    def archive_ends(self, host: Installation) -> None:
+        host.stop_archive()
+        host.has_archive_stopped = True
+        for minutes in (5, 16, 30):
+            host.jump_to(self._noon + timedelta(minutes=minutes))
+            host.start("backstay-etcd.service")
+        assert self._news() == ["The archive of etcd has stopped"]
+        assert host.type("status")[0] == 3
+        host.has_archive_stopped = False
+        self._good_day(host, ["The archive of etcd works again"])
+
+    # --- what must be true ---
+
+    @contextmanager
+    def _bad_days(self, host: Installation, days: int, finding: str) -> Iterator[None]:
+        """The block begins a trouble. The archive rests meanwhile: `tests/compat/test_archive_command.py` has its troubles."""
+        host.stop_archive()
+        host.has_archive_stopped = True
+        yield
+        for _ in range(days):
+            self.day += 1
+            host.live_until(self._noon)
+            status, (said,) = host.type("status")
+            assert status != 0
+            assert finding in [found["code"] for found in said["findings"]], said["findings"]
+        reminders = sum("Still on" in alert["text"] and _FAILS in alert["text"] for alert in self.history.alerts)
+        assert days - 1 <= reminders <= days
+        news = self._news()
+        self._has_stalled = "The archive of etcd has stopped" in news
+        assert [subject for subject in news if "archive" not in subject] == [_FAILS], f"day {self.day}"
+        host.has_archive_stopped, self.settled_on = False, self.day + 2
+
+    _has_stalled = False
+
+    def _good_day(self, host: Installation, news: Sequence[str]) -> None:
+        self.day += 1
+        drills = self.history.drills
+        host.live_until(self._noon)
+        status, (said,) = host.type("status")
+        assert status == 0, f"day {self.day}: {said['findings']}"
+        assert self._news() == [*news, *(["The archive of etcd works again"] if self._has_stalled else [])], (
+            f"day {self.day}"
+        )
+        self._has_stalled = False
+        assert self.history.drills >= drills + len(PLACES) or news, f"day {self.day}"
+        for place, copy in zip(PLACES, said["copies"], strict=True):
+            self._check_backups(host, place, copy["points"])
+        files = (path for top in host.folders for path in top.rglob("*") if path.is_file())
+        self.sizes[self.day] = sum(path.stat().st_size for path in files if not self._is_batch(path.as_posix()))
+        batches = [path for top in host.folders for path in top.glob("runs/*/log/0*/*/*/*")]
+        oldest = min((path.stat().st_mtime for path in batches if path.exists()), default=host.now().timestamp())
+        assert host.now().timestamp() - oldest < (self.setup.archive_days + 14) * DAY.total_seconds(), f"day {self.day}"
+
+    @staticmethod
+    def _is_batch(path: str) -> bool:
+        """Batches are made by the real time, so their number depends on the speed of this machine."""
+        return "/log/0" in path
+
+    def _check_backups(self, host: Installation, place: str, count: int) -> None:
+        assert host.must("hold", "list", place) == [], f"day {self.day}, {place}"
+        made = self.history.backups[place]
+        listed = {backup["id"]: host.time_of(place, backup["id"]) for backup in host.must("list", place)}
+        known = {backup.id for backup in made}
+        made += [Backup(name, time, "") for name, time in listed.items() if name not in known]  # by the archive
+        # The start of a run may be in the hour before its backup, and two backups may share the second at which a period ends.
+        made[:] = (replace(backup, time=listed[backup.id]) if backup.id in listed else backup for backup in made)
+        made.sort(key=lambda backup: backup.time)
+        judged = made[: [backup.id for backup in made].index(self.history.marked_after[place]) + 1]
+        wanted = self.setup.kept(judged) | {backup.id for backup in made[len(judged) :]}
+        assert len(listed) == count
+        assert wanted <= listed.keys(), f"day {self.day}, {place}: {wanted - listed.keys()} are gone"
+        assert listed.keys() <= wanted or self.day < self.settled_on, (
+            f"day {self.day}, {place}: {listed.keys() - wanted} stay"
+        )
+        if self.setup.counts and self.day >= self.settled_on:
+            assert f"{made[-1].time.astimezone(BERLIN):%H:%M}" == ("03:00" if _has_no_two(self._noon) else "02:00")
+
+    def check_restores(self, host: Installation) -> int:
+        """Restore every backup that is kept. Returns their number."""
+        count = 0
+        for place in PLACES:
+            written = {backup.id: backup.written for backup in self.history.backups[place]}
+            for backup in host.must("list", place):
+                file = host.root / f"{place}-{backup['id']}.db"
+                host.must("restore", place, "--at", backup["id"], "--to", file)
+                with open_direct(str(file)) as source:
+                    values = {item.key: item.value for item in source.items(Selection())}
+                assert sum(len(value) == VALUE_BYTES for value in values.values()) == KEYS
+                assert written[backup["id"]] in ("", values[b"/written"].decode())
+                file.unlink()
+                count += 1
+        return count
+
+    def check_size(self, early: range, late: range, more: float = 1.15) -> None:
+        """The repositories have not grown from the `early` days to the `late` ones."""
+        before, after = (max(size for day, size in self.sizes.items() if day in days) for days in (early, late))
+        assert after <= more * before, f"{before} bytes, then {after}"
+
+    @property
+    def _noon(self) -> datetime:
+        return (BEGIN + self.day * DAY).astimezone(UTC)
+
+    def _news(self) -> list[str]:
+        """The subjects of the alerts since the last call, without reminders."""
+        texts = [alert["text"] for alert in self.history.alerts if "Still on" not in alert["text"]]
+        self.history.alerts.clear()
+        return [text.partition("\n")[0] for text in texts]
+
+
+def _has_no_two(noon: datetime) -> bool:
+    """Whether summer time began in the night before."""
+    return bool(noon.astimezone(BERLIN).dst()) and not (noon - DAY).astimezone(BERLIN).dst()
+
+
+def troubles(setup: Setup, *days: int) -> dict[int, str]:
+    """Every trouble, beginning on these days."""
+    names = [
+        "host_is_off", "storage_is_down", "repository_is_full", "certificates_are_renewed", "cluster_is_restored",
+        "state_is_lost", *(["archive_ends"] if setup.archive_days else []),
+    ]  # fmt: skip
+    return dict(zip(days, names, strict=False))

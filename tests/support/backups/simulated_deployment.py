@@ -1,0 +1,144 @@
+"""A simulated cluster whose agent saves to two repositories and a directory of plain files."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from pathlib import Path
+
+from backstay import errors
+from backstay.agent.objectives import promised
+from backstay.agent.plain_destination import PlainCopy
+from backstay.agent.repository_destination import RepositoryCopy, Tools
+from backstay.backup.host_state import WriterState
+from backstay.backup.live_snapshot import ReadCluster
+from backstay.blobs.interface import Blob, Chunks, Content
+from backstay.crypto.signatures import SigningKey
+from backstay.durable import LocalDisk
+from backstay.policy.tiers import BUILT_IN, Tier
+from backstay.repository.repository import Repository, open_repository
+from backstay.rotate.compress_encrypt import Sealing
+from backstay.rotate.destination import Destination as PlainPlace
+from backstay.snapshot.save import SnapshotSource, save
+from backstay.telemetry import SilentProgress
+from tests.support.backups.days import DAY, DOWN, FULL, PLACES, Outage, SimulatedClock
+from tests.support.backups.sample_repository import Cluster, SampleRepository, entropy_of
+from tests.support.backups.snapshot_saves import answering, chunks_of
+from tests.support.services.memory_store import MemoryStore
+
+OUTAGES = (
+    Outage("near", 0.4 * DAY, 0.7 * DAY),
+    Outage("far", 0.9 * DAY, 1.2 * DAY, FULL),
+    Outage("files", 1.3 * DAY, 1.4 * DAY),
+    Outage("source", 1.6 * DAY, 1.7 * DAY),
+    Outage("clock", 1.9 * DAY, 2.1 * DAY, step=-5400.0),
+    Outage("far", 2.2 * DAY, 2.3 * DAY),
+)
+TIER = BUILT_IN["production"]
+
+
+class OutageStore(MemoryStore):
+    """A store of the world: down or full when the world says so."""
+
+    def __init__(self, name: str, world: SimulatedClock) -> None:
+        super().__init__(world)
+        self._name, self._world = name, world
+
+    def _reach(self) -> None:
+        if self._world.is_so(self._name, DOWN):
+            raise errors.STORAGE_UNREACHABLE.error("it is down", where=self._name)
+
+    def put(self, name: str, content: Content, *, create_only: bool = True) -> int:
+        self._reach()
+        if self._world.is_so(self._name, FULL):
+            raise errors.STORAGE_FULL.error("it is full", where=self._name)
+        return super().put(name, content, create_only=create_only)
+
+    def get(self, name: str, *, offset: int = 0, length: int | None = None) -> Chunks:
+        self._reach()
+        return super().get(name, offset=offset, length=length)
+
+    def list(self, prefix: str = "") -> Sequence[Blob]:
+        self._reach()
+        return super().list(prefix)
+
+
+class SimulatedDeployment:
+    """A cluster, two repositories and a place of plain files."""
+
+    def __init__(self, directory: Path, tier: Tier = TIER, outages: Sequence[Outage] = OUTAGES) -> None:
+        self.world = SimulatedClock(outages)
+        self.directory = directory
+        self.cluster = Cluster()
+        self.promise = promised("prod", "fra", tier)
+        self.repositories = {
+            name: SampleRepository(OutageStore(name, self.world), seed=number)
+            for number, name in enumerate(("near", "far"), 1)
+        }
+        self.files = OutageStore("files", self.world)
+        self.tools = Tools(self.world, entropy_of(7), directory, SilentProgress())
+
+    def copies(self, *, readable: bool) -> list[RepositoryCopy | PlainCopy]:
+        """For an agent, or with the identities for a maintainer."""
+        found: list[RepositoryCopy | PlainCopy] = [
+            self._repository_copy(name, place, readable=readable) for name, place in self.repositories.items()
+        ]
+
+        @contextmanager
+        def opened() -> Iterator[PlainPlace]:
+            yield PlainPlace(self.files)
+
+        within = self.promise.verified_within
+        found.append(
+            PlainCopy(
+                "files",
+                PLACES["files"],
+                self.promise.keep,
+                lambda: Sealing(compress=True),
+                within,
+                opened,
+                LocalDisk(),
+                "prod",
+            )
+        )
+        return found
+
+    def _repository_copy(self, name: str, repo: SampleRepository, *, readable: bool) -> RepositoryCopy:
+        @contextmanager
+        def opened() -> Iterator[Repository]:
+            yield open_repository(repo.store, (repo.operator,) if readable else ())
+
+        def state_of(repository: Repository) -> WriterState:
+            key: SigningKey = repo.writer
+            return WriterState(self.directory / "state", repository.id, LocalDisk(), key)
+
+        return RepositoryCopy(
+            name,
+            PLACES[name],
+            "prod",
+            self.promise.retention,
+            self.promise.verified_within,
+            opened,
+            state_of,
+            self.tools,
+        )
+
+    @contextmanager
+    def read(self) -> Iterator[ReadCluster]:
+        """What etcd would have streamed."""
+        if self.world.is_so("source"):
+            raise errors.ENDPOINT_UNREACHABLE.error("it is down", where="source")
+        for number in range(5):
+            self.cluster.put(f"key-{self.world.chance.randrange(40)}".encode(), f"{self.world.time}-{number}".encode())
+        place = self.directory / f"reading-{self.world.time:.0f}"
+        place.mkdir()
+        content = self.cluster.file(place / "db").read_bytes()
+
+        @contextmanager
+        def stream() -> Iterator[Iterator[object]]:
+            yield iter(chunks_of(content))
+
+        source = SnapshotSource(stream, answering(content), "3.6.16")  # type: ignore[arg-type]
+        saved = save(place / "snapshot.db", source, clock=self.world)
+        self.world.sleep(20)
+        yield ReadCluster(saved.path, saved, {"kind": "etcd"}, place)

@@ -1,0 +1,50 @@
+"""A directory with a repository, its keys and the state of a host, and the commands that use them."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from backstay.cli.app import run
+from tests.support.backups.sample_repository import Cluster
+
+
+def forget_daily_keys(state: Path) -> None:
+    """Make the host with this state directory as blind as it is for the backups of earlier days."""
+    for key in state.glob("*/epoch-*"):
+        key.unlink()
+
+
+class RepositoryCli:
+    """A directory with a repository's place, keys and state, and the commands with it."""
+
+    def __init__(self, directory: Path, capsys: pytest.CaptureFixture[str]) -> None:
+        self.directory = directory
+        self.place = directory / "place"
+        self.place.mkdir()
+        self.state = directory / "state"
+        self.key, self.kit = directory / "operator.key", directory / "kit.txt"
+        self._capsys = capsys
+
+    def run(self, *arguments: object, **environment: str) -> int:
+        status = run(
+            [str(each) for each in arguments],
+            {"BACKSTAY_STATE_DIR": str(self.state), "TMPDIR": str(self.directory), **environment},
+        )
+        captured = self._capsys.readouterr()
+        self.out, self.err = captured.out, captured.err
+        return int(status)
+
+    def json(self, *arguments: object, **environment: str) -> Any:
+        assert self.run(*arguments, "-o", "json", "--quiet", **environment) == 0, self.err
+        return json.loads(self.out)
+
+    def found(self) -> None:
+        assert self.run("init", self.place, "--new-identity", self.key, "--recovery-kit", self.kit) == 0, self.err
+
+    def back_up(self, cluster: Cluster, *options: object) -> Any:
+        path = cluster.file(self.directory / f"{cluster.revision}.db")
+        return self.json("backup", self.place, "--from", path, *options)

@@ -1,0 +1,1 @@
+"""The console in a test: its server, its pages and a browser."""

@@ -1,0 +1,34 @@
+"""Reads pages of the console, and follows their links."""
+
+from __future__ import annotations
+
+import base64
+import html
+import re
+
+from tests.support.console.console_server import ConsoleClient
+
+
+def text_of(body: str) -> str:
+    """What a reader sees."""
+    return " ".join(html.unescape(re.sub(r"<[^>]*>", " ", body)).split())
+
+
+def values_of_secrets(console: ConsoleClient) -> list[str]:
+    """The values of the Secret `opaque`, read past the pages."""
+    site = console.console._site
+    (dataset,) = site.datasets.values()
+    with site.objects(dataset, "latest", 0) as objects:
+        found = objects.get(objects.find("secrets"), "opaque", "staging")
+    assert found is not None
+    assert found.json is not None
+    return [base64.b64decode(each).decode() for each in found.json["data"].values() if len(each) > 7]
+
+
+def follow(console: ConsoleClient, target: str) -> str:
+    """The text of the page to which `target` leads."""
+    answer = console.get(target)
+    while answer.status == 303:
+        answer = console.get(answer.headers["Location"])
+    assert answer.status == 200, target
+    return text_of(answer.body)

@@ -1,0 +1,1 @@
+"""Disks, connections and other writers that go wrong at a chosen moment."""

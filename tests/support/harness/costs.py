@@ -1,0 +1,112 @@
+"""What each test and each fixture costs in processor time, the processes included that it started and waited for.
+
+    make test PYTEST_ARGS='-p tests.support.harness.costs'                      the dearest, after the run
+    make test PYTEST_ARGS='-p tests.support.harness.costs --costs=costs.tsv'    all of them: kind, processor seconds, seconds, name
+
+Processor time, because it says the same on a busy machine; `--durations` of pytest counts waiting too.
+"""
+
+from __future__ import annotations
+
+import resource
+import time
+from collections import defaultdict
+from collections.abc import Iterator
+from typing import Any, NamedTuple
+
+import pytest
+
+SHOWN = 30
+PROPERTY = "costs"
+
+
+class Cost(NamedTuple):
+    """One phase of a test, or one call of a fixture (which also counts in the phase that it is part of)."""
+
+    kind: str
+    processor: float
+    seconds: float
+    name: str
+
+
+class Watch:
+    """The times since it was made."""
+
+    def __init__(self) -> None:
+        self._processor, self._time = processor_time(), time.monotonic()
+
+    def cost(self, kind: str, name: str) -> Cost:
+        return Cost(kind, processor_time() - self._processor, time.monotonic() - self._time, name)
+
+
+def processor_time() -> float:
+    """Seconds that this process and its ended children have had of a processor."""
+    used = [resource.getrusage(who) for who in (resource.RUSAGE_SELF, resource.RUSAGE_CHILDREN)]
+    return sum(each.ru_utime + each.ru_stime for each in used)
+
+
+class Recorder:
+    """Measures where the tests run, and adds up where the reports arrive."""
+
+    def __init__(self, path: str | None) -> None:
+        self._file = open(path, "w", buffering=1, encoding="utf-8") if path else None  # noqa: SIM115
+        self._new: list[Cost] = []
+        self._all: list[Cost] = []
+
+    @pytest.hookimpl(wrapper=True, tryfirst=True)
+    def pytest_fixture_setup(self, fixturedef: pytest.FixtureDef[Any]) -> Iterator[None]:
+        watch = Watch()
+        try:
+            return (yield)
+        finally:
+            self._new.append(watch.cost("fixture", f"{fixturedef.baseid}::{fixturedef.argname}"))
+
+    @pytest.hookimpl(wrapper=True, tryfirst=True)
+    def pytest_runtest_setup(self, item: pytest.Item) -> Iterator[None]:
+        yield from self._phase("setup", item)
+
+    @pytest.hookimpl(wrapper=True, tryfirst=True)
+    def pytest_runtest_call(self, item: pytest.Item) -> Iterator[None]:
+        yield from self._phase("call", item)
+
+    @pytest.hookimpl(wrapper=True, tryfirst=True)
+    def pytest_runtest_teardown(self, item: pytest.Item) -> Iterator[None]:
+        yield from self._phase("teardown", item)
+
+    def _phase(self, kind: str, item: pytest.Item) -> Iterator[None]:
+        watch = Watch()
+        try:
+            return (yield)
+        finally:
+            self._new.append(watch.cost(kind, item.nodeid))
+
+    @pytest.hookimpl(wrapper=True)
+    def pytest_runtest_makereport(self) -> Iterator[None]:
+        report = yield
+        report.user_properties.append((PROPERTY, [tuple(each) for each in self._new]))
+        self._new = []
+        return report
+
+    def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
+        new = [Cost(*each) for name, costs in report.user_properties if name == PROPERTY for each in costs]
+        self._all += new
+        for each in new if self._file else ():
+            print(each.kind, f"{each.processor:.4f}", f"{each.seconds:.4f}", each.name, sep="\t", file=self._file)
+
+    def pytest_terminal_summary(self, terminalreporter: Any) -> None:
+        tests: dict[str, float] = defaultdict(float)
+        for each in self._all:
+            if each.kind != "fixture":
+                tests[each.name] += each.processor
+        terminalreporter.section(f"processor time: {sum(tests.values()):.0f} s")
+        for name, processor in sorted(tests.items(), key=lambda item: -item[1])[:SHOWN]:
+            terminalreporter.write_line(f"{processor:7.2f} s  {name}")
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption("--costs", metavar="FILE", help="write the processor time of every test and fixture to FILE")
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    is_worker = hasattr(config, "workerinput")
+    config.pluginmanager.register(Recorder(None if is_worker else config.getoption("--costs")))

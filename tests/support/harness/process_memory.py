@@ -1,0 +1,13 @@
+"""The resident memory of a process."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from tests.support.etcd.etcd_process import EtcdProcess
+
+
+def resident(server: EtcdProcess) -> int:
+    """Bytes of memory of the server's process."""
+    status = Path(f"/proc/{server.pid}/status").read_text(encoding="ascii")
+    return next(int(line.split()[1]) << 10 for line in status.splitlines() if line.startswith("VmRSS"))

@@ -1,0 +1,123 @@
+"""A plugin of pytest: `--suite NAME` selects the tests of one suite of `tools/suites.py`, and gives each its time limit.
+
+`--suite soak` shuffles its tests by `--seed`, and starts none after `--minutes`.
+"""
+
+from __future__ import annotations
+
+import random
+import time
+from collections import Counter
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from tests.support.harness import peers
+from tools.suites import BY_FOLDER, MAIN_SUITES, SOAK, SUITES, Suite, folders_to_search, suites_of
+
+OWN_SUITE = pytest.StashKey[Suite]()
+DEADLINE = pytest.StashKey[float]()
+"""The time of `time.monotonic` after which no test starts."""
+COUNTS = pytest.StashKey[dict[str, int]]()
+"""The number of selected tests under the name "", and that of the deselected ones by the name of their suite."""
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption("--suite", choices=SUITES, help="run only the tests of this suite")
+    parser.addoption("--seed", type=int, default=0, help="decides the order of --suite soak")
+    parser.addoption("--minutes", type=float, help="start no test after so many minutes")
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    if (minutes := config.getoption("--minutes")) is not None:
+        config.stash[DEADLINE] = time.monotonic() + 60 * minutes
+
+
+def selected_suite(config: pytest.Config) -> Suite | None:
+    """The suite of `--suite`."""
+    return SUITES.get(config.getoption("--suite"))
+
+
+def folder_of(path: Path, config: pytest.Config) -> str:
+    """The folder of `tests/` that has `path`; "" for a path elsewhere."""
+    tests = config.rootpath / "tests"
+    return path.relative_to(tests).parts[0] if tests in path.parents else ""
+
+
+def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
+    """Do not even import the folders of other suites."""
+    suite, folder = selected_suite(config), folder_of(collection_path, config)
+    is_foreign = suite is not None and folder in BY_FOLDER and folder not in folders_to_search(suite)
+    return True if is_foreign and collection_path.parent.name == "tests" else None
+
+
+@pytest.hookimpl(trylast=True)
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    suite = selected_suite(config)
+    selected, deselected = list[pytest.Item](), list[pytest.Item]()
+    for item in items:
+        own, *others = _suites_of(item)
+        item.stash[OWN_SUITE] = own
+        if suite is None:
+            is_selected = own in MAIN_SUITES or bool(others)
+        else:
+            is_selected = suite in (own, *others) or (suite is SOAK and own in MAIN_SUITES and _is_sampled(item))
+        (selected if is_selected else deselected).append(item)
+        _limit_time(item, max(own.limit_seconds, (suite or own).limit_seconds))
+    if suite is SOAK:
+        random.Random(config.getoption("--seed")).shuffle(selected)
+    items[:] = selected
+    config.hook.pytest_deselected(items=deselected)
+    config.stash[COUNTS] = {"": len(selected), **Counter(item.stash[OWN_SUITE].name for item in deselected)}
+    if hasattr(config, "workeroutput"):
+        config.workeroutput["counts"] = config.stash[COUNTS]
+
+
+def _suites_of(item: pytest.Item) -> tuple[Suite, ...]:
+    folder = folder_of(item.path, item.config)
+    if folder not in BY_FOLDER:
+        raise pytest.UsageError(f"{item.nodeid} is in no suite: add its folder to tools/suites.py")
+    return suites_of(folder, {marker.name for marker in item.iter_markers()})
+
+
+def _is_sampled(item: pytest.Item) -> bool:
+    """Whether the test tries only a part of its cases in its own suite, and all of them in `make soak`."""
+    return "sample" in getattr(item, "fixturenames", ()) or hasattr(getattr(item, "obj", None), "hypothesis")
+
+
+def _limit_time(item: pytest.Item, seconds: int) -> None:
+    own = item.get_closest_marker("timeout")
+    if own is not None and not (own.args and own.args[0]):
+        raise pytest.UsageError(f"{item.nodeid} has no time limit")
+    if own is None and item.config.getoption("--timeout") is None:
+        item.add_marker(pytest.mark.timeout(seconds))
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_protocol(item: pytest.Item) -> bool | None:
+    """After the deadline, leave the test out. The summary counts such tests."""
+    if time.monotonic() > item.config.stash.get(DEADLINE, float("inf")):
+        return True
+    peers.permitted = item.stash[OWN_SUITE].peers
+    return None
+
+
+@pytest.hookimpl(optionalhook=True)
+def pytest_testnodedown(node: Any) -> None:
+    """With xdist, each worker collects all tests, and the process that prints the summary collects none."""
+    if counts := getattr(node, "workeroutput", {}).get("counts"):
+        node.config.stash[COUNTS] = counts
+
+
+def pytest_terminal_summary(terminalreporter: Any, config: pytest.Config) -> None:
+    """Count the tests that were left to other suites, and those for which the time was over."""
+    counts = dict(config.stash.get(COUNTS, {}))
+    selected = counts.pop("", 0)
+    if counts:
+        suites = ", ".join(f"{count} for `{SUITES[name].command}`" for name, count in sorted(counts.items()))
+        terminalreporter.write_line(f"deselected: {suites}")
+    if DEADLINE in config.stash:
+        reports = (each for outcome in terminalreporter.stats.values() for each in outcome)
+        begun = {each.nodeid for each in reports if isinstance(each, pytest.TestReport)}
+        terminalreporter.write_line(f"the time allowed {len(begun)} of {selected} tests")

@@ -1,0 +1,1 @@
+"""Hosts on scratch roots, their supervisors, and the ways to reach them."""

@@ -1,0 +1,80 @@
+"""A bare Debian in a directory, like a new server. Debian's own debootstrap makes it, as root.
+
+    host = BareHost(copied_host("bookworm", tmp_path))
+    host.type("apt-get", "install", "-y", "/srv/backstay.deb")
+
+Its processes use this machine's kernel and loopback, so they reach the servers of a test. The untouched copies are kept
+beside the peers, for they take a minute each.
+"""
+
+from __future__ import annotations
+
+import os
+import shutil
+import subprocess
+from dataclasses import dataclass
+from pathlib import Path
+
+import pytest
+
+from tests.support.harness.peers import NOT_FOUND
+from tools.peers.sources import Unavailable, download_debian, unpack_debian
+from tools.setup_environment import native_cache
+
+_ENVIRONMENT = {
+    "PATH": "/usr/sbin:/usr/bin:/sbin:/bin",
+    "HOME": "/srv",
+    "DEBIAN_FRONTEND": "noninteractive",
+    "LANG": "C.UTF-8",
+}
+
+
+@dataclass(frozen=True, slots=True)
+class BareHost:
+    """Commands below `root` run as root, in /srv."""
+
+    root: Path
+
+    def run(self, *words: str, status: int = 0, **variables: str) -> str:
+        """The output of a command, which must end with `status`."""
+        command = ["chroot", str(self.root), "sh", "-c", 'cd /srv && exec "$@"', "sh", *words]
+        done = subprocess.run(command, env=_ENVIRONMENT | variables, capture_output=True, text=True, check=False)
+        assert done.returncode == status, f"{' '.join(words)}: {done.returncode}\n{done.stdout}{done.stderr}"
+        return done.stdout
+
+
+def copied_host(release: str, place: Path) -> BareHost:
+    """A new copy of a bare Debian in `place`. Skips the test where none can be made."""
+    if os.geteuid() != 0:
+        pytest.skip(f"{NOT_FOUND}debootstrap and chroot need root")
+    kept = native_cache().parent / "hosts" / release
+    if not kept.exists():
+        try:
+            _bootstrap(release, kept)
+        except (Unavailable, subprocess.CalledProcessError) as problem:
+            pytest.skip(f"{NOT_FOUND}Debian {release}: {problem}")
+    subprocess.run(["cp", "-a", str(kept), str(place / release)], check=True)
+    return BareHost(place / release)
+
+
+def _bootstrap(release: str, kept: Path) -> None:
+    scratch = kept.with_name(f"{release}.part")
+    shutil.rmtree(scratch, ignore_errors=True)
+    (scratch / "packages").mkdir(parents=True)
+    for package in download_debian(["debootstrap"], scratch / "packages"):
+        unpack_debian(package, scratch / "tool")
+    tool = scratch / "tool/usr"
+    command = [tool / "sbin/debootstrap", "--variant=minbase", release, scratch / "root", _mirror()]
+    environment = os.environ | {"DEBOOTSTRAP_DIR": str(tool / "share/debootstrap")}
+    subprocess.run(command, env=environment, check=True, capture_output=True)
+    (scratch / "root").rename(kept)
+    shutil.rmtree(scratch)
+
+
+def _mirror() -> str:
+    """The address from which this machine's apt gets its packages."""
+    command = ["apt-get", "indextargets", "--format", "$(REPO_URI)", "Created-By: Packages"]
+    addresses = subprocess.run(command, capture_output=True, text=True, check=True).stdout.split()
+    if not addresses:
+        raise Unavailable("apt has no package lists: run `apt-get update`")
+    return addresses[0]

@@ -1,0 +1,274 @@
+"""Several control planes of one cluster, each on a scratch root of its own: for tests of recover across hosts.
+
+with Hosts(tmp_path, peer, 3) as hosts:            kubeadm's layout three times, one etcd cluster, three API servers
+    hosts.wait_ready()
+    hosts.power_cut()                              every process of every host is killed, and nothing starts again
+    recover(hosts["cp1"], "--from", backup, ...)   the command as a person types it on that host
+"""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import os
+import random
+import re
+import shutil
+import socket
+import subprocess
+import sys
+import time
+from collections.abc import Iterator
+from contextlib import ExitStack
+from dataclasses import replace
+from io import StringIO
+from pathlib import Path
+from types import TracebackType
+from typing import Any, Self
+
+import trustme
+
+from backstay.cli.app import run
+from backstay.cluster.hash_check import HashPromise, agreed
+from backstay.cluster.membership import Membership
+from backstay.errors import BackstayError
+from backstay.etcd.client import Client
+from backstay.etcd.connection_options import ConnectionOptions
+from backstay.host.bootstrap_guard_manifest import guarded_manifest
+from backstay.recover.journal import DIRECTORY
+from backstay.runtime.clock import SystemClock
+from tests.support.harness.peers import Peer
+from tests.support.hosts.kubelet import ControlPlane, Ports
+
+START_SECONDS = 300.0
+"""For a process to come to its first step: on a machine that is busy with other things, its imports alone take a minute."""
+
+
+_marks: list[socket.socket] = []
+
+
+def lasting_ports(count: int) -> list[int]:
+    """Free ports that no outgoing connection takes while their host is down: below those that the kernel gives away.
+
+    Nor does another test, of this process or another one: each port is marked with a name that only one socket can have.
+    """
+    found: list[int] = []
+    while len(found) < count:
+        port = random.SystemRandom().randrange(15_000, 32_000)
+        mark = socket.socket(socket.AF_UNIX)
+        _marks.append(mark)  # until this process ends
+        with socket.socket(socket.AF_INET, socket.SOCK_STREAM) as probe, contextlib.suppress(OSError):
+            mark.bind(f"\0backstay-test-port-{port}")
+            probe.bind(("127.0.0.1", port))
+            found.append(port)
+    return found
+
+
+class Hosts:
+    """cp1, cp2, ... on this machine's loopback, each with its own ports."""
+
+    def __init__(
+        self,
+        place: Path,
+        peer: Peer,
+        count: int = 3,
+        *,
+        api_server: Path | None = None,
+        are_apart: bool = False,
+        grows: bool = False,
+    ) -> None:
+        """With `are_apart`, each host has an address of its own, and all have the same ports, as in a real cluster.
+
+        A cluster that `grows` begins as under kubeadm: the hosts join one by one, and each manifest names only the members so far.
+        Each host then has its own address, for which no other host's certificates are valid.
+        """
+        authority, shared = trustme.CA(), Ports(*lasting_ports(4)) if are_apart else None
+        self.planes = {
+            f"cp{number}": ControlPlane(
+                place / f"cp{number}",
+                peer,
+                name=f"cp{number}",
+                authority=authority,
+                api_server=api_server,
+                ports=shared or Ports(*lasting_ports(4)),
+                address=f"127.0.1.{number}" if grows else f"127.0.0.{number}" if are_apart else "127.0.0.1",
+                starts=not grows,
+            )
+            for number in range(1, count + 1)
+        }
+        everybody = [f"{name}={plane.peer_url}" for name, plane in self.planes.items()]
+        for number, plane in enumerate(self.planes.values(), start=1):
+            joins = ["--initial-cluster-state=existing"] if grows and number > 1 else []
+            listed = everybody[:number] if grows else everybody
+            plane.write_manifest("etcd", plane.etcd_command(*joins, initial_cluster=",".join(listed)))
+        self._grows = grows
+        self._opened = ExitStack()
+
+    def __enter__(self) -> Self:
+        with ExitStack() as opened:
+            for plane in self.planes.values():
+                opened.enter_context(plane)
+            if self._grows:
+                self._grow()
+            self._opened = opened.pop_all()
+        return self
+
+    def _grow(self) -> None:
+        first, *others = self
+        first.kubelet.go_on()
+        first.wait_ready()
+        with first.client() as client:
+            membership = Membership(client=client, clock=SystemClock(), where=first.name)
+            for plane in others:
+                membership.add_learner((plane.peer_url,), plane.name)
+                plane.kubelet.go_on()
+                membership.promote((plane.peer_url,), plane.name)
+
+    def __exit__(
+        self, kind: type[BaseException] | None, problem: BaseException | None, trace: TracebackType | None
+    ) -> None:
+        self._opened.close()
+
+    def __getitem__(self, name: str) -> ControlPlane:
+        return self.planes[name]
+
+    def __iter__(self) -> Iterator[ControlPlane]:
+        return iter(self.planes.values())
+
+    def wait_ready(self) -> None:
+        """Return when every API server says that it is ready."""
+        for plane in self:
+            plane.wait_ready()
+
+    def power_cut(self) -> None:
+        """Kill everything at once; kubelets start nothing until `power_on`."""
+        for plane in self:
+            plane.kubelet.pause()
+        running = [process for plane in self if (process := plane.kubelet.process("etcd")) is not None]
+        for process in running:  # at once: who lives a moment longer acknowledges what the others never hear of
+            process.kill()
+        for plane in self:
+            plane.kubelet.kill_all()
+
+    def power_on(self, *names: str) -> None:
+        """Let the kubelets of these hosts work again, of all unless some are named."""
+        for name in names or self.planes:
+            self[name].kubelet.go_on()
+
+    def seal(self) -> None:
+        """Give every manifest the form that `recover` leaves; nothing may run. Before, empty disks would found a cluster."""
+        for plane in self:
+            manifest = plane.manifests / "etcd.yaml"
+            manifest.write_text(guarded_manifest(manifest.read_text(), plane.name, [plane.peer_url]))
+
+    def wipe(self, *names: str) -> None:
+        """Remove the data of these hosts, of all unless some are named; nothing may run there."""
+        for name in names or self.planes:
+            shutil.rmtree(self[name].data)
+
+    def same_everywhere(self) -> HashPromise:
+        """The HashKV that all members answer alike."""
+        with ExitStack() as opened:
+            clients = {plane.name: opened.enter_context(plane.client()) for plane in self}
+            answer = agreed(clients, SystemClock(), "the hosts")
+        assert answer is not None
+        return answer
+
+    def voters(self) -> list[str]:
+        """The names of all voters, as the first member says; learners are marked."""
+        with next(iter(self)).client() as client:
+            members = client.cluster.members().members
+        return sorted(f"{each.name}{' (learner)' if each.is_learner else ''}" for each in members)
+
+    def join_all(self, report: dict[str, Any], *names: str) -> float:
+        """Let these hosts join by the command that `report` ends with; the seconds until all are voters that hold the same."""
+        begun = time.monotonic()
+        for name in names:
+            self.power_on(name)
+            recover(self[name], *joining(report))
+        self.wait_ready()
+        assert self.voters() == sorted(self.planes)
+        self.same_everywhere()
+        return time.monotonic() - begun
+
+    def leader(self) -> str:
+        """The name of the host whose member leads."""
+        for plane in self:
+            with plane.client() as client:
+                if client.maintenance.status().is_leader:
+                    return plane.name
+        raise AssertionError("nobody leads")
+
+
+def accepts(client: Client, key: bytes) -> bool:
+    """Whether a write is acknowledged."""
+    try:
+        client.kv.put(key, b"1")
+    except BackstayError:
+        return False
+    return True
+
+
+def removals(plane: ControlPlane) -> int:
+    """How often etcd has ended there because its cluster does not want it any more."""
+    return (plane.root / "etcd.log").read_text(errors="replace").count("the member has been permanently removed")
+
+
+def command(plane: ControlPlane, *words: str | Path, etcd: Path | None = None) -> tuple[int, str, str]:
+    """Run `backstay WORDS` as on the host of `plane`; gives the status and what was printed."""
+    environment = {"BACKSTAY_HOST_ROOT": str(plane.root), "PATH": str(etcd.parent) if etcd is not None else ""}
+    out, err = StringIO(), StringIO()
+    with contextlib.redirect_stdout(out), contextlib.redirect_stderr(err):
+        status = run([str(word) for word in words], environment)
+    return status, out.getvalue(), err.getvalue()
+
+
+def recover(plane: ControlPlane, *words: str | Path, etcd: Path | None = None) -> dict[str, Any]:
+    """The report of `backstay recover WORDS`, which succeeds."""
+    status, out, err = command(plane, "recover", *words, "--yes", "--quiet", "-o", "json", etcd=etcd)
+    assert status == 0, err
+    report: dict[str, Any] = json.loads(out)
+    return report
+
+
+def killed(plane: ControlPlane, *words: str | Path, after: str, seconds: float = 0.0) -> None:
+    """Run `backstay recover WORDS` in a process of its own; kill that so many seconds after its journal has `after`, a pattern."""
+    line = [sys.executable, "-m", "backstay", "recover", *map(str, words), "--yes", "--quiet"]
+    environment, place = {**os.environ, "BACKSTAY_HOST_ROOT": str(plane.root)}, plane.path(DIRECTORY)
+    earlier = set(place.glob("*/journal.jsonl"))
+    with subprocess.Popen(line, env=environment, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE) as process:
+        deadline = time.monotonic() + START_SECONDS
+        while not any(re.search(after, each.read_text()) for each in set(place.glob("*/journal.jsonl")) - earlier):
+            if process.poll() is not None or time.monotonic() > deadline:
+                process.kill()
+                assert process.stderr is not None
+                raise AssertionError(f"it does not come to {after}: {process.stderr.read().decode()}")
+            time.sleep(0.002)
+        with contextlib.suppress(subprocess.TimeoutExpired):
+            process.wait(seconds)
+        process.kill()
+
+
+def refused(plane: ControlPlane, *words: str | Path) -> str:
+    """What `backstay recover WORDS` says when it refuses, without line breaks."""
+    status, out, err = command(plane, "recover", *words, "--yes", "--quiet")
+    assert status != 0, out
+    return " ".join(err.split())
+
+
+def joining(report: dict[str, Any]) -> list[str]:
+    """The words of the command that a report has for the next host, behind `recover`."""
+    words: list[str] = report["next_command"].split()
+    return words[words.index("recover") + 1 :]
+
+
+def quickly(plane: ControlPlane) -> Client:
+    """A client that gives up soon."""
+    with plane.client() as usual:
+        options: ConnectionOptions = usual.options
+    return Client(replace(options, dial_timeout_seconds=0.5, command_timeout_seconds=0.5))
+
+
+def path_of(peer: Peer) -> str:
+    """For commands that look for an etcd."""
+    return f"{peer.etcd.parent}{os.pathsep}{os.environ['PATH']}"

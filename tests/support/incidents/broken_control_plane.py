@@ -1,0 +1,105 @@
+"""A control plane whose etcd is dead, for recoveries that are killed or run at the same time."""
+
+from __future__ import annotations
+
+import contextlib
+import random
+import shutil
+import subprocess
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+from typing import NamedTuple
+
+import pytest
+
+from backstay.errors import BackstayError
+from backstay.host import LocalHost
+from backstay.recover import RecoverOptions
+from tests.support.harness import peers
+from tests.support.harness.peers import Peer
+from tests.support.hosts.kubelet import ControlPlane
+from tests.support.incidents.recoveries import break_database, fill, plan_on, recovery_on, save
+
+REPOSITORY = Path(__file__).resolve().parents[3]
+KEYS = 40
+REFUSED = 9
+COPIES = 9
+
+
+class BrokenControlPlane(NamedTuple):
+    """A control plane whose etcd is dead, its snapshot, and a copy of its files as they are then."""
+
+    plane: ControlPlane
+    snapshot: Path
+    peer: Peer
+    original: Path
+
+
+@pytest.fixture(scope="module")
+def broken(tmp_path_factory: pytest.TempPathFactory) -> Iterator[BrokenControlPlane]:
+    place = tmp_path_factory.mktemp("killed")
+    peer = peers.newest()
+    with ControlPlane(place / "host", peer) as plane:
+        plane.wait_ready()
+        fill(plane, KEYS)
+        snapshot = save(plane, place / "etcd.db")
+        break_database(plane)
+        for spare in (plane.data / "member/wal").glob("*.tmp"):
+            spare.unlink()  # 64 MiB of nothing, copied for every case otherwise
+        yield BrokenControlPlane(plane, snapshot, peer, copy(plane.root, place / "original"))
+
+
+def stop(plane: ControlPlane) -> None:
+    plane.kubelet.pause()
+    plane.kubelet.kill_all()
+
+
+def bring(plane: ControlPlane, state: Path) -> None:
+    """Make the host's files those of `state`; nothing runs."""
+    shutil.rmtree(plane.root)
+    copy(state, plane.root)
+
+
+def copy(source: Path, target: Path) -> Path:
+    """A copy of everything, made anew where a file went away meanwhile: what runs there removes and renames some."""
+    for _ in range(COPIES):
+        done = subprocess.run(
+            ["cp", "-a", "--sparse=always", source, target], capture_output=True, text=True, check=False
+        )
+        if done.returncode == 0:
+            return target
+        shutil.rmtree(target)
+    raise AssertionError(done.stderr)
+
+
+def contend(broken: BrokenControlPlane, chance: random.Random, *, pairs: int = 0, kills: int = 0) -> None:
+    """Pairs of recoveries of one host at once; and recoveries that are killed at any time, then finished or taken back."""
+    plane, host = broken.plane, LocalHost(broken.plane.root)
+    for number in range(pairs + kills):
+        bring(plane, broken.original)
+        plane.kubelet.go_on()
+        if number < pairs:
+            statuses = [each.wait() for each in [recovering(broken, chance.uniform(0, 3)), recovering(broken, 0)]]
+            assert sorted(statuses) == [0, REFUSED], statuses
+        else:
+            killed = recovering(broken, 0)
+            with contextlib.suppress(subprocess.TimeoutExpired):
+                killed.wait(chance.uniform(0, 12))
+            killed.kill()
+            if killed.wait() != 0:
+                with contextlib.suppress(BackstayError):  # it had not begun
+                    recovery_on(host).refuse_unfinished()
+                    recovery_on(host).begin(plan_on(host, RecoverOptions(broken.snapshot)))
+                with contextlib.suppress(BackstayError):  # it has just ended
+                    recovery_on(host).resume()
+        plane.wait_ready()
+        with plane.client() as client:
+            assert client.kv.range(b"/registry/", range_end=b"/registry0", count_only=True).count == KEYS
+        stop(plane)
+
+
+def recovering(broken: BrokenControlPlane, late_seconds: float) -> subprocess.Popen[bytes]:
+    """A recovery in a process of its own that plans at once, and begins a little later."""
+    words = [broken.plane.root, broken.snapshot, broken.peer.etcd, broken.peer.version, 0, late_seconds]
+    return subprocess.Popen([sys.executable, "-m", "tests.recovery.recover_then_die", *map(str, words)], cwd=REPOSITORY)

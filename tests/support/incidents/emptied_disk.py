@@ -1,0 +1,51 @@
+"""A control plane whose disk was emptied: a real etcd has founded a new cluster, and a real backup of the old one is there.
+
+The installation is that of the backup, because the API server's authority is the one that the backup names.
+"""
+
+from __future__ import annotations
+
+import lzma
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+from backstay.doctor.probes.backups import PUBLISHED
+from backstay.sources.open import open_direct
+from tests.support.harness.peers import Peer
+from tests.support.hosts.kubelet import PKI, ControlPlane
+from tests.support.samples.kubernetes_cases import ROOT
+
+_END = b"-----END CERTIFICATE-----\n"
+
+
+def kubernetes_backup(path: Path) -> Path:
+    """The backup of a real cluster."""
+    path.parent.mkdir(parents=True, exist_ok=True)
+    path.write_bytes(lzma.decompress((ROOT / "k1.37.2/snapshot.db.xz").read_bytes()))
+    return path
+
+
+def authority_of(backup: Path) -> bytes:
+    """The certificate of its API server's authority, PEM."""
+    with open_direct(str(backup)) as source:
+        published = source.get(PUBLISHED)
+    assert published is not None
+    _, head, rest = published.value.partition(b"-----BEGIN CERTIFICATE-----")
+    return head + rest.partition(_END)[0] + _END
+
+
+@contextmanager
+def emptied_control_plane(root: Path, peer: Peer, backup: Path) -> Iterator[ControlPlane]:
+    """What serves below `root` after the disk under /var/lib/etcd was replaced."""
+    with ControlPlane(root, peer, starts=False) as plane:
+        (plane.path(PKI) / "ca.crt").write_bytes(authority_of(kubernetes_backup(backup)))
+        manifest = plane.manifests / "kube-apiserver.yaml"
+        manifest.write_text(
+            manifest.read_text().replace(
+                "- kube-apiserver\n", f"- kube-apiserver\n    - --client-ca-file={PKI}/ca.crt\n", 1
+            )
+        )
+        plane.kubelet.go_on()
+        plane.wait_ready()
+        yield plane

@@ -1,0 +1,172 @@
+"""One control-plane host whose etcd does not start, on real etcds: broken, judged by `doctor`, and repaired as it says.
+
+with Scene(tmp_path, peer) as scene:        95 keys, a backup that has 90 of them, and nothing runs
+    scene.tell("--quota-backend-bytes=8G")  etcd's manifest gets another flag
+    scene.start()                           until etcd has given up, or for a while
+    scene.doctor()                          what `backstay doctor -o json` says
+    scene.type(command)                     a command as it is printed, for this host
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import shutil
+import subprocess
+import sys
+import threading
+import time
+from pathlib import Path
+from types import TracebackType
+from typing import Any, Self
+
+from backstay.errors import BackstayError
+from tests.support.harness.peers import Peer
+from tests.support.hosts.kubelet import PKI, ControlPlane
+from tests.support.hosts.three_hosts import command
+from tests.support.incidents.doctor_units import files_of
+from tests.support.incidents.recoveries import fill, save
+
+KEYS, SAVED = 95, 90
+LOGS = "/var/log/pods/kube-system_etcd-cp1_0123456789abcdef/etcd"
+ENDS_SECONDS = 6.0
+COMMAND_SECONDS = 120
+SKIPPED = "clock,space,quota,sync-latency"
+"""Of the machine that runs the tests."""
+
+
+class Scene:
+    """See above. `plane` is the host; the API server and the controllers are left out."""
+
+    def __init__(self, place: Path, peer: Peer, *, flags: tuple[str, ...] = ()) -> None:
+        self.root = place / "host"
+        self.peer = peer
+        self.flags = list(flags)
+        self.plane = ControlPlane(self.root, peer, starts=False)
+        for name in ("kube-apiserver", "kube-controller-manager", "kube-scheduler"):
+            (self.plane.manifests / f"{name}.yaml").unlink()
+        self.plane._authority.private_key_pem.write_to_path(str(self.plane.path(f"{PKI}/etcd/ca.key")))
+        self.backup = self.root / "var/lib/backstay/snapshots/etcd.db"
+        self.backup.parent.mkdir(parents=True)
+        self.is_mended = threading.Event()
+        self.strangers: list[subprocess.Popen[bytes]] = []
+
+    def __enter__(self) -> Self:
+        self.plane.__enter__()
+        self.tell(*self.flags)
+        self.plane.kubelet.go_on()
+        self.wait_serving()
+        fill(self.plane, SAVED)
+        save(self.plane, self.backup)
+        fill(self.plane, KEYS)
+        self.stop()
+        self.log.unlink()
+        logs = self.plane.path(LOGS)
+        logs.mkdir(parents=True)
+        (logs / "0.log").symlink_to(self.log)
+        return self
+
+    def __exit__(
+        self, kind: type[BaseException] | None, problem: BaseException | None, trace: TracebackType | None
+    ) -> None:
+        self.is_mended.set()
+        for each in self.strangers:
+            each.kill()
+            each.wait()
+        self.plane.__exit__(kind, problem, trace)
+
+    @property
+    def log(self) -> Path:
+        """What etcd writes."""
+        return self.root / "etcd.log"
+
+    @property
+    def data(self) -> Path:
+        """etcd's data directory."""
+        return self.plane.data
+
+    def tell(self, *flags: str, without: str = "", replace: tuple[str, str] | None = None) -> None:
+        """Write etcd's manifest anew with these flags besides, `without` one, or with a text replaced."""
+        command = [each for each in self.plane.etcd_command(*flags) if not without or not each.startswith(without)]
+        if replace is not None:
+            command = [each.replace(*replace) for each in command]
+        self.plane.write_manifest("etcd", command)
+
+    def use(self, peer: Peer) -> None:
+        """Let another release start from now on."""
+        self.plane.peer = self.peer = peer
+        program = self.root / "usr/local/bin/etcd"
+        program.unlink()
+        program.symlink_to(peer.etcd)
+        self.tell(*self.flags)
+
+    def run_through(self, *words: str) -> None:
+        """Let another program start etcd, with these words before its path; it is copied to where every user may run it."""
+        program = self.root / "opt/etcd"
+        program.parent.mkdir()
+        shutil.copy(self.peer.etcd, program)
+        self.plane.kubelet._programs["etcd"] = [*words, str(program)]  # type: ignore[index]
+
+    def start(self, seconds: float = ENDS_SECONDS) -> None:
+        """Let the kubelet start etcd, and wait until that has ended, or for a while."""
+        self.plane.kubelet.go_on()
+        deadline = time.monotonic() + seconds
+        while time.monotonic() < deadline:
+            time.sleep(0.1)
+            if self.log.exists() and self.log.stat().st_size and self.plane.kubelet.process("etcd") is None:
+                return
+
+    def stop(self) -> None:
+        """End etcd in order; nothing starts it again."""
+        self.plane.kubelet.pause()
+        self.plane.kubelet.stop_all()
+
+    def doctor(self, *options: str) -> dict[str, Any]:
+        """What doctor says as JSON."""
+        _, out, err = command(
+            self.plane, "doctor", "--quiet", "-o", "json", "--skip", SKIPPED, *options, etcd=self.peer.etcd
+        )
+        assert out, err
+        said: dict[str, Any] = json.loads(out)
+        return said
+
+    def files(self) -> dict[Path, object]:
+        """All that a repair may touch: the bytes, owners and modes of the settings; and the names, owners and modes in the data."""
+        # Files are not read: a starting etcd creates and removes some.
+        found = {path: path.lstat() for path in self.data.rglob("*") if path.is_dir()}
+        directories = {path: (status.st_mode, status.st_uid, status.st_gid) for path, status in found.items()}
+        return {**files_of(self.root / "etc"), **directories, self.data: self.data.stat()[:1] + self.data.stat()[4:6]}
+
+    def type(self, printed: str) -> subprocess.CompletedProcess[str]:
+        """Type a command of doctor's on this host, and confirm what it asks."""
+        return type_on(self.plane, printed)
+
+    def wait_serving(self) -> None:
+        """Return when etcd serves."""
+        self.plane.wait_for(lambda: self.count() >= 0, "etcd does not serve")
+
+    def count(self) -> int:
+        """The keys that etcd serves, -1 where it serves none."""
+        try:
+            with self.plane.client() as client:
+                return client.kv.range(b"/registry/", range_end=b"/registry0", count_only=True).count
+        except BackstayError:
+            return -1
+
+    def empty(self) -> None:
+        """Lose the data."""
+        shutil.rmtree(self.data)
+        self.data.mkdir(mode=0o700)
+
+
+def type_on(plane: ControlPlane, printed: str) -> subprocess.CompletedProcess[str]:
+    """Type a command as it is printed on the host of `plane`, and confirm what it asks."""
+    line = printed.partition("   #")[0].replace("sudo ", "")
+    line = re.sub(r"\bbackstay recover\b", f"backstay recover --yes --etcd {plane.peer.etcd}", line)
+    line = re.sub(r"(?<![\w/.-])backstay (?=[a-z])", f"{sys.executable} -m backstay ", line)
+    line = line.replace("doctor --fix", "doctor --fix --yes")
+    environment = os.environ | {"BACKSTAY_HOST_ROOT": str(plane.root)}
+    return subprocess.run(
+        ["sh", "-c", line], env=environment, capture_output=True, text=True, timeout=COMMAND_SECONDS, check=False
+    )

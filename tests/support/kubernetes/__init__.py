@@ -1,0 +1,1 @@
+"""Whole clusters and API servers, with objects, controllers and clients."""

@@ -1,0 +1,46 @@
+"""Objects that are written before and after a backup, and checked after a recovery."""
+
+from __future__ import annotations
+
+import base64
+import os
+
+from tests.support.harness import peers
+from tests.support.kubernetes.kubernetes_api import KubernetesApi
+
+VERSIONS = [version for version in peers.VERSIONS if not version.startswith("3.4.") and version != "3.5.1"]
+SHOP = "/api/v1/namespaces/shop"
+CONFIGMAPS = f"{SHOP}/configmaps"
+DEPLOYMENTS = "/apis/apps/v1/namespaces/shop/deployments"
+LARGE_BYTES = 128 << 10  # 800 of them are 100 MiB
+
+
+def fill(api: KubernetesApi, large_objects: int) -> None:
+    """A namespace with one object of each kind that people miss first."""
+    api.create("/api/v1/namespaces", {"metadata": {"name": "shop"}})
+    api.create(CONFIGMAPS, {"metadata": {"name": "prices"}, "data": {"tea": "3"}})
+    api.create(f"{SHOP}/secrets", {"metadata": {"name": "till"}, "data": {"code": base64.b64encode(b"1234").decode()}})
+    labels = {"app": "web"}
+    container = {"name": "web", "image": "registry.invalid/web:1"}
+    template = {"metadata": {"labels": labels}, "spec": {"containers": [container]}}
+    spec = {"replicas": 3, "selector": {"matchLabels": labels}, "template": template}
+    api.create(DEPLOYMENTS, {"metadata": {"name": "web"}, "spec": spec})
+    for number in range(large_objects):
+        text = base64.b64encode(os.urandom(LARGE_BYTES * 3 // 4)).decode()
+        api.create(CONFIGMAPS, {"metadata": {"name": f"large-{number:04}"}, "data": {"text": text}})
+
+
+def change_after_backup(api: KubernetesApi) -> None:
+    """What the recovery cannot bring back: one object more, one less."""
+    api.create(CONFIGMAPS, {"metadata": {"name": "late"}})
+    api.delete(f"{SHOP}/secrets/till")
+
+
+def check_objects(api: KubernetesApi, large_objects: int) -> None:
+    """What was saved is there with its content, and nothing of what came later."""
+    assert api.read(f"{CONFIGMAPS}/prices")["data"] == {"tea": "3"}
+    assert base64.b64decode(api.read(f"{SHOP}/secrets/till")["data"]["code"]) == b"1234"
+    assert api.read(f"{DEPLOYMENTS}/web")["spec"]["replicas"] == 3
+    assert api.status_of(f"{CONFIGMAPS}/late") == 404
+    names = [each["metadata"]["name"] for each in api.read(CONFIGMAPS)["items"]]
+    assert sum(name.startswith("large-") for name in names) == large_objects

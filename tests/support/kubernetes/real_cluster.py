@@ -1,0 +1,201 @@
+"""A host of a real kubeadm cluster (`tools/cluster`), as the tests of `make test-cluster` look at it.
+
+    host.type(FRIDAY, "sudo backstay doctor")       runs a command, which that page must print
+    with scenario.outage(host): ...                 notes the keys before and after, and the seconds until /readyz
+
+What is in etcd is always read with etcd's own etcdctl.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any
+
+import backstay
+from tools.cluster.disks import READY
+from tools.cluster.guest import PATIENCE_SECONDS, Guest, Result
+from tools.cluster.images import PAUSE, REGISTRY
+
+ROOT = Path(__file__).resolve().parents[3]
+MANIFESTS = "/etc/kubernetes/manifests"
+ETCD_MANIFEST = f"{MANIFESTS}/etcd.yaml"
+FIGURES = "figures"
+"""The name under which a test's report carries a row for the summary."""
+_SHORT_LIVED = re.compile(
+    r"/registry/(events|leases|masterleases|pods|apiextensions|secrets/kube-system/(bootstrap|kubeadm-certs))|compact_rev_key"
+)
+"""Keys that Kubernetes deletes and creates by itself, such as the tokens with which hosts have joined."""
+_SHOP = f"""\
+{{apiVersion: v1, kind: Namespace, metadata: {{name: production}}}}
+---
+{{apiVersion: v1, kind: ConfigMap, metadata: {{name: settings, namespace: production}}, data: {{colour: blue}}}}
+---
+{{apiVersion: v1, kind: Secret, metadata: {{name: word, namespace: production}}, stringData: {{word: open}}}}
+---
+apiVersion: v1
+kind: Service
+metadata: {{name: web, namespace: production}}
+spec: {{selector: {{app: web}}, ports: [{{port: 80}}]}}
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata: {{name: web, namespace: production}}
+spec:
+  selector: {{matchLabels: {{app: web}}}}
+  template:
+    metadata: {{labels: {{app: web}}}}
+    spec:
+      terminationGracePeriodSeconds: 1
+      containers: [{{name: web, image: "{REGISTRY}/{PAUSE}", envFrom: [{{configMapRef: {{name: settings}}}}]}}]
+"""
+
+
+class Host:
+    """A guest with backstay installed."""
+
+    def __init__(self, guest: Guest) -> None:
+        self.guest, self.name = guest, guest.name
+        self.run, self.check, self.until = guest.run, guest.check, guest.until
+        self.url = f"https://{guest.address}:2379"
+        self.readiness = READY
+
+    def type(self, page: str, command: str, more: str = "", *, status: tuple[int, ...] = (0,), **own: str) -> Result:
+        """Run a command that `page` prints, with the words `more` after it. `own` has (printed=ours) for files and names."""
+        assert command in (ROOT / page).read_text("utf-8"), f"{page} does not print `{command}`"
+        for printed, ours in own.items():
+            command = command.replace(printed, ours)
+        result = self.run(f"{command} {more}".strip())
+        assert result.status in status, result
+        return result
+
+    def backstay(self, words: str, *, status: tuple[int, ...] = (0,)) -> Any:
+        """The JSON of a command."""
+        result = self.run(f"sudo backstay {words} -o json")
+        assert result.status in status, result
+        return json.loads(result.out)
+
+    def diagnosis(self) -> dict[str, Any]:
+        """What `doctor` says now."""
+        return self.backstay("doctor", status=(0, 3, 4))
+
+    def until_cause(self, *causes: str, seconds: float = PATIENCE_SECONDS / 3) -> dict[str, Any]:
+        """The first diagnosis with one of these causes. The kubelet needs some seconds to notice a change."""
+        deadline = time.monotonic() + seconds
+        while (diagnosis := self.diagnosis())["cause"] not in causes:
+            assert time.monotonic() < deadline, self.run("sudo backstay doctor --verbose")
+        return diagnosis
+
+    def until_ready(self) -> None:
+        """Wait until this host's API server answers `ok` at /readyz."""
+        self.until(self.readiness)
+
+    def stored_keys(self) -> set[str]:
+        """The keys in etcd that stay unless somebody deletes them."""
+        listed = self.until("ectl get '' --prefix --keys-only --dial-timeout 3s --command-timeout 10s")
+        return {key for key in listed.split() if not _SHORT_LIVED.match(key)}
+
+    def import_backstay(self) -> None:
+        """Give the kubelet backstay's image."""
+        archive = f"backstay-{backstay.__version__}-image.tar"
+        self.check(f"mv backstay-image.tar {archive}")
+        self.type("docs/guide/install.md", f"sudo ctr -n k8s.io images import {archive}")
+
+    def save(self, path: str = "/backup/etcd.db") -> str:
+        """Save a snapshot."""
+        self.check(f"mkdir -p /backup; sudo backstay snapshot save {path}")
+        return path
+
+    def create(self, name: str) -> str:
+        """Create a ConfigMap through the API server; returns its key."""
+        body = json.dumps({"metadata": {"name": name}})
+        self.check(
+            f"api /api/v1/namespaces/default/configmaps -H Content-Type:application/json -d '{body}' -o /dev/null"
+        )
+        return f"/registry/configmaps/default/{name}"
+
+    def open_shop(self) -> None:
+        """Create the namespace `production`, and wait until its pod runs."""
+        self.guest.write("shop.yaml", _SHOP)
+        self.check("kubectl create --validate=false -f shop.yaml")
+        self.until_rolled_out()
+
+    def until_rolled_out(self) -> None:
+        """Wait until all pods of the shop run: the controllers, the scheduler and the kubelet work."""
+        self.check("kubectl rollout status deployment/web -n production --timeout 10m")
+
+    def set_flag(self, flag: str) -> None:
+        """Add a flag to etcd's manifest, or replace it, as an administrator does with an editor."""
+        name = flag.partition("=")[0]
+        edit = rf"/^    - {name}=/d; s#^    - etcd$#&\n    - {flag}#"
+        self.check(f"sed '{edit}' {ETCD_MANIFEST} >/run/edited; cat /run/edited >{ETCD_MANIFEST}")
+
+    def until_etcd_has(self, flag: str) -> None:
+        """Wait until the kubelet has started etcd with this flag, and the API server is ready."""
+        self.until(f"pgrep -f '^etcd .*{flag}' && ectl endpoint health")
+        self.until_ready()
+
+    def lose_data(self) -> None:
+        """Delete etcd's directory, and kill etcd."""
+        self.check("pkill -STOP -x etcd; rm -rf /var/lib/etcd; pkill -KILL -x etcd")
+
+    def destroy_database(self) -> None:
+        """Overwrite the beginning of etcd's database, and kill etcd."""
+        overwrite = "dd if=/dev/urandom of=/var/lib/etcd/member/snap/db bs=4096 count=400 conv=notrunc"
+        self.check(f"pkill -STOP -x etcd; {overwrite}; pkill -KILL -x etcd")
+
+    def checksums(self, *paths: str) -> str:
+        """Names, owners, modes and hashes of all files below `paths`."""
+        places = " ".join(paths)
+        return self.check(f"find {places} -printf '%p %u %m\\n' | sort; find {places} -type f | sort | xargs sha256sum")
+
+
+Boot = Callable[..., list[Host]]
+"""The fixture `boot`."""
+
+
+class Scenario:
+    """The figures of a test, for the summary of `make test-cluster`."""
+
+    def __init__(self, record: Callable[[str, object], None]) -> None:
+        self._record = record
+        self.before: set[str] = set()
+        self.after: set[str] = set()
+        self._begun = time.monotonic()
+
+    @contextmanager
+    def outage(self, host: Host, name: str = "", *, before: set[str] | None = None) -> Iterator[None]:
+        """The block breaks the cluster and mends it. Afterwards the API server of `host` must become ready.
+
+        `before` has the keys of a cluster that is already lost.
+        """
+        self.before = before or host.stored_keys()
+        self.begin_repair()
+        yield
+        host.until_ready()
+        seconds = time.monotonic() - self._begun
+        self.after = host.stored_keys()
+        self._record(FIGURES, (name, len(self.before), len(self.after), len(self.lost), round(seconds)))
+
+    def begin_repair(self) -> None:
+        """The seconds until /readyz count from here."""
+        self._begun = time.monotonic()
+
+    @property
+    def lost(self) -> set[str]:
+        """The keys that were there before the outage, and are not there after it."""
+        return self.before - self.after
+
+
+def assert_three_equal_voters(hosts: list[Host]) -> None:
+    for host in hosts:
+        host.until_ready()
+    members = hosts[0].until("ectl member list").splitlines()
+    assert sorted((each.split(", ")[2], each.split(", ")[-1]) for each in members) == [(h.name, "false") for h in hosts]
+    revision = hosts[0].until("ectl get x -w fields | awk '/Revision/{print $3; found=1} END{exit !found}'").strip()
+    hashes = {host.until(f"ectl endpoint hashkv --rev {revision}").split(", ")[1] for host in hosts}
+    assert len(hashes) == 1

@@ -1,0 +1,113 @@
+"""The program of a released commit, from the history of this repository: for tests of upgrades.
+
+    with ReleasedProgram("b7ff140b", directory, environment) as old:
+        old("list", "/mnt/backups", "-o", "json")           a command line, in one process that stays; what it prints
+        with old.store("/var/lib/store") as endpoint: ...   its `serve`
+
+It uses the libraries of this environment, and no Rust extension.
+"""
+
+from __future__ import annotations
+
+import io
+import json
+import os
+import subprocess
+import sys
+import tarfile
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from pathlib import Path
+from types import TracebackType
+from typing import Any, Self
+
+import pytest
+
+from tests.support.harness.peers import NOT_FOUND
+from tools.tar_files import extract_all
+
+ROOT = Path(__file__).parents[3]
+RELEASES = ("8964bb91", "5e986bcf", "994594d4", "79c1ae57", "b7ff140b", "6084967")
+"""The released commits, the newest first."""
+# This runs in the released source tree, so it imports the names of that time.
+_PROGRAM = """
+import contextlib, io, json, os, sys
+try:
+    from backstay.cli.app import run
+except ImportError:
+    from backstay.cli.main import run
+from backstay.testing import Etcd
+
+answers, store = os.fdopen(os.dup(1), "w"), None
+for line in sys.stdin:
+    kind, value = json.loads(line)
+    out, err = io.TextIOWrapper(io.BytesIO(), write_through=True), io.StringIO()
+    with contextlib.redirect_stdout(out), contextlib.redirect_stderr(err):
+        if kind == "run":
+            status = run(value, dict(os.environ))
+        elif kind == "python":
+            status = exec(value, {})
+        elif kind == "serve":
+            store = Etcd(value, in_process=True)
+            status = store.__enter__().endpoint
+        else:
+            status = store.__exit__(None, None, None)
+    print(json.dumps([status, out.buffer.getvalue().decode(), err.getvalue()]), file=answers, flush=True)
+"""
+
+
+def source_of(release: str, directory: Path) -> Path:
+    """The program as it was released."""
+    packed = subprocess.run(["git", "-C", str(ROOT), "archive", release, "src"], capture_output=True, check=False)
+    if packed.returncode:
+        pytest.skip(f"{NOT_FOUND}the history of the source code, which has release {release}")
+    with tarfile.open(fileobj=io.BytesIO(packed.stdout)) as archive:
+        extract_all(archive, directory)
+    return directory / "src"
+
+
+class ReleasedProgram:
+    """One process of the release."""
+
+    def __init__(self, release: str, directory: Path, environment: Mapping[str, str]) -> None:
+        self.err = ""
+        """What the last command has printed on standard error."""
+        settings = {**os.environ, **environment, "PYTHONPATH": str(source_of(release, directory))}
+        self._process = subprocess.Popen(
+            [sys.executable, "-c", _PROGRAM], stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=settings, text=True
+        )
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(
+        self, kind: type[BaseException] | None, problem: BaseException | None, trace: TracebackType | None
+    ) -> None:
+        self._process.kill()
+        self._process.communicate()
+
+    def __call__(self, *words: object, status: int = 0) -> str:
+        """Run a command line; returns what it prints."""
+        found, printed, self.err = self._ask("run", [str(each) for each in words])
+        assert found == status, f"{words[0]}: {printed}{self.err}"
+        return str(printed)
+
+    def execute(self, code: str) -> None:
+        """Run Python code in the process, for example to set its clock."""
+        self._ask("python", code)
+
+    @contextmanager
+    def store(self, directory: Path) -> Iterator[str]:
+        """Serve the data directory in this block; the endpoint."""
+        endpoint, _, _ = self._ask("serve", str(directory))
+        try:
+            yield endpoint
+        finally:
+            self._ask("stop", None)
+
+    def _ask(self, kind: str, value: object) -> Any:
+        assert self._process.stdin is not None
+        assert self._process.stdout is not None
+        self._process.stdin.write(json.dumps([kind, value]) + "\n")
+        self._process.stdin.flush()
+        return json.loads(self._process.stdout.readline())

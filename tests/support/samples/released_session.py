@@ -1,0 +1,151 @@
+"""Commands with `-o json` as a script would have written them for a released version, and what it found in their output.
+
+`tests/data/released_output.json` has the lines of one session, each with its exit status and the fields of its output. They run in
+one process, on two snapshots, a repository, a served store and a configuration with every key; `tests/docs/test_released.py`
+compares. At a release, enter new lines with `null`, and then add what all lines print now:
+
+    python -m tests.support.samples.released_session DIRECTORY        an empty directory to work in
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import sys
+from collections.abc import Iterable, Iterator
+from contextlib import redirect_stderr, redirect_stdout
+from io import BytesIO, StringIO, TextIOWrapper
+from pathlib import Path
+from typing import Any
+
+from backstay.cli.app import run
+from backstay.testing import Etcd
+from tests.docs.shop_scenes import shop
+
+FILE = Path(__file__).resolve().parents[2] / "data" / "released_output.json"
+PLACES = ("near", "far", "files", "copied", "rotated")
+
+CONFIGURATION = """\
+state_dir = "{root}/state"
+
+[tiers.own]
+like = "production"
+every = "30m"
+keep = "40d"
+rto = "10m"
+rpo = "30m"
+
+[repositories.near]
+location = "{root}/near"
+identity = "{root}/operator.key"
+form = "repository"
+site = "fra"
+keep = "40d"
+lock = false
+requires_copy = true
+
+[repositories.far]
+location = "{root}/far"
+
+[repositories.files]
+form = "plain"
+location = "{root}/files"
+recipients = ["age1mwp9q5q40wk7kczq4txyh9t4nkckc0vmzlt0p2ec87ml7uykcq6qtljyct"]
+every = "1d"
+
+[clusters.shop]
+endpoints = ["{endpoint}"]
+tier = "own"
+site = "fra"
+repositories = ["near", "far", "files"]
+"""
+"""Every key of the released commit but those of certificates and companions, which name files of their own."""
+
+
+def outputs(lines: Iterable[str], root: Path) -> dict[str, dict[str, Any]]:
+    """The exit status and the fields of every line. `root` is an empty directory and the current one."""
+    found = {}
+    with Etcd(in_process=True) as etcd:
+        environment = prepared(root, etcd)
+        for line in lines:
+            with redirect_stdout(TextIOWrapper(BytesIO())) as printed, redirect_stderr(StringIO()) as said:
+                status = run([*line.split(), "-o", "json"], environment)
+                printed.flush()
+            text = printed.buffer.getvalue().decode() or said.getvalue()
+            found[line] = {"exit": status, "fields": fields([json.loads(each) for each in text.splitlines()])}
+    return found
+
+
+def prepared(root: Path, etcd: Etcd) -> dict[str, str]:
+    """Two snapshots, a configuration and empty places in `root`; the environment of the session."""
+    for name in PLACES:
+        (root / name).mkdir()
+    cluster = shop()
+    cluster.file(root / "monday.db")
+    cluster.put(b"/registry/pods/shop/web-1", cluster.live()[b"/registry/pods/shop/web-1"].replace(b"web-1", b"web-2"))
+    cluster.delete(b"/registry/services/specs/shop/web")
+    cluster.file(root / "tuesday.db")
+    (root / "backstay.toml").write_text(CONFIGURATION.format(root=root, endpoint=etcd.endpoint), encoding="utf-8")
+    return {
+        "HOME": str(root),
+        "TMPDIR": str(root),
+        "PATH": "/nowhere",
+        "BACKSTAY_STATE_DIR": str(root / "state"),
+        "BACKSTAY_HOST_ROOT": str(root / "host"),
+        **etcd.environment,
+    }
+
+
+def fields(value: object) -> Any:
+    """The value with the kind of each thing in the place of the thing; a list is described by one element that has it all."""
+    if isinstance(value, dict):
+        return {re.sub(r"\d+", "#", name): fields(each) for name, each in value.items()}
+    if isinstance(value, list):
+        described: Any = None
+        for each in value:
+            described = united(described, fields(each))
+        return [described]
+    if value is None:
+        return None
+    return {str: "text", bool: "yes or no", int: "number", float: "number"}[type(value)]
+
+
+def united(one: Any, other: Any) -> Any:
+    """What two elements of a list have together."""
+    if isinstance(one, dict) and isinstance(other, dict):
+        return one | {name: united(one.get(name), each) for name, each in other.items()}
+    if isinstance(one, list) and isinstance(other, list):
+        return [united(one[0], other[0])]
+    return other if one is None else one
+
+
+def missed(released: Any, today: Any, path: str = "") -> Iterator[str]:
+    """What a program that read `released` no longer finds."""
+    if released is None:
+        return
+    if isinstance(released, dict) and isinstance(today, dict):
+        for name, each in released.items():
+            if name in today:
+                yield from missed(each, today[name], f"{path}.{name}")
+            else:
+                yield f"{path}.{name} is gone"
+    elif isinstance(released, list) and isinstance(today, list):
+        yield from missed(released[0], today[0], f"{path}[]")
+    elif released != today:
+        yield f"{path or 'the output'} was {released}, is {today}"
+
+
+def main(directory: Path) -> None:
+    """Describe every line as it is now; refused if that would take back something that was released."""
+    released = json.loads(FILE.read_text(encoding="utf-8"))
+    os.chdir(directory)
+    today = outputs(released, directory)
+    if gone := [f"{line}: {each}" for line, kept in released.items() for each in missed(kept, today[line])]:
+        raise SystemExit("\n".join(gone))
+    lines = (f"{json.dumps(line)}: {json.dumps(today[line])}" for line in released)
+    FILE.write_text("{\n" + ",\n".join(lines) + "\n}\n", encoding="utf-8")
+
+
+if __name__ == "__main__":
+    main(Path(sys.argv[1]).resolve())

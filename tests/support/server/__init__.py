@@ -1,0 +1,1 @@
+"""Our own store and server: started, loaded, killed and compared with etcd."""

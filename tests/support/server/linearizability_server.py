@@ -1,0 +1,19 @@
+"""The server whose histories are checked for linearizability."""
+
+from __future__ import annotations
+
+import sys
+from pathlib import Path
+
+from tests.support.harness.peers import Peer
+from tests.support.server.etcd_server import BackstayServer
+
+WAYS = 3
+
+
+def server_for(seed: int, peer: Peer, data: Path) -> BackstayServer:
+    """By turns: as it is, with many checkpoints, and on a disk for which a kill is a power cut."""
+    server = BackstayServer(peer, data, extra_args=("--snapshot-count=60",) if seed % WAYS == 1 else ())
+    if seed % WAYS == 2:
+        server.command = (sys.executable, "-m", "tests.linearizability.serve_on_lazy_disk", "serve")
+    return server
